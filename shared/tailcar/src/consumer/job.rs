@@ -1,0 +1,82 @@
+//! A job as its handler sees it.
+
+use serde::de::DeserializeOwned;
+
+use super::claim::ClaimedJob;
+use super::failure::Failure;
+use crate::job::{JobId, JobType, Part, WindowRef};
+
+/// A claimed job with its payload.
+///
+/// The claim stays with the engine, so a handler can neither complete a job nor lose it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Job<P> {
+    pub payload: P,
+    claimed: ClaimedJob,
+}
+
+impl<P: DeserializeOwned> Job<P> {
+    /// Reads `claimed` as a job of `job_type`.
+    ///
+    /// If that fails the job is DEAD: only another release or a redrive could help.
+    pub fn read(job_type: &JobType, claimed: ClaimedJob) -> Result<Self, Failure> {
+        let JobType { destination, name, .. } = job_type;
+        if claimed.job_type != *name {
+            let why =
+                format!("the consumer of {destination} does {name} jobs, not {} jobs", claimed.job_type);
+            return Err(Failure::permanent("UNKNOWN_JOB_TYPE", why));
+        }
+        let payload = serde_json::from_str(&claimed.payload).map_err(|error| {
+            Failure::permanent("BAD_PAYLOAD", format!("the payload is not that of a {name} job: {error}"))
+        })?;
+        Ok(Self { payload, claimed })
+    }
+}
+
+impl<P> Job<P> {
+    /// The same in every delivery, attempt and redrive of this job. Use it as the idempotency key of outside
+    /// effects.
+    pub fn id(&self) -> &JobId {
+        self.claimed.claim.job_id()
+    }
+
+    /// Attempts of this redrive generation that count, including this one; at least 1.
+    pub fn attempt(&self) -> i32 {
+        self.claimed.claim.attempt_count()
+    }
+
+    /// Whether a failure now makes the job DEAD(`ATTEMPTS_EXHAUSTED`).
+    pub fn is_last_attempt(&self) -> bool {
+        self.attempt() >= self.claimed.max_attempts
+    }
+
+    /// How often its handler returned [`Failure::Later`] or [`Failure::Busy`] in this redrive generation.
+    pub fn deferrals(&self) -> u32 {
+        self.claimed.claim.deferred_count()
+    }
+
+    /// How often an operator redrove it.
+    pub fn redrive_generation(&self) -> i32 {
+        self.claimed.claim.redrive_generation()
+    }
+
+    /// The part of an object that the work reads.
+    pub fn artifact(&self) -> Option<&Part> {
+        self.claimed.artifact.as_ref()
+    }
+
+    /// The window it belongs to. Follow-up jobs inherit it.
+    pub fn window(&self) -> Option<&WindowRef> {
+        self.claimed.window.as_ref()
+    }
+
+    /// Sorts jobs that may want the same locks.
+    pub(super) fn position(&self) -> (Option<&WindowRef>, &JobId) {
+        (self.window(), self.id())
+    }
+
+    /// The trace that caused it, as an `AWSTraceHeader`. Follow-up jobs inherit it.
+    pub fn trace_header(&self) -> Option<&str> {
+        self.claimed.trace_header.as_deref()
+    }
+}
