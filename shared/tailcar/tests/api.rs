@@ -16,7 +16,7 @@ use tailcar::consumer::give_back;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, JobId};
 use testkit::jobs::{claimed, end_lease, put_in_state, queued_job, redrive, state_of};
-use testkit::outbox::{buffers_in, fill};
+use testkit::outbox::{buffers, fill};
 
 /// For one page, whatever the history: a few descents in each index, and the rows shown.
 const BUFFERS_MAX: i64 = 200;
@@ -190,8 +190,7 @@ async fn no_page_reads_finished_history(db: PgPool) {
     }
     let id = dead(&db, "away").await;
     let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
-    let mut counter = db.acquire().await.unwrap();
-    // One connection, so that its counts can be flushed.
+    // One connection, so that its own counts include everything.
     let one =
         PgPoolOptions::new().max_connections(1).connect_with((*db.connect_options()).clone()).await.unwrap();
 
@@ -202,14 +201,11 @@ async fn no_page_reads_finished_history(db: PgPool) {
         &format!("/pipeline/jobs/{id}"),
     ] {
         let tables = ["job", "outbox_event", "job_failure", "operator_action"];
-        let ((status, _), buffers) = buffers_in(&mut counter, &tables, async |_| {
-            let answered = get(&one, path).await;
-            sqlx::query("select pg_stat_force_next_flush()").execute(&one).await.unwrap();
-            sqlx::query("select 1").execute(&one).await.unwrap();
-            answered
-        })
-        .await
-        .unwrap();
+        sqlx::query("begin").execute(&one).await.unwrap();
+        let before = buffers(&one, &tables).await.unwrap();
+        let (status, _) = get(&one, path).await;
+        let buffers = buffers(&one, &tables).await.unwrap() - before;
+        sqlx::query("commit").execute(&one).await.unwrap();
         assert_eq!(status, StatusCode::OK, "{path}");
         assert!((1..=BUFFERS_MAX).contains(&buffers), "{buffers} buffers for {path}");
     }

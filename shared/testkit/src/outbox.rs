@@ -1,6 +1,6 @@
 //! Outbox rows, many at once, and their state.
 
-use sqlx::{PgConnection, PgPool};
+use sqlx::{Connection, PgConnection, PgExecutor, PgPool};
 
 /// Inserts `count` jobs of `destination`, each with a NEW event, in one statement.
 ///
@@ -46,22 +46,28 @@ pub async fn buffers_of<T>(
     buffers_in(db, &["outbox_event"], act).await
 }
 
-/// Returns the result of `act`, and the buffers of `tables` and their indexes that it touched.
+/// Returns the result of `act`, and the buffers of `tables` and their indexes that it touched. Runs it in
+/// one transaction.
 pub async fn buffers_in<T>(
     db: &mut PgConnection,
     tables: &[&str],
     act: impl AsyncFnOnce(&mut PgConnection) -> T,
 ) -> sqlx::Result<(T, i64)> {
-    let before = buffers(db, tables).await?;
-    let value = act(db).await;
-    Ok((value, buffers(db, tables).await? - before))
+    let mut tx = db.begin().await?;
+    let before = buffers(&mut *tx, tables).await?;
+    let value = act(&mut tx).await;
+    let after = buffers(&mut *tx, tables).await?;
+    tx.commit().await?;
+    Ok((value, after - before))
 }
 
-async fn buffers(db: &mut PgConnection, tables: &[&str]) -> sqlx::Result<i64> {
-    sqlx::query("select pg_stat_force_next_flush()").execute(&mut *db).await?;
+/// This session's count of the buffers of `tables` and their indexes. Compare two counts only within one
+/// transaction: between transactions PostgreSQL may report the count and begin again at zero.
+pub async fn buffers(db: impl PgExecutor<'_>, tables: &[&str]) -> sqlx::Result<i64> {
     sqlx::query_scalar(
-        "select sum(heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit)::bigint
-           from pg_statio_user_tables where relname = any($1)",
+        "select sum(pg_stat_get_xact_blocks_fetched(oid))::bigint
+           from pg_class left join pg_index on indexrelid = oid
+          where coalesce(indrelid, oid) = any($1::text[]::regclass[])",
     )
     .bind(tables)
     .fetch_one(db)

@@ -30,16 +30,10 @@ const HISTORY: &str = "
     reset session_replication_role;
     vacuum analyze";
 
-async fn buffers(db: &PgPool, tables: &str) -> i64 {
-    sqlx::query("select pg_stat_force_next_flush()").execute(db).await.unwrap();
-    sqlx::query_scalar(
-        "select sum(heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit)::bigint
-           from pg_statio_user_tables where relname ~ $1",
-    )
-    .bind(tables)
-    .fetch_one(db)
-    .await
-    .unwrap()
+async fn buffers(db: &PgPool, pattern: &str) -> i64 {
+    let tables = sqlx::query_scalar("select relname::text from pg_stat_user_tables where relname ~ $1");
+    let tables: Vec<String> = tables.bind(pattern).fetch_all(db).await.unwrap();
+    testkit::outbox::buffers(db, &tables.iter().map(String::as_str).collect::<Vec<_>>()).await.unwrap()
 }
 
 #[sqlx::test(migrations = "../../migrations")]
@@ -56,10 +50,12 @@ async fn no_page_reads_finished_jobs_or_other_days(db: PgPool) {
     let span = "dataset=us8&from=2018-04-04T13:30:00Z&to=2018-04-04T20:01:00Z&symbol=AAPL";
     let lists = ["bars", "triggers", "news", "mentions"].map(|list| format!("/v1/{list}?{span}"));
     for address in lists.into_iter().chain(["/day/us8/2018-04-04/AAPL".to_owned(), "/".to_owned()]) {
+        sqlx::query("begin").execute(&db).await.unwrap();
         let before = (buffers(&db, "^job$").await, buffers(&db, ".").await);
         let answer =
             router.clone().oneshot(Request::get(&address).body(Body::empty()).unwrap()).await.unwrap();
         let (jobs, all) = (buffers(&db, "^job$").await - before.0, buffers(&db, ".").await - before.1);
+        sqlx::query("commit").execute(&db).await.unwrap();
 
         assert!(answer.status().is_success(), "{address}: {answer:?}");
         assert!(jobs <= 30, "{address} reads {jobs} buffers of jobs");
