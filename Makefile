@@ -105,8 +105,12 @@ bench-growth: ## Time pages, repair, retention and gauges with millions of jobs 
 database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
 	python3 -m tools.database tls
 
+.PHONY: test-postgres
+test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge (POSTGRES="other versions or bin folders")
+	python3 -m tools.database versions $(POSTGRES)
+
 .PHONY: database-pooler
-database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=…, 1.21 or later)
+database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
 	python3 -m tools.database pooler
 
 .PHONY: prepare

@@ -3,16 +3,21 @@
     python3 -m tools.database tls        a PostgreSQL with TLS, a private authority and passwords: which certificates
                                          are trusted, and when a function reads its secret again
     python3 -m tools.database pooler     the store's tests through pgbouncer in transaction mode
-
-The last one needs pgbouncer 1.21 or later on the PATH or in PGBOUNCER.
+    python3 -m tools.database versions   the same on PostgreSQL 14 and 18, or on the versions or bin folders that follow
+    python3 -m tools.database server     an empty server for one test, until standard input ends
 """
 
 import sys
 
 from tools.stack import tools
+from tools.stack.say import Failed
 
 if __name__ == "__main__":
     tools.enter("tools.database", sys.argv[1:])
     from . import ways  # imported late: its packages exist only in the environment
 
-    sys.exit({"tls": ways.tls, "pooler": ways.pooler}[sys.argv[1]](*sys.argv[2:]))
+    commands = {"tls": ways.tls, "pooler": ways.pooler, "versions": ways.versions, "server": ways.server}
+    try:
+        sys.exit(commands[sys.argv[1]](*sys.argv[2:]))
+    except Failed as failed:
+        sys.exit(str(failed))

@@ -1,9 +1,18 @@
 """Runs pgbouncer in front of a PostgreSQL."""
 
 import os
+import re
+import shutil
+import subprocess
 from contextlib import contextmanager
 
 from tools.stack import process
+from tools.stack.say import Failed
+
+from . import debian
+
+OLDEST = (1, 21)
+"""The first version that keeps prepared statements in transaction mode."""
 
 SETTINGS = """
 [databases]
@@ -31,6 +40,18 @@ server_idle_timeout = 5
 """
 
 
+def find() -> list[str]:
+    """The command of the pgbouncer in PGBOUNCER, or else of this machine if it is new enough, or else from Debian."""
+    named = os.environ.get("PGBOUNCER")
+    for program in filter(None, map(shutil.which, [named] if named else ["pgbouncer", "/usr/sbin/pgbouncer"])):
+        numbers = re.findall(r"\d+", subprocess.check_output([program, "--version"], text=True))
+        if tuple(map(int, numbers[:2])) >= OLDEST:
+            return [program]
+    if named:
+        raise Failed(f"{named} is not pgbouncer 1.21 or later")
+    return debian.pgbouncer()
+
+
 @contextmanager
 def running(program, server, folder):
     """Yields the port of a pgbouncer in front of `server`."""
@@ -38,7 +59,7 @@ def running(program, server, folder):
     users.write_text(f'"postgres" "{server["password"]}"\n')
     settings.write_text(SETTINGS.format(server=server["port"], port=port, users=users))
     user = ["-u", "nobody"] if os.geteuid() == 0 else []
-    child = process.serve("pgbouncer", folder, port, lambda: process.listens(port), [program, "-q", *user, settings])
+    child = process.serve("pgbouncer", folder, port, lambda: process.listens(port), [*program, "-q", *user, settings])
     try:
         yield port
     finally:

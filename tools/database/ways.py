@@ -3,15 +3,19 @@
 import os
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
-from tools.stack import postgres, servers, sql
+from tools.stack import migrations, postgres, servers, sql
+from tools.stack.say import Failed
 
-from . import certificates, pgbouncer
+from . import certificates, pgbouncer, suite
 
-STORE_TESTS = ["cargo", "test", "--package", "tailcar", "--tests", "--quiet", "--no-fail-fast"]
+VERSIONS = ("14", "18")
+"""The oldest and the newest that Tailcar supports."""
+
 # Migrators exclude each other with a session lock, so they never go through a pooler.
-NEEDS_A_SESSION = ["--skip", "two_migrators_at_once"]
+NEEDS_A_SESSION = ["--skip", "migrations::"]
 TLS_TESTS = ["cargo", "test", "--test", "database", "--quiet", "--", "--ignored"]
 LOGINS = "host all postgres all password\nhostssl all all all scram-sha-256\n"
 
@@ -27,14 +31,35 @@ def tls():
         return subprocess.call(TLS_TESTS, env={**os.environ, **environment})
 
 
+def versions(*wanted: str) -> int:
+    """Runs the tests on each of `wanted`: a major version, or the folder of an installation's programs."""
+    failed = []
+    for version in wanted or VERSIONS:
+        os.environ["POSTGRES_BIN"] = os.path.abspath(postgres.from_conda_forge(version) if version.isdigit() else version)
+        subprocess.check_call([postgres.programs() / "postgres", "--version"])
+        if servers.run(suite.command()) != 0:
+            failed.append(version)
+    if failed:
+        raise Failed(f"tests failed on PostgreSQL {' and '.join(failed)}")
+    return 0
+
+
 def pooler(*options):
-    program = os.environ.get("PGBOUNCER", "pgbouncer")
-    with servers.temporary(["postgres"]) as (now, path):
-        port = now["postgres"]["port"]
-        url = postgres.ensure_database(now["postgres"], "tailcar")
+    program = pgbouncer.find()
+    with servers.temporary() as (now, path):
+        migrations.apply(now["postgres"], "template1")
         with pgbouncer.running(program, now["postgres"], path.parent) as pooled:
-            environment = {"DATABASE_URL": url.replace(f":{port}/", f":{pooled}/"), "SQLX_OFFLINE": "true"}
-            return subprocess.call([*STORE_TESTS, "--", *NEEDS_A_SESSION, *options], env={**os.environ, **environment})
+            url = postgres.url({**now["postgres"], "port": pooled}, servers.DATABASE)
+            environment = {**os.environ, **servers.variables(now, path), "DATABASE_URL": url}
+            return subprocess.call([*suite.command(without=["database"]), "--", *NEEDS_A_SESSION, *options], env=environment)
+
+
+def server() -> int:
+    """Prints the URL of a new server and the folder of its programs; removes it when standard input ends."""
+    with servers.temporary(["postgres"]) as (now, _):
+        print(postgres.url(now["postgres"], "postgres"), postgres.programs(), sep="\n", flush=True)
+        sys.stdin.read()
+    return 0
 
 
 def switch_on_tls(server, host):

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from . import process, sql, tools
 from .paths import HOME, REQUIREMENTS_POSTGRES
-from .say import Failed, say, step
+from .say import Failed, run_logged, say, step
 
 SETTINGS = {
     "listen_addresses": "127.0.0.1",
@@ -48,7 +48,7 @@ FAST_PASSWORD = "set password_encryption = 'md5'; alter role postgres password '
 
 def start(folder):
     """Starts a server with its data in `folder`/postgres; returns its part of the state."""
-    binaries, folder = _find() or _install(), _reachable(Path(folder) / "postgres")
+    binaries, folder = programs(), _reachable(Path(folder) / "postgres")
     if is_new := not (folder / "data").exists():
         _make_cluster(binaries, folder)
     port, password = process.free_port(folder), (folder / "password").read_text()
@@ -81,6 +81,29 @@ def ensure_database(server, name):
     if not sql.execute(server, f"select 1 from pg_database where datname = '{name}'"):
         sql.execute(server, f'create database "{name}"')
     return url(server, name)
+
+
+def programs() -> Path:
+    """The folder of initdb, postgres and pg_dump: the one in POSTGRES_BIN, or else that of this machine."""
+    if not (named := os.environ.get("POSTGRES_BIN")):
+        return _find() or _install()
+    if not (Path(named) / "initdb").exists():
+        raise Failed(f"{named} has no initdb; name the bin folder of a PostgreSQL installation")
+    return Path(named).resolve()
+
+
+def from_conda_forge(version: str) -> Path:
+    """Installs a major version unless that was done before; returns the folder of its programs."""
+    prefix = _reachable(HOME / "postgres-versions") / version
+    if not (prefix / "complete").exists():
+        if not shutil.which("micromamba"):
+            raise Failed(f"install micromamba, or name the bin folder of PostgreSQL {version}: POSTGRES=folder")
+        shutil.rmtree(prefix, ignore_errors=True)
+        create = ["micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge"]
+        with step(f"Installing PostgreSQL {version} from conda-forge"):
+            run_logged([*create, f"postgresql={version}"], HOME / "logs/postgres-conda.log")
+        (prefix / "complete").touch()
+    return prefix / "bin"
 
 
 def _find():

@@ -1,0 +1,49 @@
+"""Unpacks pgbouncer from Debian 13, whatever release of Debian this machine runs. Installs nothing and needs no root."""
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from tools.stack.paths import HOME
+from tools.stack.say import Failed, run_logged, step
+
+SUITE = "trixie"
+PACKAGES = ["pgbouncer", "libc6", "libcares2", "libevent-2.1-7t64", "libssl3t64"]
+"""With the libraries that Debian 12 lacks or has too old."""
+
+KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
+ROOT = HOME / "pgbouncer"
+
+
+def pgbouncer() -> list[str]:
+    """The command that runs it with its own libraries."""
+    if not ROOT.exists():
+        with step("Downloading pgbouncer from Debian"), tempfile.TemporaryDirectory(dir=HOME) as folder:
+            _unpack(Path(folder)).rename(ROOT)
+    loader = next(ROOT.glob("usr/lib/*/ld-linux*"))
+    return [str(loader), "--library-path", str(loader.parent), str(ROOT / "usr/sbin/pgbouncer")]
+
+
+def _unpack(folder: Path) -> Path:
+    """Runs apt with sources and package lists of its own in `folder`; returns the root of the unpacked files."""
+    (folder / "lists").mkdir()
+    (folder / "sources.list").write_text(f"deb [signed-by={KEYRING}] {_mirror()} {SUITE} main\n")
+    places = {"Etc::SourceList": "sources.list", "Etc::SourceParts": "none", "State::Lists": "lists", "Cache": "."}
+    apt = ["apt-get", *(f"--option=Dir::{name}={folder / place}" for name, place in places.items())]
+    log = HOME / "logs/pgbouncer-apt.log"
+    run_logged([*apt, "update"], log)
+    run_logged([*apt, "download", *(f"{name}/{SUITE}" for name in PACKAGES)], log, cwd=folder)
+    for package in folder.glob("*.deb"):
+        run_logged(["dpkg-deb", "--extract", package, folder / "root"], log)
+    return folder / "root"
+
+
+def _mirror() -> str:
+    """The Debian mirror that this machine uses."""
+    command = ["apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)"]
+    sources = subprocess.check_output(command, text=True).split() if shutil.which("apt-get") else []
+    for source in sources:
+        if source.endswith("/debian/"):
+            return source
+    raise Failed("install pgbouncer 1.21 or later, and put it on the PATH or name it in PGBOUNCER")
