@@ -3,12 +3,12 @@
 //! Nothing connects before the first statement, so an unreachable database fails the invocation and does not
 //! crash the sandbox. The server enforces the limits on statements, locks and idle transactions, also while
 //! this sandbox is frozen. We never cancel a statement from here: that would leave a broken connection in the
-//! pool.
+//! pool. A read-only connection is never used a second time.
 
 use std::time::Duration;
 
-use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::{PgConnection, PgPool, Row};
 
 use crate::Error;
 
@@ -16,7 +16,7 @@ use crate::Error;
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Below the 350 s after which network paths silently drop an idle flow.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(4);
-/// Connections are replaced regularly, so that a fail-over or a new password is noticed.
+/// Connections are replaced regularly, so that a new address or password is noticed.
 const MAX_LIFETIME: Duration = Duration::from_mins(9);
 /// Limits that the server enforces for each session.
 pub(crate) const SESSION: [(&str, &str); 4] = [
@@ -62,6 +62,19 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
         .acquire_timeout(ACQUIRE_TIMEOUT)
         .idle_timeout(IDLE_TIMEOUT)
         .max_lifetime(MAX_LIFETIME)
-        .test_before_acquire(true)
+        // The check replaces the ping: it finds a dead connection too, in the same one round trip.
+        .test_before_acquire(false)
+        .before_acquire(|connection, _| Box::pin(is_writable(connection)))
         .connect_lazy_with(options)
+}
+
+/// During a failover the database's name may still lead to the old writer, which is now a reader. Only a new
+/// connection looks the name up again. That one is used unchecked, so reads go on while there is no writer.
+async fn is_writable(connection: &mut PgConnection) -> sqlx::Result<bool> {
+    let row = sqlx::raw_sql("show transaction_read_only").fetch_one(connection).await?;
+    let writable = row.try_get::<&str, _>(0)? == "off";
+    if !writable {
+        tracing::warn!("closing a read-only database connection");
+    }
+    Ok(writable)
 }
