@@ -28,7 +28,11 @@ impl State {
             return ("400 Bad Request", refusal.to_string());
         }
         self.reads += 1;
-        ("200 OK", json!({ "ARN": ARN, "SecretString": self.secret }).to_string())
+        let response = json!({
+            "ARN": ARN, "Name": "database", "SecretString": self.secret, "CreatedDate": 1_700_000_000.5,
+            "VersionId": "00000000-0000-4000-8000-000000000000", "VersionStages": ["AWSCURRENT"],
+        });
+        ("200 OK", response.to_string())
     }
 }
 

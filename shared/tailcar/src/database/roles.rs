@@ -1,4 +1,4 @@
-//! Database rights: a role for each component, created by the migrations, and users that log in with them.
+//! Database rights: a role for each component, created by the migrator, and users that log in with them.
 //!
 //! Roles belong to the whole server, rights to one database. A login user is a member of one role and adds
 //! only session limits, so that they apply behind a pooler too. Existing users are not changed: somebody may
@@ -62,6 +62,11 @@ pub async fn create_logins(db: &PgPool) -> Result<(), Error> {
                 exception
                     -- The migrator of another database makes the same one at this moment.
                     when duplicate_object or unique_violation then null;
+                    -- From PostgreSQL 16 on, createrole is not enough to grant a role that somebody else created.
+                    when insufficient_privilege then
+                        raise insufficient_privilege using message = format(
+                            '%s: for IAM logins the migrator needs the secret of the master user. '
+                            'Do not grant rds_iam to %I, whose password would stop working', sqlerrm, current_user);
                 end;
             end loop;
         end

@@ -2,6 +2,7 @@
 
 use aws_config::SdkConfig;
 use serde::Deserialize;
+use serde_json::Value;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 use super::settings::Access;
@@ -12,7 +13,9 @@ use crate::fault::FaultPoint;
 pub enum SecretError {
     #[error("Secrets Manager did not return {0}")]
     Refused(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("{0} is not JSON with the strings username and password")]
+    #[error(
+        "{0} is not JSON with the strings username and password, or its port is not a number from 1 to 65535"
+    )]
     Shape(String),
     #[error("neither {0} nor DATABASE_HOST says where the database is")]
     NoHost(String),
@@ -24,7 +27,8 @@ struct Secret {
     username: String,
     password: String,
     host: Option<String>,
-    port: Option<u16>,
+    /// A number, or text: the key/value editor of the console stores nothing else.
+    port: Option<Value>,
     dbname: Option<String>,
     /// `disable` for a server without TLS. Otherwise its certificate is verified.
     sslmode: Option<String>,
@@ -50,11 +54,16 @@ pub(super) async fn read(
     let text = answer.secret_string().unwrap_or_default();
     // Not kept as a source: serde's error may quote the secret.
     let secret: Secret = serde_json::from_str(text).map_err(|_| SecretError::Shape(arn.clone()))?;
-    let host = host.clone().or(secret.host).ok_or_else(|| SecretError::NoHost(arn.clone()))?;
+    let host = host
+        .clone()
+        .or(secret.host)
+        .filter(|host| !host.is_empty())
+        .ok_or_else(|| SecretError::NoHost(arn.clone()))?;
     let options = options.username(&secret.username).password(&secret.password).host(&host);
-    let options = match port.or(secret.port) {
-        Some(port) => options.port(port),
-        None => options,
+    let options = match (port, &secret.port) {
+        (Some(port), _) => options.port(*port),
+        (None, Some(port)) => options.port(parse_port(port).ok_or_else(|| SecretError::Shape(arn.clone()))?),
+        (None, None) => options,
     };
     let options = match (secret.sslmode.as_deref(), secret.sslrootcert) {
         (Some("disable"), _) => options.ssl_mode(PgSslMode::Disable),
@@ -65,4 +74,12 @@ pub(super) async fn read(
         Some(name) => options.database(name),
         None => options,
     })
+}
+
+fn parse_port(value: &Value) -> Option<u16> {
+    let port = match value {
+        Value::String(text) => text.trim().parse().ok()?,
+        other => other.as_u64()?.try_into().ok()?,
+    };
+    (port != 0).then_some(port)
 }
