@@ -176,7 +176,7 @@ async fn schema_that_is_too_old_is_refused_by_name_and_a_newer_one_is_not(db: Pg
     tailcar::database::migrate::migrate(&db).await.unwrap();
     tailcar::database::migrate::require(&db).await.unwrap();
 
-    sqlx::query("delete from _sqlx_migrations where version > 1").execute(&db).await.unwrap();
+    sqlx::query("delete from _sqlx_migrations where version = 2").execute(&db).await.unwrap();
     let refusal = tailcar::database::migrate::require(&db).await.unwrap_err().to_string();
     assert!(refusal.contains("the database has 0001 base"), "{refusal}");
 

@@ -5,9 +5,11 @@
 //! on the newer schema; every migration must allow that. Migrations run one at a time under a session lock,
 //! so never through a transaction pooler.
 
-use sqlx::migrate::{Migrate, MigrateError, Migration, Migrator};
+use sqlx::migrate::{Migration, Migrator};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 
+use super::permissions;
+use super::session::Session;
 use crate::Error;
 use crate::fault::FaultPoint;
 
@@ -23,7 +25,7 @@ const UNDEFINED_DATABASE: &str = "3D000";
 const ALWAYS_THERE: &str = "postgres";
 
 /// Applies missing migrations and returns them, oldest first, as `number description`. Creates the database if
-/// there is none of its name.
+/// there is none of its name, and restores the roles, permissions and indexes that it has lost.
 ///
 /// # Errors
 ///
@@ -31,7 +33,19 @@ const ALWAYS_THERE: &str = "postgres";
 /// those before it stay applied. [`Error::Database`]: no connection.
 pub async fn migrate(db: &PgPool) -> Result<Vec<String>, Error> {
     create_database(db).await?;
-    run(db, migrator(), RECORD).await
+    let migrator = migrator();
+    let mut session = Session::open(db).await?;
+    let applied = async {
+        session.lock().await?;
+        let pending = session.pending(&migrator, RECORD).await?;
+        permissions::create_roles(&mut session.connection).await?;
+        session.apply(&pending, RECORD).await?;
+        permissions::restore(&mut session.connection, RECORD).await?;
+        session.repair_indexes(&migrator).await?;
+        Ok(pending.into_iter().map(name).collect())
+    }
+    .await;
+    session.close(applied).await
 }
 
 async fn create_database(db: &PgPool) -> Result<(), Error> {
@@ -53,17 +67,15 @@ async fn create_database(db: &PgPool) -> Result<(), Error> {
 /// Run it after [`migrate`], so that they may refer to the protocol's tables. Their numbers are free, but a
 /// database holds only one pipeline and so one such set.
 pub async fn migrate_own(db: &PgPool, own: &Migrator) -> Result<Vec<String>, Error> {
-    run(db, Migrator::with_migrations(own.iter().cloned().collect()), OWN_RECORD).await
-}
-
-async fn run(db: &PgPool, mut migrator: Migrator, record: &'static str) -> Result<Vec<String>, Error> {
-    migrator.set_ignore_missing(true);
-    migrator.dangerous_set_table_name(record);
-    // Not returned to the pool: closing the connection releases the session lock, whatever happened.
-    let mut connection = db.acquire().await?.detach();
-    let applied = apply(&mut connection, &migrator, record).await;
-    connection.close().await?;
-    applied.map_err(Error::Migration)
+    let mut session = Session::open(db).await?;
+    let applied = async {
+        session.lock().await?;
+        let pending = session.pending(own, OWN_RECORD).await?;
+        session.apply(&pending, OWN_RECORD).await?;
+        Ok(pending.into_iter().map(name).collect())
+    }
+    .await;
+    session.close(applied).await
 }
 
 fn migrator() -> Migrator {
@@ -87,10 +99,12 @@ pub async fn require(db: &PgPool) -> Result<(), Error> {
     let applied = applied(db).await?;
     let is_missing =
         |migration: &&Migration| applied.iter().all(|(version, _)| *version != migration.version);
-    let Some(needed) = migrator().iter().find(is_missing).map(name) else { return Ok(()) };
-    let there =
-        applied.last().map_or("none".to_owned(), |(version, description)| named(*version, description));
-    Err(Error::SchemaTooOld { needed, there })
+    let migrator = migrator();
+    let Some(needed) = migrator.iter().find(is_missing) else { return Ok(()) };
+    // Not the highest number: the market's are above those of newer base migrations.
+    let before = applied.iter().rfind(|(version, _)| *version < needed.version);
+    let there = before.map_or("none".to_owned(), |(version, description)| named(*version, description));
+    Err(Error::SchemaTooOld { needed: name(needed), there })
 }
 
 /// Number and description of each migration that was applied, oldest first.
@@ -121,24 +135,4 @@ fn name(migration: &Migration) -> String {
 
 fn named(version: i64, description: &str) -> String {
     format!("{version:04} {description}")
-}
-
-async fn apply(
-    connection: &mut PgConnection,
-    migrator: &Migrator,
-    record: &str,
-) -> Result<Vec<String>, MigrateError> {
-    // An index on a big table may take longer than the statement timeout of the functions.
-    sqlx::query!("-- migrate\nset statement_timeout = 0").execute(&mut *connection).await?;
-    // Another migrator may hold this lock for as long as its migrations take.
-    sqlx::raw_sql("set lock_timeout = 0").execute(&mut *connection).await?;
-    connection.lock().await?;
-    sqlx::raw_sql("reset lock_timeout").execute(&mut *connection).await?;
-    connection.ensure_migrations_table(record).await?;
-    let before = connection.list_applied_migrations(record).await?;
-    migrator.run_direct(None, &mut *connection, false).await?;
-
-    let is_new = |version| before.iter().all(|applied| applied.version != version);
-    let missing = migrator.iter().filter(|migration| is_new(migration.version));
-    Ok(missing.map(name).collect())
 }

@@ -5,10 +5,13 @@
 //! does not crash the init. Before each event [`Postgres::ready`] renews the login: an IAM token each time
 //! (signing one needs no call), a secret when it was refused or is too old. The schema is checked once.
 
+mod index_build;
 pub mod migrate;
+mod permissions;
 pub mod pool;
 pub mod roles;
 mod secret;
+mod session;
 pub mod settings;
 mod token;
 

@@ -38,9 +38,9 @@ pub enum Error {
         "the schema is too old: this release needs migration {needed}, the database has {there}; run the migrator"
     )]
     SchemaTooOld {
-        /// The newest migration of this release.
+        /// The first migration that is missing.
         needed: String,
-        /// The newest migration that was applied.
+        /// The applied migration before it.
         there: String,
     },
     #[error(

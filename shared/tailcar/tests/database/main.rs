@@ -1,16 +1,35 @@
 //! How functions connect to the database: which logins and servers are accepted, and what happens with an old
-//! schema.
+//! schema, a failover or a restore.
 //!
 //! The tests with TLS and secrets need a server with TLS and passwords: `make database-tls`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+mod failover;
+mod index_builds;
+mod logins;
+mod restore;
 mod secret;
+mod secret_format;
+mod server;
 
 use aws_config::{BehaviorVersion, SdkConfig};
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::settings::{Access, Database, Pooler, Tls};
 use tailcar::database::{Error, Postgres};
+
+async fn execute(db: &PgPool, statements: &str) {
+    sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
+}
+
+async fn texts(db: &PgPool, query: &'static str) -> Vec<String> {
+    sqlx::query_scalar(query).fetch_all(db).await.unwrap()
+}
+
+/// Migrates an empty database as the first release did.
+async fn first_release(db: &PgPool) {
+    sqlx::migrate!("../../migrations").run_to(2, db).await.unwrap();
+}
 
 fn settings(url: String, tls: Tls) -> Database {
     Database { access: Access::Url(url), connections_max: 1, tls, pooler: Pooler::None }

@@ -8,6 +8,7 @@ mod claim_answers;
 mod enqueuing;
 mod enqueuing_by_sql;
 mod identities;
+mod indexes;
 mod migrations;
 mod other_transitions;
 mod publishing;

@@ -1,0 +1,74 @@
+//! Migrations that say `create index concurrently`.
+//!
+//! Such a build runs outside a transaction. If it is interrupted it leaves an invalid index, which no query
+//! uses and which `if not exists` takes for finished. Only the index that a migration names is repaired:
+//! any other invalid one may be a build of somebody else's that is still running.
+
+use sqlx::migrate::Migration;
+use sqlx::{AssertSqlSafe, PgConnection};
+
+/// What earlier attempts at a build have left. The names are quoted by PostgreSQL.
+pub(super) struct IndexBuild {
+    /// The index, if it exists and is invalid.
+    invalid: Option<String>,
+    /// Its copies from an interrupted `reindex`.
+    copies: Vec<String>,
+}
+
+impl IndexBuild {
+    /// `None` if `migration` is no concurrent build.
+    pub async fn of(connection: &mut PgConnection, migration: &Migration) -> sqlx::Result<Option<Self>> {
+        if !migration.no_tx {
+            return Ok(None);
+        }
+        sqlx::query_as!(
+            Self,
+            r#"
+            -- index_build::of
+            with build as (
+                select (parse_ident(part[1]))[1]::name as index_name, to_regclass(part[2]) as on_table
+                  from regexp_matches(
+                           regexp_replace($1, '--[^\n]*|/\*([^*]|\*+[^*/])*\*+/', ' ', 'g'),
+                           '^\s* create \s+ (?:unique \s+)? index \s+ concurrently \s+ (?:if \s+ not \s+ exists \s+)?
+                            (?:((?:"[^"]+")+ | [\w$]+) \s+)? on \s+ (?:only \s+)? ((?:"[^"]+" | [\w$.])+)',
+                           'ix') as part
+            ), invalid as (
+                select indexrelid::regclass::text as quoted, relname <> index_name as is_copy
+                  from build
+                  join pg_index on indrelid = on_table and not indisvalid
+                  join pg_class on pg_class.oid = indexrelid
+                 where regexp_replace(relname, '_cc(new|old)\d*$', '') = index_name
+            )
+            select (select quoted from invalid where not is_copy) as invalid,
+                   array(select quoted from invalid where is_copy) as "copies!"
+              from build
+            "#,
+            migration.sql.as_str(),
+        )
+        .fetch_optional(connection)
+        .await
+    }
+
+    /// Makes room for a pending migration to build the index again.
+    pub async fn discard(&self, connection: &mut PgConnection) -> sqlx::Result<()> {
+        for index in self.copies.iter().chain(&self.invalid) {
+            concurrently(connection, "drop", index).await?;
+        }
+        Ok(())
+    }
+
+    /// Rebuilds the invalid index of an applied migration. Dropping it first would lose it in a crash.
+    pub async fn repair(&self, connection: &mut PgConnection) -> sqlx::Result<()> {
+        let Some(index) = &self.invalid else { return Ok(()) };
+        for copy in &self.copies {
+            concurrently(connection, "drop", copy).await?;
+        }
+        concurrently(connection, "reindex", index).await
+    }
+}
+
+async fn concurrently(connection: &mut PgConnection, command: &str, index: &str) -> sqlx::Result<()> {
+    tracing::warn!(index, command, "an interrupted build has left an invalid index");
+    let statement = format!("{command} index concurrently {index}");
+    sqlx::raw_sql(AssertSqlSafe(statement)).execute(connection).await.map(drop)
+}

@@ -1,0 +1,121 @@
+-- permissions::restore
+-- The statements that give the installation with the migration record $1 the permissions it lacks. Its roles are
+-- named $2 + component, and $3 lists them. A migration that grants or revokes something adds it to the first two lists.
+--
+-- Objects that do not exist are skipped: after a rollback this runs on the schema of a later release.
+with on_tables (component, privileges, tables, columns) as (values
+    ('collector', '{select, insert}', '{artifact}', null),
+    ('collector', '{update}', '{artifact}', '{state}'),
+    ('collector', '{select, insert}', '{collection_window}', null),
+    ('collector', '{update}', '{collection_window}', '{generation, content_digest, bar_count, artifact_key, corrected_at}'),
+    ('collector', '{select, insert}', '{job, outbox_event}', null),
+    ('inbox', '{select, insert}', '{artifact}', null),
+    ('inbox', '{update}', '{artifact}', '{state}'),
+    ('inbox', '{select, insert}', '{job, outbox_event}', null),
+    ('relay', '{select}', '{outbox_event}', null),
+    ('relay', '{update}', '{outbox_event}', '{status, published_at, attempt_count, next_attempt_at, last_error}'),
+    ('relay', '{select, insert}', '{lane}', null),
+    ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error}'),
+    ('consumer', '{select, insert}', '{job}', null),
+    ('consumer', '{update}', '{job}', '{status, attempt_count, blocked_count, deferred_count, next_attempt_at, claimed_by,
+        lease_until, dead_reason, last_error, finished_at}'),
+    ('consumer', '{select, insert}', '{outbox_event}', null),
+    ('consumer', '{insert}', '{job_failure}', null),
+    ('consumer', '{select, insert}', '{artifact}', null),
+    ('consumer', '{update}', '{artifact}', '{state}'),
+    ('consumer', '{select}', '{collection_window}', null),
+    ('consumer', '{update}', '{collection_window}', '{backfilled}'),
+    ('consumer', '{select}', '{lane}', null),
+    ('consumer', '{insert}', '{lane}', '{destination, pause_count, paused_until}'),
+    ('consumer', '{update}', '{lane}', '{pause_count, paused_until}'),
+    ('dead_letter', '{select}', '{job}', null),
+    ('dead_letter', '{update}', '{job}', '{last_error}'),
+    ('dead_letter', '{select}', '{outbox_event}', null),
+    ('dead_letter', '{update}', '{outbox_event}', '{status, send_round, published_at, attempt_count, next_attempt_at,
+        dead_reason, last_error}'),
+    ('dead_letter', '{select}', '{lane}', null),
+    ('dead_letter', '{select, insert}', '{quarantined_message}', null),
+    ('dead_letter', '{update}', '{quarantined_message}', '{last_seen_at}'),
+    ('reconciler', '{select}', '{job}', null),
+    ('reconciler', '{update}', '{job}', '{last_requeued_at, requeue_count}'),
+    ('reconciler', '{select}', '{outbox_event}', null),
+    ('reconciler', '{update}', '{outbox_event}', '{status, send_round, published_at, attempt_count, next_attempt_at,
+        last_error}'),
+    ('sweeper', '{select, insert, delete}', '{artifact}', null),
+    ('sweeper', '{update}', '{artifact}', '{state, delete_at, deleted_at}'),
+    ('janitor', '{select, delete}', '{job, outbox_event}', null),
+    ('janitor', '{update}', '{job, outbox_event}', '{last_error}'),
+    ('janitor', '{select, delete}', '{quarantined_message}', null),
+    ('janitor', '{update}', '{quarantined_message}', '{detail}'),
+    ('monitor', '{select}', '{job, outbox_event, lane, collection_window, quarantined_message}', null),
+    ('operator', '{select}', '{job}', null),
+    ('operator', '{update}', '{job}', '{status, redrive_generation, attempt_count, blocked_count, deferred_count,
+        next_attempt_at, claimed_by, lease_until, dead_reason, last_error, last_requeued_at, requeue_count, dismissed_at,
+        enqueued_at, finished_at}'),
+    ('operator', '{select, insert}', '{outbox_event, operator_action}', null),
+    ('operator', '{update}', '{outbox_event}', '{redrive_generation, status, send_round, attempt_count, next_attempt_at,
+        dead_reason, last_error}'),
+    ('operator', '{select}', '{artifact, collection_window, job_failure, lane, quarantined_message}', null),
+    ('api', '{select}', '{job, job_failure, outbox_event, lane, quarantined_message, operator_action, collection_window}',
+        null),
+    -- The market.
+    ('collector', '{select, insert}', '{news_revision}', null),
+    ('inbox', '{select, insert}', '{news_revision}', null),
+    ('collector', '{select, insert, delete}', '{price_bar}', null),
+    ('consumer', '{select}', '{price_bar, news_revision}', null),
+    ('consumer', '{select, insert}', '{trading_session}', null),
+    ('consumer', '{update}', '{trading_session}', '{session_date}'),
+    ('consumer', '{select, insert, update}', '{price_trigger, news_item, mention_bucket}', null),
+    ('consumer', '{select, insert, update, delete}', '{explanation}', null),
+    ('consumer', '{select, insert}', '{news_segment, news_finding}', null),
+    ('api', '{select}', '{trading_session, price_bar, news_revision, news_item, news_segment, news_finding, mention_bucket,
+        price_trigger, explanation}', null),
+    ('consumer', '{select, insert, update, delete}', '{model_answer}', null)
+),
+-- PUBLIC may execute none of these.
+on_functions (signature, components) as (values
+    ('tailcar_enqueue(json, boolean)', '{}'),
+    ('tailcar_publish(text, text, json, text, text)', '{collector, inbox, consumer}'),
+    ('tailcar_finish_event()', '{}'),
+    ('tailcar_bury(text[], integer[], text[], text[], text)', '{relay}'),
+    ('tailcar_start_smoke(text, text[], text, integer)', '{operator}'),
+    ('tailcar_end_smoke(text, text[])', '{operator}')
+),
+record as (
+    select oid::regclass as name, relnamespace::regnamespace as schema, relacl from pg_class where oid = to_regclass($1)
+),
+functions as (
+    select pg_proc.oid::regprocedure as name, proname, proacl, components::text[],
+           -- PostgreSQL's default entry for PUBLIC leads the list. One that a user granted later follows the owner's.
+           proacl is null or proacl[1]::text like '=%' as open_by_default
+      from on_functions
+     cross join record
+      join pg_proc on pg_proc.oid = to_regprocedure(format('%s.%s', schema, signature))
+),
+wanted (role, privilege, target, acl) as (
+    select $2 || component, privilege, concat('(' || quote_ident(attname) || ') ', 'on ', pg_class.oid::regclass),
+           case when columns is null then relacl else attacl end
+      from on_tables
+     cross join unnest(privileges::text[]) as privilege
+      join pg_class on relname = any(tables::name[]) and relnamespace = (select schema from record)
+      left join pg_attribute on attrelid = pg_class.oid and attname = any(columns::name[])
+     where columns is null or attname is not null
+    union all
+    select $2 || unnest(components), 'execute', format('on function %s', name), proacl from functions
+    union all
+    select unnest($3::text[]), 'select', format('on %s', name), relacl from record
+)
+select format('grant %s %s to %I', privilege, target, role) as "statement!"
+  from wanted
+ where not exists (select from aclexplode(acl) where grantee = quote_ident(role)::regrole and lower(privilege_type) = privilege)
+union all
+select format('grant usage on schema %s to %I', schema, role)
+  from record, unnest($3::text[]) as role
+ where not has_schema_privilege(role, schema, 'usage')
+union all
+select format('revoke execute on function %s from public', name) from functions where open_by_default
+union all
+-- Only if the first migration's revokes were lost. Otherwise a user has opened the schema again on purpose.
+select format('revoke create on schema %s from public', schema)
+  from record, functions
+ where proname = 'tailcar_bury' and open_by_default and has_schema_privilege('public', schema, 'create')

@@ -1,0 +1,86 @@
+//! The pool replaces connections that cannot write, at no cost to those that can.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use sqlx::PgPool;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
+use tailcar::database::pool;
+
+use crate::{execute, texts};
+
+const WRITE: &str = "insert into lane (destination) values ('mail')";
+const BACKEND: &str = "select pg_backend_pid()::text";
+
+fn function_pool(db: &PgPool) -> PgPool {
+    pool::lazy((*db.connect_options()).clone(), 1)
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
+    let (admin, function) = (function_pool(&db), function_pool(&db));
+    let alter = format!("alter database \"{}\"", db.connect_options().get_database().unwrap());
+    execute(&admin, &format!("{alter} set default_transaction_read_only = on")).await;
+
+    let error = sqlx::query(WRITE).execute(&function).await.unwrap_err();
+    assert_eq!(error.as_database_error().unwrap().code().unwrap(), "25006");
+    assert_eq!(texts(&function, "select count(*)::text from lane").await, ["0"]);
+
+    execute(&admin, &format!("{alter} reset default_transaction_read_only")).await;
+    execute(&function, WRITE).await;
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
+    let function = function_pool(&db);
+    let first = texts(&function, BACKEND).await;
+    assert_eq!(texts(&function, BACKEND).await, first);
+
+    execute(&function, "set default_transaction_read_only = on").await;
+    let second = texts(&function, BACKEND).await;
+    assert_ne!(second, first);
+
+    execute(&db, &format!("select pg_terminate_backend({}, 60000)", second[0])).await;
+    execute(&function, WRITE).await;
+}
+
+#[sqlx::test(migrations = false)]
+async fn check_takes_no_more_round_trips_than_a_ping(db: PgPool) {
+    let pinged =
+        round_trips(&db, |options| PgPoolOptions::new().max_connections(1).connect_lazy_with(options));
+    let checked = round_trips(&db, |options| pool::lazy(options, 1));
+
+    assert_eq!(checked.await, pinged.await);
+}
+
+/// How often the server says `ReadyForQuery` while a pool of one connection runs ten statements.
+async fn round_trips(db: &PgPool, pool: impl FnOnce(PgConnectOptions) -> PgPool) -> usize {
+    let options = (*db.connect_options()).clone().ssl_mode(PgSslMode::Disable);
+    let mut server = TcpStream::connect((options.get_host(), options.get_port())).unwrap();
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let pool = pool(options.host("127.0.0.1").port(proxy.local_addr().unwrap().port()));
+    let count = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&count);
+    std::thread::spawn(move || -> std::io::Result<()> {
+        let (mut client, _) = proxy.accept()?;
+        client.set_nodelay(true)?;
+        let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
+        std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+        loop {
+            let mut head = [0; 5];
+            server.read_exact(&mut head)?;
+            let [kind, length @ ..] = head;
+            let mut body = vec![0; u32::from_be_bytes(length) as usize - length.len()];
+            server.read_exact(&mut body)?;
+            counted.fetch_add(usize::from(kind == b'Z'), Ordering::SeqCst);
+            client.write_all(&[&head[..], &body].concat())?;
+        }
+    });
+    for _ in 0..10 {
+        execute(&pool, "select 1").await;
+    }
+    pool.acquire().await.unwrap().close().await.unwrap();
+    count.load(Ordering::SeqCst)
+}

@@ -1,0 +1,163 @@
+//! Indexes are built beside writers and other migrators, and an interrupted build is repaired.
+
+use std::time::Duration;
+
+use sqlx::migrate::{Migrate, Migration, MigrationType, Migrator};
+use sqlx::{PgPool, Postgres, SqlSafeStr, Transaction};
+use tailcar::database::migrate::{migrate, migrate_own};
+use tailcar::database::pool;
+use tailcar::lambda::telemetry::Chain;
+use tokio::task::JoinHandle;
+
+use crate::{execute, first_release, texts};
+
+const INVALID: &str = "select indexrelid::regclass::text from pg_index where not indisvalid order by 1";
+/// Ten times the lock timeout of [`impatient`].
+const BUILD_WAITS: &str =
+    "query ~ 'concurrently' and wait_event = 'virtualxid' and now() - query_start > '1 s'";
+const SECOND_ASKS_FOR_LOCK: &str = "application_name = 'second' and query ~ 'advisory_lock'";
+
+fn impatient(db: &PgPool, name: &str) -> PgPool {
+    pool::lazy((*db.connect_options()).clone().application_name(name).options([("lock_timeout", "100ms")]), 1)
+}
+
+fn migrator(db: &PgPool, name: &str) -> JoinHandle<Result<Vec<String>, tailcar::Error>> {
+    let db = impatient(db, name);
+    tokio::spawn(async move { migrate(&db).await })
+}
+
+fn own(sql: &'static str) -> Migrator {
+    Migrator::with_migrations(vec![Migration::new(
+        1,
+        "own".into(),
+        MigrationType::Simple,
+        sql.into_sql_str(),
+        true,
+    )])
+}
+
+/// Waits for another session that meets `condition`, and returns its process id.
+async fn session(db: &PgPool, condition: &str) -> i32 {
+    let query = format!(
+        "select pid from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid() and {condition}"
+    );
+    let found = async {
+        loop {
+            if let Some(pid) =
+                sqlx::query_scalar(sqlx::AssertSqlSafe(&*query)).fetch_optional(db).await.unwrap()
+            {
+                break pid;
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), found).await.expect(condition)
+}
+
+/// A database of the first release, in which a transaction that writes jobs is open.
+async fn busy_database(db: &PgPool) -> Transaction<'static, Postgres> {
+    testkit::pools::empty(db).await;
+    first_release(db).await;
+    db.begin_with("begin; lock table job in row exclusive mode").await.unwrap()
+}
+
+#[sqlx::test(migrations = false)]
+async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(db: PgPool) {
+    let open = busy_database(&db).await;
+    let first = migrator(&db, "first");
+    session(&db, BUILD_WAITS).await;
+    let second = migrator(&db, "second");
+    session(&db, SECOND_ASKS_FOR_LOCK).await;
+
+    testkit::outbox::fill(&impatient(&db, "writer"), "mail", "meanwhile", 1, "{}").await.unwrap();
+    open.commit().await.unwrap();
+
+    assert_eq!(first.await.unwrap().unwrap()[0], "0003 job artifact index");
+    assert_eq!(second.await.unwrap().unwrap(), [""; 0]);
+    assert_eq!(texts(&db, INVALID).await, [""; 0]);
+}
+
+#[sqlx::test(migrations = false)]
+async fn migrator_waits_for_the_lock_of_an_earlier_release(db: PgPool) {
+    let mut earlier = db.acquire().await.unwrap();
+    earlier.lock().await.unwrap();
+
+    let second = migrator(&db, "second");
+    session(&db, &format!("{SECOND_ASKS_FOR_LOCK} and query_start - backend_start > '1 s'")).await;
+    assert!(!second.is_finished());
+
+    earlier.unlock().await.unwrap();
+    second.await.unwrap().unwrap();
+}
+
+#[sqlx::test(migrations = false)]
+async fn build_that_was_killed_is_done_again(db: PgPool) {
+    let open = busy_database(&db).await;
+    let killed = migrator(&db, "first");
+    execute(&db, &format!("select pg_terminate_backend({})", session(&db, BUILD_WAITS).await)).await;
+    killed.await.unwrap().unwrap_err();
+    open.commit().await.unwrap();
+    assert_eq!(texts(&db, INVALID).await, ["job_by_artifact"]);
+
+    migrate(&db).await.unwrap();
+
+    assert_eq!(texts(&db, INVALID).await, [""; 0]);
+    execute(&db, "select 'job_by_artifact'::regclass").await;
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
+    let index = "select 'job_by_artifact'::regclass::oid::text";
+    let before = texts(&db, index).await;
+    execute(&db, "delete from _sqlx_migrations where version = 3").await;
+
+    assert_eq!(migrate(&db).await.unwrap(), ["0003 job artifact index"]);
+    assert_eq!(texts(&db, index).await, before);
+}
+
+#[sqlx::test(migrations = false)]
+async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_left(db: PgPool) {
+    let open = busy_database(&db).await;
+    for interrupted in [
+        "create index concurrently job_by_artifact on job (artifact_key)",
+        "reindex index concurrently job_by_artifact",
+        "create index concurrently job_of_a_user on job (job_type)",
+    ] {
+        sqlx::raw_sql(interrupted).execute(&impatient(&db, "user")).await.unwrap_err();
+    }
+    open.commit().await.unwrap();
+    sqlx::migrate!("../../migrations").run(&db).await.unwrap();
+    assert_eq!(texts(&db, INVALID).await, ["job_by_artifact", "job_by_artifact_ccnew", "job_of_a_user"]);
+
+    migrate(&db).await.unwrap();
+
+    assert_eq!(texts(&db, INVALID).await, ["job_of_a_user"]);
+    execute(&db, "select 'job_by_artifact'::regclass").await;
+}
+
+#[sqlx::test(migrations = false)]
+async fn failed_build_of_a_pipeline_succeeds_once_its_cause_is_gone(db: PgPool) {
+    for sql in [
+        "create unique index concurrently Once on shop.\"Order\"(n)",
+        "-- create index concurrently a on b\r\nCREATE UNIQUE INDEX /* x */ CONCURRENTLY IF NOT EXISTS\n\
+         \"o; \"\"n\" ON ONLY Shop.\"Order\" USING btree (n);",
+    ] {
+        execute(&db, r#"create schema shop; create table shop."Order" (n) as values (1), (1)"#).await;
+        migrate_own(&db, &own(sql)).await.unwrap_err();
+        assert_eq!(texts(&db, INVALID).await.len(), 1);
+        execute(&db, r#"delete from shop."Order""#).await;
+
+        assert_eq!(migrate_own(&db, &own(sql)).await.unwrap(), ["0001 own"]);
+        assert_eq!(texts(&db, INVALID).await, [""; 0]);
+        execute(&db, "drop schema shop cascade; drop table _own_migrations").await;
+    }
+}
+
+#[sqlx::test(migrations = false)]
+async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
+    let _open = busy_database(&db).await;
+    let blocking = own("-- not: create index concurrently a on job\ncreate index a on job (job_type)");
+
+    let error = migrate_own(&impatient(&db, "first"), &blocking).await.unwrap_err();
+
+    assert!(Chain(&error).to_string().contains("lock timeout"), "{error:?}");
+}

@@ -1,0 +1,157 @@
+//! Roles and permissions survive `pg_dump` and `pg_restore` to a new server.
+
+use std::collections::BTreeSet;
+use std::process::{Command, Output};
+
+use sqlx::PgPool;
+use tailcar::database::migrate::{migrate, require};
+use tailcar::database::roles::create_logins;
+
+use crate::server::Server;
+use crate::{execute, first_release, texts};
+
+const OPEN_FUNCTIONS: &str =
+    "select proname::text from pg_proc where prosecdef and has_function_privilege('public', oid, 'execute')";
+const PUBLISH: &str = "select tailcar_publish('audit', 'hello')";
+
+/// Every permission in the schema, but the owner's.
+async fn permissions(db: &PgPool) -> BTreeSet<String> {
+    let query = "
+        select format('%s on %s to %s', privilege_type, name, grantee::regrole)
+          from (select relname::text, relnamespace, relacl from pg_class
+                union all
+                select relname || '.' || attname, relnamespace, attacl from pg_attribute join pg_class on oid = attrelid
+                union all
+                select oid::regprocedure::text, pronamespace, coalesce(proacl, acldefault('f', proowner)) from pg_proc
+                union all
+                select 'schema', oid, nspacl from pg_namespace) as object (name, schema, acl),
+               aclexplode(acl)
+         where schema = 'public'::regnamespace and grantee <> grantor";
+    texts(db, query).await.into_iter().collect()
+}
+
+async fn assert_same_permissions(one: &PgPool, other: &PgPool) {
+    let difference = &permissions(one).await ^ &permissions(other).await;
+    assert!(difference.is_empty(), "the migrations and permissions.sql differ in {difference:#?}");
+}
+
+fn shell(script: &str, old: &Server, new: &Server) -> Output {
+    let in_scratch_folder =
+        format!("folder=$(mktemp -d); trap 'rm -r \"$folder\"' EXIT; cd \"$folder\"\n{script}");
+    Command::new("bash")
+        .args(["-euo", "pipefail", "-c", &in_scratch_folder])
+        .env("PATH", format!("{}:{}", new.programs, std::env::var("PATH").unwrap()))
+        .envs([("OLD", &old.url), ("NEW", &new.url)])
+        .output()
+        .unwrap()
+}
+
+/// Copies `old` to a server that has none of its roles, and runs the migrator there once.
+async fn restore_without_roles(old: &Server, options: &str) -> Server {
+    let new = Server::start().await;
+    execute(&old.owner, PUBLISH).await;
+    let output = shell(&format!(r#"pg_dump -Fc "$OLD" | pg_restore {options} -d "$NEW""#), old, &new);
+    assert!(texts(&new.owner, OPEN_FUNCTIONS).await.contains(&"tailcar_bury".to_owned()), "{output:?}");
+
+    migrate(&new.owner).await.unwrap();
+    create_logins(&new.owner).await.unwrap();
+
+    assert_eq!(texts(&new.owner, OPEN_FUNCTIONS).await, [""; 0]);
+    let relay = new.login("tailcar_relay_login");
+    require(&relay).await.unwrap();
+    assert_eq!(texts(&relay, "select body from outbox_event").await, ["hello"]);
+    new
+}
+
+#[tokio::test]
+async fn one_run_of_the_migrator_restores_exactly_what_the_migrations_granted() {
+    let old = Server::start().await;
+    sqlx::migrate!("../../migrations").run(&old.owner).await.unwrap();
+    // The first migration leaves this trigger function open.
+    execute(&old.owner, "revoke execute on function tailcar_finish_event() from public").await;
+
+    let new = restore_without_roles(&old, "--no-privileges").await;
+
+    assert_same_permissions(&old.owner, &new.owner).await;
+}
+
+#[tokio::test]
+async fn dump_of_the_first_release_is_upgraded_on_a_server_without_its_roles() {
+    let old = Server::start().await;
+    first_release(&old.owner).await;
+
+    let new = restore_without_roles(&old, "").await;
+
+    migrate(&old.owner).await.unwrap();
+    assert_same_permissions(&old.owner, &new.owner).await;
+}
+
+#[tokio::test]
+async fn steps_of_the_manual_keep_the_rows_and_the_grants_of_users() {
+    let manual = include_str!("../../../../docs/database.md");
+    let section = manual.split("\n## ").find(|section| section.starts_with("Restore a backup\n")).unwrap();
+    let steps: String = section.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
+    let (old, new) = (Server::start().await, Server::start().await);
+    migrate(&old.owner).await.unwrap();
+    for server in [&old, &new] {
+        execute(&server.owner, "create role service login").await;
+    }
+    let own = "grant execute on function tailcar_publish to service;
+               create table receipt (); grant insert on receipt to tailcar_consumer";
+    execute(&old.owner, own).await;
+    execute(&old.login("service"), PUBLISH).await;
+
+    let output = shell(&steps, &old, &new);
+    assert!(output.status.success(), "{output:?}");
+    migrate(&new.owner).await.unwrap();
+
+    assert_same_permissions(&old.owner, &new.owner).await;
+    execute(&new.login("service"), PUBLISH).await;
+    assert_eq!(texts(&new.owner, "select body from outbox_event").await, ["hello", "hello"]);
+}
+
+#[sqlx::test(migrations = false)]
+async fn migrator_grants_what_is_missing_and_revokes_no_grant_of_a_user(db: PgPool) {
+    migrate(&db).await.unwrap();
+    let own = "grant select on job to tailcar_relay, pg_monitor;
+               grant execute on function tailcar_bury, tailcar_enqueue to public, pg_monitor;
+               grant create on schema public to public;
+               create function tailcar_of_a_user() returns int language sql security definer return 1";
+    execute(&db, own).await;
+    let before = permissions(&db).await;
+    execute(&db, "revoke all on job, _sqlx_migrations from tailcar_consumer").await;
+
+    migrate(&db).await.unwrap();
+
+    assert_eq!(permissions(&db).await, before);
+}
+
+#[sqlx::test(migrations = false)]
+async fn schema_that_a_restore_has_opened_is_closed_again(db: PgPool) {
+    migrate(&db).await.unwrap();
+    let before = permissions(&db).await;
+    // The defaults of PostgreSQL 14.
+    let lost = "grant create on schema public to public; update pg_proc set proacl = null where prosecdef";
+    execute(&db, lost).await;
+
+    migrate(&db).await.unwrap();
+
+    assert!(permissions(&db).await.is_subset(&before));
+    assert_eq!(
+        texts(&db, "select has_schema_privilege('public', 'public', 'create')::text").await,
+        ["false"]
+    );
+}
+
+#[sqlx::test(migrations = false)]
+async fn objects_that_a_later_release_dropped_are_skipped(db: PgPool) {
+    migrate(&db).await.unwrap();
+    let contract =
+        "drop table explanation; drop function tailcar_end_smoke; alter table lane drop last_error";
+    execute(&db, contract).await;
+    let before = permissions(&db).await;
+
+    migrate(&db).await.unwrap();
+
+    assert_eq!(permissions(&db).await, before);
+}

@@ -1,0 +1,80 @@
+//! Foreign keys are checked through indexes, and no index makes a claim dearer.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use tailcar::artifact::rows::{reclaim, refer};
+use tailcar::consumer::claim::claim_suspect;
+use testkit::jobs::{DESTINATION, LEASE, asked, queued_job};
+use testkit::outbox::{buffers_in, fill};
+
+/// Foreign keys for which a change of the referenced row reads unrelated rows. An index serves one if its
+/// leading columns are of the key, and are all of it, or unique here, or the other table's primary key.
+const UNINDEXED: &str = "
+    select conname::text
+      from pg_constraint as fk
+     where contype = 'f' and not exists (
+           select
+             from pg_index, generate_series(1, indnkeyatts) as n, lateral (select (indkey::int2[])[0:n - 1]) as t (prefix)
+            where indrelid = conrelid and indisvalid and prefix <@ conkey
+              and (indpred is null
+                   or pg_get_expr(indpred, indrelid) = format('(%s IS NOT NULL)', pg_get_indexdef(indexrelid, 1, true)))
+              and (prefix @> conkey
+                   or (indisunique and n = indnkeyatts)
+                   or array(select confkey[array_position(conkey, own)] from unnest(prefix) as own)
+                      @> (select conkey from pg_constraint where conrelid = fk.confrelid and contype = 'p')))
+     order by 1";
+
+async fn unindexed(db: &PgPool) -> Vec<String> {
+    sqlx::query_scalar(UNINDEXED).fetch_all(db).await.unwrap()
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn every_foreign_key_has_an_index(db: PgPool) {
+    assert_eq!(unindexed(&db).await, [""; 0]);
+
+    let useless = "drop index job_by_artifact, collection_window_by_artifact, news_revision_by_artifact;
+                   create index on job (artifact_key) where finished_at is null;
+                   create index on collection_window (artifact_state);
+                   create index on news_revision (feed, artifact_key)";
+    sqlx::raw_sql(useless).execute(&db).await.unwrap();
+    assert_eq!(
+        unindexed(&db).await,
+        ["collection_window_artifact_fkey", "job_artifact_fkey", "news_revision_artifact_fkey"]
+    );
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
+    fill(&db, "news", "history", 5_000, "{}").await.unwrap();
+    let pending = "insert into artifact (key, owner, sha256, size_bytes)
+                   select n, 'test', repeat('a', 64), 1 from generate_series(1, 20) as n;
+                   analyze job";
+    sqlx::raw_sql(pending).execute(&db).await.unwrap();
+
+    let (reclaimed, buffers) = buffers_in(&mut db.acquire().await.unwrap(), &["job"], async |db| {
+        refer(&mut *db, "1").await.unwrap();
+        reclaim(db, Duration::ZERO, 100).await.unwrap()
+    })
+    .await
+    .unwrap();
+
+    assert_eq!(reclaimed, 19);
+    assert!((1..=20 * 5).contains(&buffers), "{buffers} buffers of jobs for 20 artifacts");
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn claim_of_a_job_with_an_artifact_is_a_hot_update(db: PgPool) {
+    const HOT: &str = "select pg_stat_get_xact_tuples_hot_updated('job'::regclass)";
+    let job = asked(&db, &queued_job(&db).await).await;
+    testkit::artifacts::referenced(&db, "a").await;
+    let with_artifact = "update job set artifact_key = 'a', artifact_offset = 0, artifact_length = 1";
+    sqlx::query(with_artifact).execute(&db).await.unwrap();
+    let mut tx = db.begin().await.unwrap();
+
+    let before: i64 = sqlx::query_scalar(HOT).fetch_one(&mut *tx).await.unwrap();
+    claim_suspect(&mut *tx, DESTINATION, &job, LEASE).await.unwrap();
+    let after: i64 = sqlx::query_scalar(HOT).fetch_one(&mut *tx).await.unwrap();
+
+    assert_eq!(after - before, 1);
+}
