@@ -40,6 +40,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   DatabaseHost:
     Description: >-
       The database's endpoint, as host or host:port. Empty: the one in the secret; a secret that RDS manages has none.
+      In a VPC, a port other than 5432 has to be given here.
     Type: String
     Default: ""
     AllowedPattern: ^([A-Za-z0-9.-]+(:[0-9]+)?)?$
@@ -364,7 +365,7 @@ Resources:
               ArnLike:
                 lambda:SourceFunctionArn: !Sub arn:${AWS::Partition}:lambda:${AWS::Region}:${AWS::AccountId}:function:${AWS::StackName}-*
 
-  ReadSecret: # not the migrator, which has the right in its own role
+  ReadSecret: # the functions' secret, which the migrator tries too
     Type: AWS::IAM::ManagedPolicy
     Condition: BySecret
     Properties:
@@ -1181,6 +1182,9 @@ Resources:
           FUNCTION_TIMEOUT_SECONDS: !FindInMap [Times, !Ref Profile, MigratorTimeout]
           DATABASE_SECRET_ARN: !Ref DatabaseSecretArn # also with IAM
           DATABASE_LOGINS: !If [ByIam, iam, none] # whether it creates the other functions' users
+          FUNCTION_SECRET_ARN: !If [HasFunctionSecret, !Ref FunctionSecretArn, !Ref AWS::NoValue] # a deploy tries it
+          FUNCTION_POOLER_HOST: !If [ByPooler, !Ref PoolerHost, !Ref AWS::NoValue]
+          SECURITY_GROUP_PORT: !If [InVpc, *database-port, !Ref AWS::NoValue] # to explain a connection that times out
           DATABASE_POOLER: none # it needs a session, so it goes to the database itself
           DATABASE_HOST: !If [HasHost, !Select [0, !Split [":", !Ref DatabaseHost]], !Ref AWS::NoValue]
 
@@ -1191,6 +1195,7 @@ Resources:
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
         - !If [HasConfig, !Ref ReadConfig, !Ref AWS::NoValue]
+        - !If [BySecret, !Ref ReadSecret, !Ref AWS::NoValue]
       Policies:
         - PolicyName: migrator
           PolicyDocument:
@@ -1211,10 +1216,11 @@ Resources:
       ServiceToken: !GetAtt MigratorFunction.Arn
       ServiceTimeout: 960
       # CloudFormation invokes the migrator when one of these properties changes: other migrations (`make prepare` writes
-      # the hash), another database, users to create, or another configuration to check.
-      SchemaHash: cb1eb3c890476483
+      # the hash), another database, users to create, or another login or configuration to check.
+      SchemaHash: 94b0423427393064
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName]
       Logins: !If [ByIam, iam, none]
+      FunctionSecret: !Ref FunctionSecretArn
       Config: !Ref ConfigUri
       Needs: # what the migrator needs to reach the database, its password and CloudFormation
         - !If [OpensDatabase, !Ref DatabaseIngress, !Ref AWS::NoValue]

@@ -139,7 +139,7 @@ mod tests {
         let (access, tls, pooler) = (Access::Url(url), Tls::AsUrl, Pooler::None);
         let settings = Database { access, connections_max: 1, tls, pooler };
         let database = Postgres::new(&settings, &tailcar::lambda::aws::load().await).unwrap();
-        Migration { database: Arc::new(database), logins: false }
+        Migration { database: Arc::new(database), logins: false, function_login: None, open_port: None }
     }
 
     fn request(request_type: &str, response_url: &str) -> CloudFormationRequest {

@@ -10,6 +10,8 @@ use tailcar::lambda::telemetry::Chain;
 use tailcar::lambda::time_left::TimeLeft;
 use tracing::warn;
 
+use crate::function_login::FunctionLogin;
+
 /// Kept back to report a timeout.
 const TIME_TO_REPORT: Duration = Duration::from_secs(5);
 /// A paused database takes time to wake up, and a new permission or security group rule to take effect.
@@ -29,6 +31,12 @@ pub enum Error {
     /// A migration failed; earlier ones stay applied.
     #[error("the schema was not brought up to date")]
     Migration(#[from] tailcar::Error),
+    #[error("the functions could not log in with FunctionSecretArn")]
+    FunctionLogin(#[source] database::Error),
+    #[error(
+        "the secret names port {port}, but the stack opens only {open}: give DatabaseHost as host:{port}"
+    )]
+    PortClosed { port: u16, open: u16, source: Box<Self> },
     #[error("the migrator panicked")]
     Panicked(#[source] tokio::task::JoinError),
     /// The migrations may still finish. Call again to find out, with a longer timeout if necessary.
@@ -41,10 +49,22 @@ impl Error {
     fn is_temporary(&self) -> bool {
         match self {
             Self::Configuration(error) => matches!(error, location::ConfigError::Unreadable(..)),
-            Self::Database(database::Error::Secret(error)) => matches!(error, SecretError::Refused(..)),
-            Self::Database(database::Error::Database(error)) | Self::Migration(error) => error.is_transient(),
+            Self::Database(error) | Self::FunctionLogin(error) => match error {
+                database::Error::Secret(error) => matches!(error, SecretError::Refused(..)),
+                database::Error::Database(error) => error.is_transient(),
+                _ => false,
+            },
+            Self::Migration(error) => error.is_transient(),
+            Self::PortClosed { .. } => true,
             _ => false,
         }
+    }
+
+    fn is_connect_timeout(&self) -> bool {
+        let (Self::Database(database::Error::Database(error)) | Self::Migration(error)) = self else {
+            return false;
+        };
+        matches!(error, tailcar::Error::Database(sqlx::Error::PoolTimedOut))
     }
 }
 
@@ -52,7 +72,7 @@ impl Error {
 pub struct Migrated {
     /// Migrations that this run applied, oldest first.
     pub applied: Vec<String>,
-    /// The newest applied migration. A newer release may have applied some that this one does not know.
+    /// The highest number of an applied migration. A newer release may have applied some that this one does not know.
     pub version: i64,
 }
 
@@ -68,10 +88,15 @@ impl Migrated {
 pub struct Migration {
     pub database: Arc<Postgres>,
     pub logins: bool,
+    /// If the other functions have a secret of their own.
+    pub function_login: Option<FunctionLogin>,
+    /// In a VPC, the database port that the stack's security groups open.
+    pub open_port: Option<u16>,
 }
 
 impl Migration {
-    /// For a deploy: checks the configuration too, and retries temporary errors for two minutes.
+    /// For a deploy: checks the configuration and the functions' login too, and retries temporary errors
+    /// for two minutes.
     pub async fn run_in_deploy(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
         let begun = Instant::now();
         loop {
@@ -89,7 +114,22 @@ impl Migration {
 
     async fn check_and_run(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
         location::load().await?;
-        self.run(time_left).await
+        let migrated = self.run(time_left).await.map_err(|error| self.explain(error))?;
+        if let Some(login) = &self.function_login {
+            login.check().await.map_err(Error::FunctionLogin)?;
+        }
+        Ok(migrated)
+    }
+
+    /// Blames the port only once a connection has timed out: somebody may have opened it by hand.
+    fn explain(&self, error: Error) -> Error {
+        let port = self.database.pool().connect_options().get_port();
+        match self.open_port {
+            Some(open) if open != port && error.is_connect_timeout() => {
+                Error::PortClosed { port, open, source: Box::new(error) }
+            }
+            _ => error,
+        }
     }
 
     /// Migrates within `time_left`. Calling it again is harmless, whatever the error.
@@ -135,10 +175,58 @@ mod tests {
         sqlx::raw_sql(AssertSqlSafe(statement)).execute(db).await.unwrap();
     }
 
-    fn by_secret(manager: &SecretsManager) -> Migration {
+    fn settings() -> Database {
         let access = Access::Secret { arn: ARN.to_owned(), host: None, port: None, name: None };
-        let settings = Database { access, connections_max: 1, tls: Tls::Disable, pooler: Pooler::None };
-        Migration { database: Arc::new(Postgres::new(&settings, &manager.aws()).unwrap()), logins: false }
+        Database { access, connections_max: 1, tls: Tls::Disable, pooler: Pooler::None }
+    }
+
+    fn by_secret(manager: &SecretsManager) -> Migration {
+        let database = Arc::new(Postgres::new(&settings(), &manager.aws()).unwrap());
+        Migration { database, logins: false, function_login: None, open_port: None }
+    }
+
+    /// One attempt at a deploy, and what CloudFormation would show.
+    async fn deploy(migration: &Migration) -> Result<Migrated, String> {
+        migration.run_in_deploy(TimeLeft::lasting(ATTEMPT)).await.map_err(|error| Chain(&error).to_string())
+    }
+
+    #[sqlx::test(migrations = false)]
+    async fn deploy_fails_until_the_functions_can_log_in_with_their_secret(db: PgPool) {
+        let there = db.connect_options().get_database().unwrap().to_owned();
+        let owner = SecretsManager::with(&secret(&db, "postgres", &there));
+        let functions = SecretsManager::with(&json!({ "username": "functions", "password": "one" }));
+        let migration = |pooler| Migration {
+            function_login: Some(FunctionLogin::new(settings(), ARN.to_owned(), pooler, functions.aws())),
+            logins: true,
+            ..by_secret(&owner)
+        };
+        let direct = migration(None);
+
+        let error = deploy(&direct).await.unwrap_err();
+        assert!(error.contains("FunctionSecretArn") && error.contains("where the database is"), "{error}");
+        deploy(&migration(Some("127.0.0.1".to_owned()))).await.unwrap();
+
+        functions.put(&secret(&db, "mistyped", &there));
+        let error = deploy(&direct).await.unwrap_err();
+        assert!(error.contains("FunctionSecretArn") && error.contains("mistyped"), "{error}");
+
+        functions.put(&secret(&db, "tailcar_relay_login", &there));
+        deploy(&direct).await.unwrap();
+    }
+
+    #[sqlx::test(migrations = false)]
+    async fn port_that_only_the_secret_names_is_blamed_if_it_does_not_answer(db: PgPool) {
+        let mut secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
+        let in_vpc =
+            |secret: &Value| Migration { open_port: Some(1), ..by_secret(&SecretsManager::with(secret)) };
+        deploy(&in_vpc(&secret)).await.unwrap();
+
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = silent.local_addr().unwrap().port();
+        secret["port"] = port.into();
+
+        let error = deploy(&in_vpc(&secret)).await.unwrap_err();
+        assert!(error.contains(&format!("give DatabaseHost as host:{port}")), "{error}");
     }
 
     #[sqlx::test(migrations = false)]

@@ -75,6 +75,7 @@ class Schema(unittest.TestCase):
         changes = [
             (SECRET, {"DatabaseSecretArn": SECRET["DatabaseSecretArn"].replace("tailcar", "another")}),
             (SECRET, {**SECRET, "ConfigUri": "s3://bucket/key"}),
+            (SECRET, {**SECRET, "FunctionSecretArn": SECRET["DatabaseSecretArn"].replace("tailcar", "functions")}),
             (SECRET, {**SECRET, "DatabaseName": "another"}),
             (IAM, {**IAM, "DatabaseHost": "another"}),
             (IAM, {**IAM, "DatabaseHost": "host:5433"}),

@@ -53,6 +53,8 @@ class Network(unittest.TestCase):
                 self.assertEqual((str(let_in["FromPort"]), str(let_in["ToPort"])), (port, port))
                 self.assertEqual(let_in["SourceSecurityGroupId"], "FunctionSecurityGroup")
                 self.assertEqual({str(rule["FromPort"]) for rule in let_out}, {port, "443"})
+                migrator = properties("AWS::Lambda::Function", **given)["MigratorFunction"]
+                self.assertEqual(migrator["Environment"]["Variables"]["SECURITY_GROUP_PORT"], port)
 
     def test_migration_waits_for_the_network(self):
         needs = properties("Custom::Schema", **IN_VPC)["Schema"]["Needs"]

@@ -58,6 +58,8 @@ class Roles(unittest.TestCase):
         allowed = {name: statement["Resource"] for name, statement in reading}
         self.assertTrue(allowed.pop("CollectorRole").endswith(":secret:tailcar/*"), "the keys of providers")
         self.assertEqual(allowed, {"ReadSecret": own, "MigratorRole": owner_s})
+        self.assertEqual(environments(**ways)["MigratorFunction"]["FUNCTION_SECRET_ARN"], own)
+        self.assertIn("ReadSecret", properties("AWS::IAM::Role", **ways)["MigratorRole"]["ManagedPolicyArns"])
         for name, told in environments(**ways).items():
             with self.subTest(name):
                 self.assertEqual(told["DATABASE_SECRET_ARN"], owner_s if name == "MigratorFunction" else own)
