@@ -19,6 +19,18 @@ const REDRIVEN_MAX: usize = 1_000;
 const VICTIMS: &str = "select job_id from job where status = 'DEAD' and dead_reason <> 'STALE' \
                        and coalesce(payload ->> 'behave', 'succeed') not in ('fail', 'refuse', 'kill', 'panic') \
                        order by job_id";
+/// Shows that each way to finish was used.
+const FINISHED: [(&str, &str); 3] = [
+    (
+        "own_transactions",
+        "select count(*) from (select from subject_effect group by xmin::text having count(*) = 1) tx",
+    ),
+    (
+        "shared_transactions",
+        "select count(*) from (select from subject_effect group by xmin::text having count(*) > 1) tx",
+    ),
+    ("external_jobs", "select count(distinct job_id) from subject_call"),
+];
 
 /// Waits until everything at `site` is finished. Returns the figures and the violations.
 pub async fn close(site: Site) -> (Value, Vec<String>) {
@@ -53,6 +65,11 @@ async fn rest(site: &Site) -> Result<(Value, Vec<String>)> {
     }
     let mut figures = figures(site).await?;
     figures.insert("redriven_in_calm".to_owned(), json!(redriven));
+    if site.consumers == Consumers::Subject {
+        for (name, query) in FINISHED {
+            figures.insert(name.to_owned(), json!(site.world.count(query).await?));
+        }
+    }
     for (name, count) in verdict(site).await? {
         if count != 0 {
             broken.push(format!("{name}: {count}"));

@@ -9,7 +9,7 @@ use system_tests::Result;
 use system_tests::functions::Consumers;
 use system_tests::mapping::{Batch, Mapping};
 use system_tests::sandbox::{Handle, Sandbox};
-use system_tests::subject::DESTINATION;
+use system_tests::subject::{DESTINATION, FINISH_MODE, FINISH_MODES};
 use system_tests::turns::{self, Produced};
 use system_tests::world::{DESTINATIONS, FUNCTION_TIMEOUT, timeout_of};
 use tokio::time::Instant;
@@ -241,7 +241,9 @@ impl<'a> Process<'a> {
         if let Some(warm) = self.warm.take().filter(Sandbox::lives) {
             return Ok(warm);
         }
-        let environment = self.site.environment(&self.component, self.destination);
+        // The three consumers of test jobs have consecutive numbers, so each finishes in another way.
+        let mode = FINISH_MODES[usize::try_from(self.worker.number)? % FINISH_MODES.len()];
+        let environment = self.site.environment(&self.component, self.destination).with(FINISH_MODE, mode);
         let sandbox = self.site.world.start(&self.component, &environment).await?;
         *self.worker.handle.lock().unwrap_or_else(PoisonError::into_inner) = Some(sandbox.handle());
         Ok(sandbox)

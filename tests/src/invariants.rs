@@ -39,18 +39,19 @@ const PROTOCOL: [Invariant; 6] = [
 /// Further invariants for test jobs.
 const SUBJECT: [Invariant; 3] = [
     (
-        "every job that succeeded had its effect exactly once",
+        "every job that succeeded had its effect exactly once, or none but a call outside",
         "select count(*) from job where status = 'SUCCEEDED' \
-         and (select count(*) from subject_effect effect where effect.job_id = job.job_id) <> 1",
+         and case (select count(*) from subject_effect effect where effect.job_id = job.job_id) when 1 then false \
+             when 0 then not exists (select from subject_call call where call.job_id = job.job_id) else true end",
     ),
     (
         "no job that failed had an effect",
         "select count(*) from subject_effect effect join job using (job_id) where status <> 'SUCCEEDED'",
     ),
     (
-        "a follow-up is there exactly when its parent succeeded",
+        "a follow-up is there exactly when its parent had its effect",
         "select count(*) from (select payload ->> 'name' || '-follow-up' as name, payload ->> 'number' as number, job_id \
-           from job where payload ->> 'behave' = 'follow-up' and status = 'SUCCEEDED') as parent \
+           from job join subject_effect using (job_id) where payload ->> 'behave' = 'follow-up') as parent \
          full join (select payload ->> 'name' as name, payload ->> 'number' as number, job_id from job \
            where payload ->> 'name' like '%-follow-up') as child using (name, number) \
          where parent.job_id is null or child.job_id is null",

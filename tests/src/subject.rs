@@ -12,6 +12,10 @@ pub const ATTEMPTS_MAX: i32 = 3;
 
 pub const JOB_TYPE: JobType = JobType::new("subject").sent_to(DESTINATION).tried(ATTEMPTS_MAX);
 
+/// The variable that says how a consumer finishes its jobs: one of [`FINISH_MODES`], by default the first.
+pub const FINISH_MODE: &str = "SUBJECT_FINISH_MODE";
+pub const FINISH_MODES: [&str; 3] = ["own", "shared", "external"];
+
 pub fn job_id(name: &str, number: i64) -> JobId {
     identity(name, number).job_id()
 }
@@ -26,12 +30,13 @@ pub fn job(name: &str, number: i64, behave: &str) -> NewJob {
     NewJob::new(&JOB_TYPE, identity(name, number), payload)
 }
 
-/// Creates the tables of runs and effects. Neither prevents duplicate rows.
+/// Creates the tables of runs, effects, and calls, which stand for effects outside. None prevents duplicate rows.
 pub async fn create_tables(db: &PgPool) -> Result<()> {
     let tables = "create table subject_run (job_id text not null, attempt integer not null); \
                   create table subject_effect (job_id text not null); \
+                  create table subject_call (job_id text not null); create index on subject_call (job_id); \
                   create index on subject_run (job_id); create index on subject_effect (job_id); \
-                  grant select, insert on subject_run, subject_effect to tailcar_consumer";
+                  grant select, insert on subject_run, subject_effect, subject_call to tailcar_consumer";
     sqlx::raw_sql(tables).execute(db).await?;
     Ok(())
 }

@@ -9,7 +9,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use serde_json::Value;
 use sqlx::{PgConnection, PgPool};
 use system_tests::subject::{JOB_TYPE, job as new_job};
-use tailcar::{Failure, Handler, Job, JobType, enqueue};
+use tailcar::{ExternalHandler, Failure, FinishMode, Handler, Job, JobType, enqueue};
 
 const FOR_EVER: Duration = Duration::from_hours(1);
 
@@ -19,6 +19,7 @@ const SLOW: Duration = Duration::from_millis(300);
 pub struct Subject {
     /// Records runs.
     pub notes: PgPool,
+    pub mode: FinishMode,
 }
 
 impl Handler for Subject {
@@ -29,7 +30,15 @@ impl Handler for Subject {
         JOB_TYPE
     }
 
+    fn finish_mode(&self) -> FinishMode {
+        self.mode
+    }
+
     async fn prepare(&self, job: &Job<Value>) -> Result<(), Failure> {
+        // Without a wait, so that such jobs are ready at the same time and share a transaction for certain.
+        if matches!(text(job, "behave"), "quick" | "apply-fails") {
+            return Ok(());
+        }
         sqlx::query("insert into subject_run (job_id, attempt) values ($1, $2)")
             .bind(job.id().as_str())
             .bind(job.attempt())
@@ -60,11 +69,32 @@ impl Handler for Subject {
             .bind(job.id().as_str())
             .execute(&mut *tx)
             .await?;
+        if text(job, "behave") == "apply-fails" && job.attempt() == 1 {
+            return Err(Failure::Transient("once".into()));
+        }
         if text(job, "behave") == "follow-up" {
             let number = job.payload.get("number").and_then(Value::as_i64).unwrap_or_default();
             let name = format!("{}-follow-up", text(job, "name"));
             enqueue(tx, &[new_job(&name, number, "succeed")]).await?;
         }
+        Ok(())
+    }
+}
+
+/// The same jobs with a call outside in place of their effect.
+pub struct External(pub Subject);
+
+impl ExternalHandler for External {
+    type Payload = Value;
+
+    fn job_type(&self) -> JobType {
+        JOB_TYPE
+    }
+
+    async fn run(&self, job: &Job<Value>) -> Result<(), Failure> {
+        self.0.prepare(job).await?;
+        let call = sqlx::query("insert into subject_call (job_id) values ($1)").bind(job.id().as_str());
+        call.execute(&self.0.notes).await?;
         Ok(())
     }
 }

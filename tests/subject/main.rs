@@ -6,10 +6,11 @@
 mod handler;
 mod producer;
 
-use handler::Subject;
+use handler::{External, Subject};
+use system_tests::subject::FINISH_MODE;
 use tailcar::consumer::{ConsumerSettings, Engine, Limits, SqsQueue};
 use tailcar::database::{Postgres, pool};
-use tailcar::serve;
+use tailcar::{FinishMode, serve};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -41,6 +42,14 @@ async fn consume(
     let limits = Limits { start_time_min: std::time::Duration::from_millis(500), ..settings.limits };
     // Separate connections, so that `prepare` never holds one that a completion waits for.
     let notes = pool::lazy((*postgres.pool().connect_options()).clone(), 1);
-    let engine = Engine::new(postgres.pool().clone(), queue, Subject { notes }, limits);
-    serve::consume(postgres, &engine, settings.function_timeout).await
+    let asked = std::env::var(FINISH_MODE).unwrap_or_default();
+    let mode =
+        if asked == "shared" { FinishMode::shared_transaction() } else { FinishMode::own_transaction() };
+    let (db, handler, timeout) =
+        (postgres.pool().clone(), Subject { notes, mode }, settings.function_timeout);
+    if asked == "external" {
+        serve::consume(postgres, &Engine::new(db, queue, External(handler), limits), timeout).await
+    } else {
+        serve::consume(postgres, &Engine::new(db, queue, handler, limits), timeout).await
+    }
 }

@@ -9,7 +9,7 @@ CEILING = 64 * 10 / 0.010
 """Events a second that a queue allows with 64 calls in flight, ten events in each and 10 ms for each."""
 
 GOALS = [
-    ("take and finish / graphile_worker", 0.7, ("Tailcar, 100 at a time", "take and finish"), ("graphile_worker", "take and finish")),
+    ("take and finish / graphile_worker", 0.7, ("Tailcar, no rows, 100", "take and finish"), ("graphile_worker", "take and finish")),
     ("in bulk / graphile_worker", 0.8, ("Tailcar", "in bulk"), ("graphile_worker", "in bulk")),
     ("one by one / pgmq", 1, ("Tailcar", "one by one"), ("pgmq, 10 at a time", "one by one")),
     ("relay / pgmq, reading and archiving 10 at a time", 8, ("Tailcar", "relay"), ("pgmq, 10 at a time", "take and finish")),

@@ -9,6 +9,7 @@
 //! | commit a job with your rows | [`NewJob`], [`enqueue_one`], [`enqueue()`] |
 //! | tell others what happened | [`NewEvent`], [`publish()`] |
 //! | do the work | [`Handler`], which gets a [`Job`] and may return a [`Failure`] |
+//! | do work that writes no rows | [`ExternalHandler`] |
 //! | run the functions in Lambda | [`serve`] |
 //! | start workflows | [`workflow`], with the feature `step-functions` or `temporal` |
 //! | show people what happens | `api`, with the feature of that name |
@@ -34,7 +35,7 @@ pub mod serve;
 pub mod workflow;
 
 #[cfg(feature = "lambda")]
-pub use consumer::{Failure, Handler, Job};
+pub use consumer::{ExternalHandler, Failure, FinishMode, Handler, Isolation, Job};
 pub use fault::FaultPoint;
 pub use job::identity::sha256_hex;
 pub use job::window;

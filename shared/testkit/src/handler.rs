@@ -112,13 +112,33 @@ impl<H: Handler> HandlerKit<H> {
         jobs::state_of(&self.db, job).await
     }
 
+    /// Delivers the messages of `jobs` in one batch, as a busy queue does. Returns their states afterwards.
+    pub async fn deliver_batch(&self, jobs: &[JobId]) -> Vec<JobStatus> {
+        let mut messages = Vec::new();
+        for job in jobs {
+            self.let_time_pass(job).await;
+            messages.push((job.as_str(), self.body(job).await));
+        }
+        self.consume(&messages).await;
+        let mut states = Vec::new();
+        for job in jobs {
+            states.push(jobs::state_of(&self.db, job).await);
+        }
+        states
+    }
+
     /// Delivers the messages of all unfinished jobs of the handler's destination, until none is left or no
     /// attempt is made any more. Returns how many are left.
     pub async fn deliver_all(&self) -> usize {
+        self.deliver_all_in_batches(1).await
+    }
+
+    /// Like [`deliver_all`](Self::deliver_all), with up to `size` messages in a batch.
+    pub async fn deliver_all_in_batches(&self, size: usize) -> usize {
         let mut left = self.unfinished().await;
         loop {
-            for (job, _) in &left {
-                self.deliver(job).await;
+            for batch in left.chunks(size) {
+                self.deliver_batch(&batch.iter().map(|(job, _)| job.clone()).collect::<Vec<_>>()).await;
             }
             let still = self.unfinished().await;
             if still.is_empty() || still == left {

@@ -66,7 +66,7 @@ pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
         }
         JobStatus::Succeeded => {
             let mut tx = db.begin().await.unwrap();
-            assert_eq!(finish::complete(&mut *tx, &[&claim]).await.unwrap(), 1);
+            assert_eq!(finish::complete(&mut *tx, &[&claim]).await.unwrap().len(), 1);
             tx.commit().await.unwrap();
         }
         JobStatus::Dead => {

@@ -16,6 +16,9 @@ pub enum Case {
     RelayWithBadEvents,
     RelayForOthers,
     Consumer,
+    ConsumerSharing,
+    ConsumerFallingBack,
+    ConsumerExternal,
     ConsumerOfSuspects,
     ConsumerOutOfTime,
     Starter,
@@ -34,7 +37,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 30] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -47,6 +50,9 @@ impl Case {
         Self::RelayWithBadEvents,
         Self::RelayForOthers,
         Self::Consumer,
+        Self::ConsumerSharing,
+        Self::ConsumerFallingBack,
+        Self::ConsumerExternal,
         Self::ConsumerOfSuspects,
         Self::ConsumerOutOfTime,
         Self::Starter,
@@ -78,6 +84,9 @@ impl Case {
             Self::RelayWithBadEvents => "points: relay, events refused for ever",
             Self::RelayForOthers => "points: relay, events for others",
             Self::Consumer => "points: consumer",
+            Self::ConsumerSharing => "points: consumer, shared transaction",
+            Self::ConsumerFallingBack => "points: consumer, shared transaction failing",
+            Self::ConsumerExternal => "points: consumer, no rows written",
             Self::ConsumerOfSuspects => "points: consumer, jobs tried before",
             Self::ConsumerOutOfTime => "points: consumer, no time to start",
             Self::Starter => "points: workflow starter",
@@ -103,6 +112,9 @@ impl Case {
             | Self::ProducerAgain
             | Self::Publisher
             | Self::Consumer
+            | Self::ConsumerSharing
+            | Self::ConsumerFallingBack
+            | Self::ConsumerExternal
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime => "subject",
             Self::Starter => "starter",
@@ -127,6 +139,9 @@ impl Case {
     pub fn source(self) -> Source {
         match self {
             Self::Consumer
+            | Self::ConsumerSharing
+            | Self::ConsumerFallingBack
+            | Self::ConsumerExternal
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::Starter
@@ -138,6 +153,14 @@ impl Case {
             | Self::Explain => Source::Queue,
             Self::DeadLetter => Source::DeadLetters,
             _ => Source::Event,
+        }
+    }
+
+    pub fn finish_mode(self) -> &'static str {
+        match self {
+            Self::ConsumerSharing | Self::ConsumerFallingBack => "shared",
+            Self::ConsumerExternal => "external",
+            _ => "own",
         }
     }
 

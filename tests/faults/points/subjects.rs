@@ -106,7 +106,10 @@ impl<'a> Subjects<'a> {
     }
 
     fn environment(&self, blow: &Blow) -> Environment {
-        let mut environment = self.world.environment_for(self.case.component(), self.destination());
+        let mut environment = self
+            .world
+            .environment_for(self.case.component(), self.destination())
+            .with(subject::FINISH_MODE, self.case.finish_mode());
         if self.case == Case::RelayInTrouble {
             let urls =
                 ["news", "price", "explain"].map(|name| (name, format!("http://127.0.0.1:1/0/{name}")));

@@ -48,7 +48,7 @@ async fn balance_counts_every_job_once_where_it_stands(db: PgPool) {
     commit(&db, 0..3).await;
     publish(&db).await;
     commit(&db, 3..5).await;
-    assert_eq!(complete(&db, &[&claimed(&db, 0).await]).await.unwrap(), 1);
+    assert_eq!(complete(&db, &[&claimed(&db, 0).await]).await.unwrap().len(), 1);
     let reason = DeadReason::ArtifactMissing;
     assert_eq!(bury(&db, &claimed(&db, 1).await, &reason, "gone").await.unwrap(), ClaimEnd::Dead);
     let _held = claimed(&db, 3).await;

@@ -20,31 +20,35 @@ use self::entrant::Entrant;
 use self::queues::awa::Awa;
 use self::queues::graphile::Graphile;
 use self::queues::pgmq::Pgmq;
-use self::queues::tailcar::Tailcar;
+use self::queues::tailcar::{External, Own, Shared, Tailcar};
 
 #[tokio::main]
 async fn main() {
     let (jobs, rounds, history) = (size("JOBS", 20_000), size("ROUNDS", 5), size("HISTORY", 10_000_000));
 
-    let tailcar = Entrant::<Tailcar<10>>::new("Tailcar").await;
-    let tailcar_100 = Entrant::<Tailcar<100>>::new("Tailcar, 100 at a time").await;
+    let tailcar = Entrant::<Tailcar<Own, 10>>::new("Tailcar").await;
+    let shared = Entrant::<Tailcar<Shared, 10>>::new("Tailcar, shared").await;
+    let external = Entrant::<Tailcar<External, 10>>::new("Tailcar, no rows").await;
+    let external_100 = Entrant::<Tailcar<External, 100>>::new("Tailcar, no rows, 100").await;
     let graphile = Entrant::<Graphile>::new("graphile_worker").await;
     let pgmq = Entrant::<Pgmq<10>>::new("pgmq, 10 at a time").await;
     let pgmq_500 = Entrant::<Pgmq<500>>::new("pgmq, 500 at a time").await;
     let awa = Entrant::<Awa>::new("awa").await;
 
-    let old = Entrant::<Tailcar<10>>::new("Tailcar, beside finished jobs").await;
+    let old = Entrant::<Tailcar<Own, 10>>::new("Tailcar, beside finished jobs").await;
     history::write(&old.db, history).await;
-    let down = Entrant::<Tailcar<10>>::new("Tailcar, one destination down").await;
+    let down = Entrant::<Tailcar<Own, 10>>::new("Tailcar, one destination down").await;
     testkit::outbox::fill(&down.db, "down", "", 100_000, "{}").await.unwrap();
-    let held = Entrant::<Tailcar<10>>::new("Tailcar, old snapshot").await.under_snapshot();
+    let held = Entrant::<Tailcar<Own, 10>>::new("Tailcar, old snapshot").await.under_snapshot();
     let graphile_held = Entrant::<Graphile>::new("graphile_worker, old snapshot").await.under_snapshot();
     let pgmq_held = Entrant::<Pgmq<10>>::new("pgmq, 10 at a time, old snapshot").await.under_snapshot();
 
     for round in 0..=rounds {
         eprintln!("round {round} of {rounds}{}", if round == 0 { ", which does not count" } else { "" });
         tailcar.round(jobs).await;
-        tailcar_100.round(jobs).await;
+        shared.round(jobs).await;
+        external.round(jobs).await;
+        external_100.round(jobs).await;
         graphile.round(jobs).await;
         pgmq.round(jobs).await;
         pgmq_500.round(jobs).await;

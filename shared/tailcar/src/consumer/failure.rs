@@ -30,8 +30,8 @@ pub enum Failure {
     /// Something that all jobs of this destination need is throttled or down. The whole destination pauses,
     /// and the attempt does not count.
     Busy {
-        /// The length of the first pause, by default 2 s. Each further one doubles, up to 5 min, until a job
-        /// succeeds.
+        /// The length of the first pause: by default 2 s, at most a day. Until a job succeeds, a short pause
+        /// doubles each time, up to 5 min.
         after: Option<Duration>,
         /// What was busy, with its error.
         source: Box<dyn Error + Send + Sync>,

@@ -3,8 +3,8 @@
 //! Each end is one statement with the same guards as in [`finish`](super::finish).
 //!
 //! The claim has already counted the attempt. After a failure of the job itself [`retry`] leaves it counted;
-//! [`release`] and [`defer`] subtract it. So an attempt's number can repeat. `claimed_by` never does, so the
-//! guards still hold.
+//! [`release`], [`defer`] and [`skip`] subtract it. So an attempt's number can repeat. `claimed_by` never does,
+//! so the guards still hold.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ pub async fn release(
     if claim.blocked_count() + 1 >= BLOCKED_MAX {
         return retry(db, claim, delay, why).await;
     }
-    give_back(db, claim, delay, why, true).await
+    give_back(db, claim, delay, why, Cause::Blocked).await
 }
 
 /// Gives back a job whose handler said *later* or *busy*: RETRY after `delay`. Only the job's `max_age`
@@ -57,16 +57,29 @@ pub async fn defer(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, false).await
+    give_back(db, claim, delay, why, Cause::Deferred).await
 }
 
-/// The statement for both. `is_blocked` selects which counter rises.
+/// Gives back a job that was not started because a neighbour said *busy*: RETRY after `delay`, and nothing is
+/// counted.
+pub async fn skip(db: impl PgExecutor<'_>, claim: &Claim, delay: Duration) -> Result<ClaimEnd, Error> {
+    give_back(db, claim, delay, "not started: another job paused the destination", Cause::Skipped).await
+}
+
+/// Selects which counter rises.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Blocked,
+    Deferred,
+    Skipped,
+}
+
 async fn give_back(
     db: impl PgExecutor<'_>,
     claim: &Claim,
     delay: Duration,
     why: &str,
-    is_blocked: bool,
+    cause: Cause,
 ) -> Result<ClaimEnd, Error> {
     let wait = sqlx::query_scalar!(
         r#"
@@ -75,7 +88,7 @@ async fn give_back(
            set status          = 'RETRY',
                attempt_count   = attempt_count - 1,
                blocked_count   = blocked_count + $7::boolean::integer,
-               deferred_count  = deferred_count + (not $7)::integer,
+               deferred_count  = deferred_count + $8::boolean::integer,
                next_attempt_at = clock_timestamp() + $5,
                last_error      = $6,
                claimed_by      = null,
@@ -93,7 +106,8 @@ async fn give_back(
         claim.redrive_generation(),
         interval(delay),
         error_text(why),
-        is_blocked,
+        cause == Cause::Blocked,
+        cause == Cause::Deferred,
     )
     .fetch_optional(db)
     .fault_point("give_back::give_back")

@@ -14,8 +14,7 @@
 //! | must not | use the engine's connection pool: completions need it | call anything outside or take long: it holds row locks |
 //! | its effects | outside: **at least once** | rows: **exactly once**, committed with the job's completion |
 //!
-//! Jobs that are ready at the same time are applied in one transaction. If one of them fails, it is rolled
-//! back, and each job is applied again in a transaction of its own.
+//! Each job has a transaction of its own, unless its handler chooses another [`FinishMode`].
 //!
 //! To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every
 //! delivery, attempt and redrive of the job. If the receiver takes no key, let `apply` write a row that the
@@ -28,6 +27,7 @@ use sqlx::PgConnection;
 
 use super::failure::Failure;
 use super::job::Job;
+use super::mode::FinishMode;
 use crate::job::JobType;
 
 /// The work of one job type.
@@ -95,9 +95,14 @@ pub trait Handler: Send + Sync {
     /// enqueued; the back-off is read here at each failure.
     fn job_type(&self) -> JobType;
 
+    /// Which transaction `apply` runs in. By default its job's own, with the database's isolation level.
+    fn finish_mode(&self) -> FinishMode {
+        FinishMode::own_transaction()
+    }
+
     /// The slow work: S3, HTTP, reading. No transaction is open and no connection is held.
     ///
-    /// Set a timeout for everything it waits for: nothing else stops it before the sandbox ends. Do not use
+    /// Set a timeout for everything it waits for: it is only stopped a second before the function ends. Do not use
     /// the engine's connection pool: many `prepare`s run side by side, and the pool is only as large as the
     /// engine needs.
     fn prepare(
@@ -108,6 +113,7 @@ pub trait Handler: Send + Sync {
     /// Writes the effects, and may enqueue follow-up jobs, in the transaction that completes the job.
     ///
     /// The job's window is locked and current. Use only the database, and be quick: row locks are held.
+    /// Neither commit nor roll back, and use `SET LOCAL`, never `SET`: the next job gets the same connection.
     fn apply(
         &self,
         tx: &mut PgConnection,

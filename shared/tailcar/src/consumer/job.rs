@@ -70,11 +70,6 @@ impl<P> Job<P> {
         self.claimed.window.as_ref()
     }
 
-    /// Sorts jobs that may want the same locks.
-    pub(super) fn position(&self) -> (Option<&WindowRef>, &JobId) {
-        (self.window(), self.id())
-    }
-
     /// The trace that caused it, as an `AWSTraceHeader`. Follow-up jobs inherit it.
     pub fn trace_header(&self) -> Option<&str> {
         self.claimed.trace_header.as_deref()

@@ -11,11 +11,20 @@ use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::milliseconds;
 
+/// The longest wait that a handler can ask for: enough for a daily quota, and a limit to a wrong `Retry-After`.
+const ASKED_MAX: Duration = Duration::from_hours(24);
+
+/// The pauses for a handler that asked to wait for `after`. None is shorter.
+pub(super) fn backoff(after: Option<Duration>) -> Backoff {
+    let base = after.unwrap_or_default().clamp(Backoff::DEFAULT.base, ASKED_MAX);
+    Backoff { base, cap: base.max(Backoff::DEFAULT.cap) }
+}
+
 /// Pauses `destination`, and returns how long the pause lasts from now.
 ///
 /// The first pause lasts `backoff.base`. Until a job succeeds, each further one doubles, up to `backoff.cap`.
-/// A pause that has not ended is not changed: when all jobs of a batch say *busy*, that is one reason to
-/// wait, not ten.
+/// A pause that has not ended does not double, and only grows to last `backoff.base` from now: when all jobs
+/// of a batch say *busy*, that is one reason to wait, not ten.
 ///
 /// # Errors
 ///
@@ -29,7 +38,7 @@ pub async fn pause(db: impl PgExecutor<'_>, destination: &str, backoff: Backoff)
             on conflict (destination) do update
            set pause_count  = known.pause_count + (known.paused_until is null or known.paused_until <= now())::integer,
                paused_until = case
-                                  when known.paused_until > now() then known.paused_until
+                                  when known.paused_until > now() then greatest(known.paused_until, excluded.paused_until)
                                   else now() + make_interval(secs => least($2 * power(2, least(known.pause_count, 30)), $3))
                               end
         returning ceil(extract(epoch from paused_until - now()) * 1000)::bigint as "wait_ms!"

@@ -82,6 +82,7 @@ impl Tally {
         Line::stack()
             .field("Destination", destination)
             .field("Blocked", count("blocked"))
+            .field("Fallbacks", count("fallback"))
             .field("DatabaseMilliseconds", u64::try_from(numbers.database.as_millis()).unwrap_or(u64::MAX))
             .field("FailuresByStage", failures.collect::<serde_json::Value>())
             .count("Succeeded", count("done"))

@@ -35,10 +35,14 @@ impl<H: Handler, Q: Queue> Batch<'_, H, Q> {
         let end = async {
             match undone {
                 Undone::Blocked(why) => self.release(claim, &why).await,
+                Undone::Paused(wait) => {
+                    let skip = async || give_back::skip(&self.engine.db, claim, wait).await;
+                    self.ended(claim, "released", self.persist(skip).await)
+                }
                 Undone::Failed(stage, failure) => self.fail(claim, stage, failure).await,
                 Undone::Lost => self.ended(claim, "lost", Ok(ClaimEnd::Lost)),
                 Undone::TransactionEnded => {
-                    let why = "an apply committed or rolled back the transaction of this job: mend the handler, \
+                    let why = "its apply committed or rolled back the transaction: fix the handler, \
                                check which rows exist, then redrive or dismiss the job";
                     self.fail(claim, "apply", Failure::permanent("TRANSACTION_ENDED", why)).await
                 }
@@ -109,8 +113,7 @@ impl<H: Handler, Q: Queue> Batch<'_, H, Q> {
     /// Pauses the destination; returns how long the pause lasts.
     async fn pause(&self, after: Option<Duration>) -> Duration {
         let destination = self.engine.handler.job_type().destination;
-        let base = after.unwrap_or_default().max(Backoff::DEFAULT.base);
-        let backoff = Backoff { base, ..Backoff::DEFAULT };
+        let backoff = pause::backoff(after);
         match pause::pause(&self.engine.db, destination, backoff).await {
             Ok(pause) => {
                 let pause_s = pause.as_secs_f64();

@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::consumer::{Engine, Limits};
 use tailcar::job::JobStatus;
-use tailcar::lambda::time_left::TimeLeft;
 use tailcar::{JobId, NewJob, WindowRef};
 use testkit::Inbox;
 use testkit::inbox::{body, event};
 use testkit::jobs::{dead_reason_of, new_job, put_in_state, queued, queued_job, row, state_of};
 use testkit::windows::{first_minute, opened};
 
-use crate::script::{Act, Bench, Scripted};
+use crate::script::{Act, Bench};
 
 /// Consumes the failing job between two others, which must not be affected.
 async fn among_neighbours(db: &PgPool, failing: &JobId, act: Act) -> (Bench, bool) {
@@ -77,23 +75,6 @@ async fn permanent_failure_is_dead_for_its_reason_and_acknowledged(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 0);
 }
 
-/// Nobody knows which rows of its transaction are committed.
-#[sqlx::test(migrations = "../../migrations")]
-async fn handler_that_ends_its_transaction_makes_the_jobs_in_it_dead_and_none_runs_again(db: PgPool) {
-    for by in ["commit", "rollback", "commit; begin", "rollback; begin", "commit; begin; select 1 / 0"] {
-        let jobs = [queued_job(&db).await, queued_job(&db).await, queued_job(&db).await];
-        let bench = Bench::new(&db, &[(&jobs[1], Act::ApplyRuns(by))]).await;
-
-        let kept = bench.consume(&jobs.each_ref().map(|job| ("m", body(job, 0)))).await;
-
-        assert!(kept.is_empty(), "{by}");
-        for job in &jobs {
-            assert_eq!(dead_reason_of(&db, job).await.as_deref(), Some("TRANSACTION_ENDED"), "{by}");
-            assert!(bench.effects_of(job).await <= 1, "{by}");
-        }
-    }
-}
-
 #[sqlx::test(migrations = "../../migrations")]
 async fn subject_that_changed_is_stale_and_acknowledged(db: PgPool) {
     let id = queued_job(&db).await;
@@ -133,26 +114,6 @@ async fn job_that_can_not_be_started_in_time_is_given_back(db: PgPool) {
     assert_eq!(row(&db, &id).await["attempt_count"], 0);
     testkit::jobs::wait(&db, &id, Duration::ZERO).await;
     assert_eq!(bench.consume(&messages).await, Vec::<String>::new());
-}
-
-#[sqlx::test(migrations = "../../migrations")]
-async fn job_that_was_applied_before_time_ran_out_is_done_and_the_next_is_given_back(db: PgPool) {
-    let jobs = [queued_job(&db).await, queued_job(&db).await];
-    // Whichever is first has 5 s to begin, and leaves less than the second that the next would need.
-    let slow = jobs.each_ref().map(|job| (job, Act::ApplyRuns("select pg_sleep(5.1)")));
-    let limits = Limits { start_time_min: Duration::ZERO, ..Limits::default() };
-    let engine = Engine::new(db.clone(), Inbox::default(), Scripted::new(&db, &slow).await, limits);
-
-    let messages = event(&[("one", body(&jobs[0], 0)), ("other", body(&jobs[1], 0))]);
-    engine.consume(messages, TimeLeft::lasting(Duration::from_secs(6))).await.unwrap();
-
-    let mut ends = Vec::new();
-    for job in &jobs {
-        let row = row(&db, job).await;
-        ends.push(format!("{} {}", row["status"], row["attempt_count"]));
-    }
-    ends.sort();
-    assert_eq!(ends, [r#""RETRY" 0"#, r#""SUCCEEDED" 1"#]);
 }
 
 #[sqlx::test(migrations = "../../migrations")]
@@ -205,16 +166,43 @@ async fn job_that_is_told_later_waits_alone_for_as_long_as_its_handler_says(db: 
 #[sqlx::test(migrations = "../../migrations")]
 async fn busy_pauses_the_whole_destination(db: PgPool) {
     let id = queued_job(&db).await;
-    let (bench, kept) = among_neighbours(&db, &id, Act::Busy(Some(Duration::from_secs(100)))).await;
+    let bench = Bench::new(&db, &[(&id, Act::Busy(Some(Duration::from_secs(100))))]).await;
+    assert_eq!(bench.consume(&[("failing", body(&id, 0))]).await, ["failing"]);
     let next = queued_job(&db).await;
 
     assert_eq!(bench.consume(&[("next", body(&next, 0))]).await, ["next"]);
 
-    assert!(kept);
     assert_eq!(row(&db, &id).await["attempt_count"], 0);
     assert_eq!(state_of(&db, &next).await, JobStatus::Pending);
     for message in ["failing", "next"] {
         assert!((95..=100).contains(&bench.visibility_of(message).unwrap()), "{message}");
+    }
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn busy_stops_the_rest_of_its_batch_and_counts_nothing_against_it(db: PgPool) {
+    let jobs = [queued_job(&db).await, queued_job(&db).await, queued_job(&db).await];
+    let bench = Bench::new(&db, &[(&jobs[1], Act::Busy(None))]).await;
+
+    bench.consume(&jobs.each_ref().map(|job| (job.as_str(), body(job, 0)))).await;
+
+    assert_eq!(bench.prepared(), jobs[..2]);
+    assert_eq!(state_of(&db, &jobs[0]).await, JobStatus::Succeeded);
+    let rest = row(&db, &jobs[2]).await;
+    assert_eq!(rest["status"], "RETRY");
+    assert_eq!([&rest["attempt_count"], &rest["blocked_count"], &rest["deferred_count"]], [0, 0, 0]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn busy_obeys_a_long_retry_after_up_to_a_day(db: PgPool) {
+    for (asked, hours) in [(Duration::from_hours(1), 1), (Duration::MAX, 24)] {
+        let id = queued_job(&db).await;
+        let bench = Bench::new(&db, &[(&id, Act::Busy(Some(asked)))]).await;
+
+        bench.consume(&[("m", body(&id, 0))]).await;
+
+        let paused = "delete from lane returning round(extract(epoch from paused_until - now()) / 3600)::int";
+        assert_eq!(sqlx::query_scalar::<_, i32>(paused).fetch_one(&db).await.unwrap(), hours);
     }
 }
 

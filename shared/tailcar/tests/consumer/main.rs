@@ -4,7 +4,12 @@
 
 mod batches;
 mod dispositions;
+mod external;
 mod failures;
+mod isolation;
 mod lost_claims;
 mod script;
+mod sharing;
+mod slow_jobs;
 mod smoke;
+mod statements;

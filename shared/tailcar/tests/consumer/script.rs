@@ -27,8 +27,6 @@ pub enum Act {
     ApplyFails,
     ApplyIsStale,
     ApplyPanics,
-    /// It also runs this statement.
-    ApplyRuns(&'static str),
     /// Its effect violates a constraint.
     ApplyIsRefused,
     /// Its effect violates a constraint that is only checked at the commit.
@@ -53,20 +51,9 @@ pub struct Item {
     revision: String,
 }
 
-/// A row in this table ends the connection when its transaction commits, and not when its constraints are checked.
-const BROKEN_COMMIT: &str = "
-    create table if not exists broken_commit (id integer);
-    create or replace function end_connection() returns trigger language plpgsql as $$
-    begin
-        if current_query() ilike 'commit%' then
-            perform pg_terminate_backend(pg_backend_pid());
-            perform pg_sleep(1);
-        end if;
-        return null;
-    end $$;
-    drop trigger if exists broken_commit on broken_commit;
-    create constraint trigger broken_commit after insert on broken_commit
-        deferrable initially deferred for each row execute function end_connection();";
+/// A commit reads the cursors that outlive it.
+const BREAK_COMMIT: &str =
+    "declare last_words cursor with hold for select pg_terminate_backend(pg_backend_pid()), pg_sleep(1)";
 
 /// A job that is not in the script has its effect and nothing else.
 pub struct Scripted {
@@ -86,7 +73,6 @@ impl Scripted {
         .execute(db)
         .await
         .unwrap();
-        sqlx::raw_sql(BROKEN_COMMIT).execute(db).await.unwrap();
         let script = script.iter().map(|(id, act)| ((*id).clone(), act.clone())).collect();
         Self { db: db.clone(), script, prepared: Mutex::default(), leases: Mutex::default() }
     }
@@ -143,10 +129,6 @@ impl Handler for Scripted {
             Some(Act::ApplyFails) => Err(Failure::Transient("not now".into())),
             Some(Act::ApplyIsStale) => Err(Failure::Stale),
             Some(Act::ApplyPanics) => panic!("apply fell over"),
-            Some(Act::ApplyRuns(statement)) => {
-                sqlx::raw_sql(*statement).execute(tx).await?;
-                Ok(())
-            }
             Some(Act::Meets(code)) => {
                 let statement = format!("do $$ begin raise exception 'met' using errcode = '{code}'; end $$");
                 sqlx::raw_sql(sqlx::AssertSqlSafe(statement)).execute(tx).await?;
@@ -157,7 +139,7 @@ impl Handler for Scripted {
                 Ok(())
             }
             Some(Act::CommitFails) => {
-                sqlx::query("insert into broken_commit values (1)").execute(tx).await?;
+                sqlx::raw_sql(BREAK_COMMIT).execute(tx).await?;
                 Ok(())
             }
             Some(Act::BreaksAConstraint) => {

@@ -54,6 +54,8 @@ pub enum Operation {
     Defer(usize),
     /// The handler says *busy*.
     Pause(usize),
+    /// A neighbour has said *busy*.
+    Skip(usize),
     Bury(usize),
     /// Messages reach the dead-letter queue and are decided.
     DeadLetter(Vec<usize>),
@@ -144,9 +146,9 @@ fn operation() -> impl Strategy<Value = Operation> {
 
 /// How a handler's run ends.
 fn consumer_end() -> impl Strategy<Value = Operation> {
-    use Operation::{Bury, Complete, Defer, Pause, Release, Retry};
+    use Operation::{Bury, Complete, Defer, Pause, Release, Retry, Skip};
     let ends: Vec<fn(usize) -> Operation> =
-        vec![Complete, Complete, Retry, Retry, Release, Defer, Pause, Bury];
+        vec![Complete, Complete, Retry, Retry, Release, Defer, Pause, Skip, Bury];
     (select(ends), 0..4_usize).prop_map(|(end, claim)| end(claim))
 }
 

@@ -65,9 +65,9 @@ async fn former_claim_of_the_same_attempt_moves_nothing(db: PgPool) {
     let present = claim(&db, &id).await;
     assert_eq!(former.attempt_count(), present.attempt_count());
 
-    assert_eq!(finish::complete(&db, &[&former]).await.unwrap(), 0);
+    assert_eq!(finish::complete(&db, &[&former]).await.unwrap().len(), 0);
     assert_eq!(give_back::release(&db, &former, NOW, "no time").await.unwrap(), ClaimEnd::Lost);
-    assert_eq!(finish::complete(&db, &[&present]).await.unwrap(), 1);
+    assert_eq!(finish::complete(&db, &[&present]).await.unwrap().len(), 1);
 }
 
 /// A neighbour that kills the process would use up the attempt before the job has run.
@@ -113,9 +113,18 @@ async fn each_pause_is_twice_as_long_until_a_job_succeeds(db: PgPool) {
     assert_eq!([minutes().await, minutes().await, minutes().await, minutes().await], [1, 2, 4, 5]);
 
     let id = queued_job(&db).await;
-    assert_eq!(finish::complete(&db, &[&claim(&db, &id).await]).await.unwrap(), 1);
+    assert_eq!(finish::complete(&db, &[&claim(&db, &id).await]).await.unwrap().len(), 1);
 
     assert_eq!(minutes().await, 1);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn pause_lasts_for_the_longest_wait_that_was_asked_for(db: PgPool) {
+    let minutes = async |asked| {
+        let wait = Duration::from_mins(asked);
+        (pause::pause(&db, DESTINATION, Backoff { base: wait, cap: wait }).await.unwrap().as_secs() + 30) / 60
+    };
+    assert_eq!([minutes(1).await, minutes(60).await, minutes(1).await], [1, 60, 60]);
 }
 
 #[sqlx::test(migrations = "../../migrations")]
@@ -127,7 +136,7 @@ async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool
         pause::pause(&db, DESTINATION, Backoff::DEFAULT).await.unwrap();
     }
 
-    assert_eq!(finish::complete(&db, &[&claim]).await.unwrap(), 1);
+    assert_eq!(finish::complete(&db, &[&claim]).await.unwrap().len(), 1);
 
     assert_eq!(answer(&db, &queued_job(&db).await).await, Answer::Early);
     end_pause(&db).await;

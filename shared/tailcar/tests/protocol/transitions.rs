@@ -40,7 +40,7 @@ impl Leave {
     async fn make(self, db: &PgPool, claim: &Claim) -> bool {
         let delay = Duration::from_secs(2);
         let retried = match self {
-            Self::Complete => return finish::complete(db, &[claim]).await.unwrap() == 1,
+            Self::Complete => return finish::complete(db, &[claim]).await.unwrap().len() == 1,
             Self::Bury => give_back::bury(db, claim, &DeadReason::Handler("UNREADABLE"), "why").await,
             Self::Retry => give_back::retry(db, claim, delay, "why").await,
             Self::Release => give_back::release(db, claim, delay, "why").await,
@@ -145,8 +145,8 @@ async fn complete_after_lease_was_taken_over_changes_nothing(db: PgPool) {
     let fresh = claimed(&db, &id).await.claim;
     assert_eq!(fresh.attempt_count(), 2);
 
-    assert_eq!(finish::complete(&db, &[&stale]).await.unwrap(), 0);
-    assert_eq!(finish::complete(&db, &[&fresh]).await.unwrap(), 1);
+    assert_eq!(finish::complete(&db, &[&stale]).await.unwrap().len(), 0);
+    assert_eq!(finish::complete(&db, &[&fresh]).await.unwrap().len(), 1);
 }
 
 #[sqlx::test(migrations = "../../migrations")]
@@ -155,7 +155,7 @@ async fn lease_that_ran_out_without_a_successor_still_completes(db: PgPool) {
     let claim = claimed(&db, &id).await.claim;
     end_lease(&db, &id).await;
 
-    assert_eq!(finish::complete(&db, &[&claim]).await.unwrap(), 1);
+    assert_eq!(finish::complete(&db, &[&claim]).await.unwrap().len(), 1);
 }
 
 #[sqlx::test(migrations = "../../migrations")]

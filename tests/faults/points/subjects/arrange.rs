@@ -65,6 +65,14 @@ impl Subjects<'_> {
                 self.commit(&behaviours).await?;
                 functions.relay().await.map(drop)
             }
+            Case::ConsumerSharing | Case::ConsumerExternal => {
+                self.commit(&["quick"; 3]).await?;
+                functions.relay().await.map(drop)
+            }
+            Case::ConsumerFallingBack => {
+                self.commit(&["apply-fails"; 2]).await?;
+                functions.relay().await.map(drop)
+            }
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;
                 self.run("update job set attempt_count = 1, status = 'RETRY' where status = 'PENDING'")

@@ -10,7 +10,7 @@ use sqlx::{PgConnection, PgPool};
 use tailcar::consumer::{Engine, Limits};
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::relay::{Relay, Settings};
-use tailcar::{Failure, Handler, Job, JobType, NewJob, enqueue, enqueue_one};
+use tailcar::{ExternalHandler, Failure, FinishMode, Handler, Job, JobType, NewJob, enqueue, enqueue_one};
 use testkit::{Inbox, inbox, outbox};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -29,19 +29,43 @@ const ORDERED: [&str; 3] = ["explain.fifo", "news.fifo", "price.fifo"];
 const LONG: Duration = Duration::from_mins(10);
 
 /// Tailcar whose functions get up to `BATCH` messages at once.
-pub struct Tailcar<const BATCH: usize> {
+pub struct Tailcar<H, const BATCH: usize> {
     db: PgPool,
-    engine: Engine<Nothing, Inbox>,
+    engine: Engine<H, Inbox>,
 }
 
-struct Nothing;
+/// Does nothing, and says that it writes no rows.
+#[derive(Default)]
+pub struct External;
 
-impl Handler for Nothing {
+impl ExternalHandler for External {
+    type Payload = Value;
+
+    fn job_type(&self) -> JobType {
+        SMALL
+    }
+
+    async fn run(&self, _: &Job<Value>) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// Does nothing, in a transaction.
+#[derive(Default)]
+pub struct InTransaction<const SHARED: bool>;
+pub type Own = InTransaction<false>;
+pub type Shared = InTransaction<true>;
+
+impl<const SHARED: bool> Handler for InTransaction<SHARED> {
     type Payload = Value;
     type Prepared = ();
 
     fn job_type(&self) -> JobType {
         SMALL
+    }
+
+    fn finish_mode(&self) -> FinishMode {
+        if SHARED { FinishMode::shared_transaction() } else { FinishMode::own_transaction() }
     }
 
     async fn prepare(&self, _: &Job<Value>) -> Result<(), Failure> {
@@ -53,7 +77,7 @@ impl Handler for Nothing {
     }
 }
 
-impl<const BATCH: usize> Tailcar<BATCH> {
+impl<H: Handler + Default + 'static, const BATCH: usize> Tailcar<H, BATCH> {
     /// Its relay always knows a queue that is down. Only some entrants have events for it.
     fn relay(&self, lanes: &[&str], linger: Duration, queue: MemoryQueue) -> Relay<MemoryQueue> {
         let queues = lanes.iter().chain([&DOWN]).map(|&lane| (lane.to_owned(), lane.to_owned())).collect();
@@ -147,7 +171,7 @@ impl From<Small> for NewJob {
     }
 }
 
-impl<const BATCH: usize> Queue for Tailcar<BATCH> {
+impl<H: Handler + Default + 'static, const BATCH: usize> Queue for Tailcar<H, BATCH> {
     const OPEN: &'static str = "
         select (select count(*) from job where destination = 'small' and finished_at is null)
              + (select count(*) from job where dead_reason is not null)";
@@ -156,7 +180,7 @@ impl<const BATCH: usize> Queue for Tailcar<BATCH> {
         tailcar::database::migrate::migrate(&db).await.unwrap();
         let options = tailcar::database::pool::with_limits((*db.connect_options()).clone());
         let db = tailcar::database::pool::lazy(options, 20);
-        let engine = Engine::new(db.clone(), Inbox::default(), Nothing, Limits::default());
+        let engine = Engine::new(db.clone(), Inbox::default(), H::default(), Limits::default());
         Self { db, engine }
     }
 

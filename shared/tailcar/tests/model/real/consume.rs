@@ -99,7 +99,7 @@ impl Real {
             let buried = give_back::bury(&mut *connection, claim, &DeadReason::Stale, "why").await;
             return ended(buried.unwrap() == ClaimEnd::Dead);
         }
-        let completed = finish::complete(&mut *tx, &[claim]).await.unwrap();
+        let completed = finish::complete(&mut *tx, &[claim]).await.unwrap().len();
         match completed {
             1 => tx.commit().await.unwrap(),
             _ => tx.rollback().await.unwrap(),
@@ -126,6 +126,11 @@ impl Real {
         Outcome::Ended(given_back(
             give_back::defer(&self.db, claim, hours(RETRY_DELAY), "why").await.unwrap(),
         ))
+    }
+
+    pub(super) async fn skip(&self, number: usize) -> Outcome {
+        let Some(claim) = self.claim(number) else { return Outcome::Nothing };
+        Outcome::Ended(given_back(give_back::skip(&self.db, claim, hours(RETRY_DELAY)).await.unwrap()))
     }
 
     pub(super) async fn pause(&self, number: usize) -> Outcome {

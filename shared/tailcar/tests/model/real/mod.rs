@@ -89,6 +89,7 @@ impl Real {
             Operation::Retry(claim) => self.retry(*claim).await,
             Operation::Release(claim) => self.release(*claim).await,
             Operation::Defer(claim) => self.defer(*claim).await,
+            Operation::Skip(claim) => self.skip(*claim).await,
             Operation::Pause(claim) => self.pause(*claim).await,
             Operation::Bury(claim) => self.bury(*claim).await,
             Operation::DeadLetter(messages) => self.dead_letter(&world.distinct_messages(messages)).await,

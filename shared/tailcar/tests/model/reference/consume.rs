@@ -216,12 +216,24 @@ impl Reference {
         }
     }
 
-    /// Any claim may pause the destination, even a lost one. A pause that has not ended does not change.
+    pub(super) fn skip(&mut self, claim: usize) -> Outcome {
+        match self.holding(claim) {
+            Ok(slot) => {
+                self.give_back(slot, self.now.plus(RETRY_DELAY));
+                Outcome::Ended(Ended::Waiting)
+            }
+            Err(lost) => lost,
+        }
+    }
+
+    /// Any claim may pause the destination, even a lost one. A pause that has not ended does not double.
     pub(super) fn pause(&mut self, claim: usize) -> Outcome {
         if self.claims.is_empty() {
             return Outcome::Nothing;
         }
-        if !self.lane.is_paused(self.now) {
+        if self.lane.is_paused(self.now) {
+            self.lane.paused = self.lane.paused.max(Some(self.now.plus(PAUSE)));
+        } else {
             let length = (PAUSE << self.lane.pauses.min(30)).min(PAUSE_MAX);
             (self.lane.pauses, self.lane.paused) = (self.lane.pauses + 1, Some(self.now.plus(length)));
         }

@@ -158,6 +158,7 @@ impl Reference {
             Operation::Retry(claim) => self.retry(*claim),
             Operation::Release(claim) => self.release(*claim),
             Operation::Defer(claim) => self.defer(*claim),
+            Operation::Skip(claim) => self.skip(*claim),
             Operation::Pause(claim) => self.pause(*claim),
             Operation::Bury(claim) => self.bury(*claim, "UNREADABLE"),
             Operation::DeadLetter(messages) => self.dead_letter(messages),

@@ -1,0 +1,54 @@
+//! When the handlers of a batch are stopped, and whose fault that is.
+//!
+//! If Lambda ended the invocation, every job that is still claimed would lose an attempt and wait for its
+//! message's visibility timeout. So handlers are stopped a moment earlier, and their jobs are given back.
+
+use std::time::{Duration, Instant};
+
+use super::attempt::Undone;
+use super::failure::Failure;
+use crate::lambda::time_left::TimeLeft;
+
+/// The end of an invocation is kept for giving jobs back.
+const RESERVE: Duration = Duration::from_secs(1);
+/// A job that had this share of the batch's time is too slow by itself. With less, its neighbours may be why.
+const OWN_SHARE: f64 = 0.9;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Deadline {
+    at: Instant,
+    length: Duration,
+}
+
+impl Deadline {
+    pub(super) fn before(end: TimeLeft) -> Self {
+        let length = end.remaining().saturating_sub(RESERVE);
+        Self { at: Instant::now() + length, length }
+    }
+
+    pub(super) fn remaining(&self) -> Duration {
+        self.at.saturating_duration_since(Instant::now())
+    }
+
+    /// Why a job is not done that was stopped in `stage`, after its handler had run for `worked` in all.
+    pub(super) fn missed(&self, stage: &'static str, worked: Duration) -> Undone {
+        let why = format!("{stage} was stopped: the function's time ran out after {worked:.1?} for this job");
+        if worked >= self.length.mul_f64(OWN_SHARE) {
+            Undone::Failed(stage, Failure::transient(why))
+        } else {
+            Undone::Blocked(why)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn running_out_of_time_is_a_failure_only_of_a_job_that_had_nearly_all_of_it() {
+        let deadline = Deadline::before(TimeLeft::lasting(Duration::from_secs(101)));
+        assert!(matches!(deadline.missed("apply", Duration::from_secs(91)), Undone::Failed(..)));
+        assert!(matches!(deadline.missed("apply", Duration::from_secs(80)), Undone::Blocked(_)));
+    }
+}

@@ -1,0 +1,70 @@
+//! Handlers whose only effects are outside the database.
+
+use serde::de::DeserializeOwned;
+use sqlx::PgConnection;
+
+use super::{Failure, FinishMode, Handler, Job};
+use crate::job::JobType;
+
+/// The work of a job type that writes no rows, such as a mail or a webhook. It can be used wherever a
+/// [`Handler`] can.
+///
+/// It gets no connection, so one statement can complete all its jobs that are ready.
+///
+/// ```
+/// use serde::Deserialize;
+/// use tailcar::{ExternalHandler, Failure, Job, JobType};
+/// # async fn send_mail(_: &str, _: &str) -> std::io::Result<()> { Ok(()) }
+///
+/// #[derive(Deserialize)]
+/// struct Welcome {
+///     address: String,
+/// }
+///
+/// struct Mailer;
+///
+/// impl ExternalHandler for Mailer {
+///     type Payload = Welcome;
+///
+///     fn job_type(&self) -> JobType {
+///         JobType::new("welcome")
+///     }
+///
+///     async fn run(&self, job: &Job<Welcome>) -> Result<(), Failure> {
+///         send_mail(&job.payload.address, job.id().as_str()).await.map_err(Failure::transient)
+///     }
+/// }
+/// ```
+pub trait ExternalHandler: Send + Sync {
+    /// See [`Handler::Payload`].
+    type Payload: DeserializeOwned + Send + Sync;
+
+    /// See [`Handler::job_type`].
+    fn job_type(&self) -> JobType;
+
+    /// Does the work, **at least once**: send [`Job::id`] as the idempotency key. The rules of
+    /// [`Handler::prepare`] apply. A job's window is only checked before, at the claim.
+    fn run(&self, job: &Job<Self::Payload>) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+#[diagnostic::do_not_recommend]
+impl<E: ExternalHandler> Handler for E {
+    type Payload = E::Payload;
+    type Prepared = ();
+
+    fn job_type(&self) -> JobType {
+        ExternalHandler::job_type(self)
+    }
+
+    fn finish_mode(&self) -> FinishMode {
+        FinishMode::NO_WRITES
+    }
+
+    async fn prepare(&self, job: &Job<E::Payload>) -> Result<(), Failure> {
+        self.run(job).await
+    }
+
+    async fn apply(&self, _: &mut PgConnection, _: &Job<E::Payload>, (): ()) -> Result<(), Failure> {
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! Finishes the jobs that are ready, in the [mode](super::FinishMode) that their handler has chosen.
+//!
+//! What fails for several jobs is repeated for each alone, so only a job's own failure is held against it. If
+//! a commit succeeded but its response was lost, the second try finds the job no longer CLAIMED and is rolled
+//! back.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use sqlx::pool::PoolConnection;
+use sqlx::{PgPool, Postgres};
+use tokio::time::timeout;
+use tracing::info;
+
+use super::attempt::{Attempt, Ready, Undone};
+use super::deadline::Deadline;
+use super::finish::{complete, complete_alone};
+use super::handler::Handler;
+use super::mode::Writes;
+use super::tally::Tally;
+use super::transaction::{Aborted, Transaction};
+
+/// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
+const SHARED_TIME_MAX: Duration = Duration::from_secs(2);
+
+pub(super) struct Finisher<'a, H, R> {
+    pub db: &'a PgPool,
+    pub handler: &'a H,
+    pub deadline: Deadline,
+    pub tally: &'a Tally,
+    /// Gets each outcome as soon as it is known, so that no job waits for its neighbours to be given back.
+    pub report: R,
+}
+
+impl<'d, H: Handler, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, H, R> {
+    pub(super) async fn finish(&self, mut jobs: Vec<Ready<'d, H>>) {
+        // Earlier windows first: the work on a later one may build on them.
+        jobs.sort_by(|one, other| one.job.window().cmp(&other.job.window()));
+        match self.handler.finish_mode().writes {
+            Writes::Alone => self.one_by_one(jobs).await,
+            Writes::Shared => self.shared(jobs).await,
+            Writes::Nothing => self.in_one_statement(jobs).await,
+        }
+    }
+
+    async fn one_by_one(&self, jobs: Vec<Ready<'d, H>>) {
+        let mut connection = None;
+        for ready in jobs {
+            let began = Instant::now();
+            let done = self.transact(&mut connection, std::slice::from_ref(&ready), Duration::MAX).await;
+            let outcome = done.map(drop).map_err(|aborted| match aborted {
+                Aborted::Undone(undone) => undone,
+                Aborted::EndedBy(_) => Undone::TransactionEnded,
+                Aborted::TimedOut => self.deadline.missed("apply", ready.prepared_in + began.elapsed()),
+            });
+            (self.report)(ready.attempt, outcome);
+        }
+    }
+
+    async fn shared(&self, mut jobs: Vec<Ready<'d, H>>) {
+        // Only while there would be time to start over.
+        while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
+            match self.transact(&mut None, &jobs, SHARED_TIME_MAX).await {
+                Ok(done) => jobs.drain(..done).for_each(|ready| (self.report)(ready.attempt, Ok(()))),
+                // Its own rows may be committed, so it must not be applied again.
+                Err(Aborted::EndedBy(position)) => {
+                    (self.report)(jobs.remove(position).attempt, Err(Undone::TransactionEnded));
+                }
+                Err(Aborted::Undone(_) | Aborted::TimedOut) => {
+                    self.count_fallback(jobs.len());
+                    break;
+                }
+            }
+        }
+        self.one_by_one(jobs).await;
+    }
+
+    async fn in_one_statement(&self, jobs: Vec<Ready<'d, H>>) {
+        let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
+        let outcomes = if let Ok(done) = complete(self.db, &claims).await {
+            let is_done = claims.iter().map(|claim| done.contains(&claim.claimed_by()));
+            is_done.map(|is_done| if is_done { Ok(()) } else { Err(Undone::Lost) }).collect()
+        } else {
+            self.count_fallback(claims.len());
+            join_all(claims.iter().map(|claim| complete_alone(self.db, claim))).await
+        };
+        for (ready, outcome) in jobs.into_iter().zip(outcomes) {
+            (self.report)(ready.attempt, outcome);
+        }
+    }
+
+    /// Runs one transaction for at most `limit`. A connection that has committed is left in `kept` for the next,
+    /// which saves the pool's two round trips.
+    async fn transact(
+        &self,
+        kept: &mut Option<PoolConnection<Postgres>>,
+        jobs: &[Ready<'d, H>],
+        limit: Duration,
+    ) -> Result<usize, Aborted> {
+        let mut connection = self.connection(kept.take()).await?;
+        let limit = limit.min(self.deadline.remaining());
+        let done = Transaction::of(self.handler, jobs).run(&mut connection, limit).await;
+        match done {
+            Ok(_) => *kept = Some(connection),
+            Err(Aborted::TimedOut) => drop(connection.detach()),
+            Err(_) => {}
+        }
+        done
+    }
+
+    async fn connection(
+        &self,
+        kept: Option<PoolConnection<Postgres>>,
+    ) -> Result<PoolConnection<Postgres>, Undone> {
+        let too_late = || Undone::Blocked("no time was left to finish it".to_owned());
+        match (self.deadline.remaining(), kept) {
+            (Duration::ZERO, _) => Err(too_late()),
+            (_, Some(connection)) => Ok(connection),
+            (left, None) => {
+                timeout(left, self.db.acquire()).await.map_err(|_| too_late())?.map_err(Undone::blocked)
+            }
+        }
+    }
+
+    fn count_fallback(&self, jobs: usize) {
+        self.tally.count("fallback");
+        info!(jobs, "the jobs could not be finished together; each is finished alone");
+    }
+}

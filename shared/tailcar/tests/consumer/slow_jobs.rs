@@ -1,0 +1,66 @@
+//! A slow or blocked job costs no neighbour an attempt or its finished work.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use testkit::number::whole;
+
+use crate::statements::{
+    APPLY_HANGS, OWN, PREPARE_HANGS, SHARED, WRITE, create_effects, effects, run, run_within,
+};
+
+const SHORT: Duration = Duration::from_secs(4);
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn prepare_that_hangs_loses_an_attempt_and_its_neighbours_are_done(db: PgPool) {
+    create_effects(&db).await;
+
+    let ends = run_within(&db, OWN, &[PREPARE_HANGS, WRITE, WRITE], SHORT).await;
+
+    assert_eq!(ends, ["RETRY 1", "SUCCEEDED 1", "SUCCEEDED 1"]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn statement_that_outlasts_the_function_costs_only_its_own_job_an_attempt(db: PgPool) {
+    create_effects(&db).await;
+    let mut migration = db.begin().await.unwrap();
+    sqlx::query("lock effect").execute(&mut *migration).await.unwrap();
+
+    let ends = run_within(&db, OWN, &[WRITE; 3], SHORT).await;
+
+    migration.commit().await.unwrap();
+    assert_eq!(ends, ["RETRY 1", "RETRY 0", "RETRY 0"]);
+    assert!(effects(&db).await.is_empty());
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn job_that_ran_out_of_time_behind_a_slow_neighbour_keeps_its_attempt(db: PgPool) {
+    let ends = run_within(&db, OWN, &["select pg_sleep(0.5)", APPLY_HANGS, "select"], SHORT).await;
+
+    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "RETRY 0"]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn job_that_hangs_in_a_shared_transaction_does_not_take_the_work_before_it_along(db: PgPool) {
+    create_effects(&db).await;
+
+    let ends = run_within(&db, SHARED, &[WRITE, APPLY_HANGS, WRITE], Duration::from_secs(6)).await;
+
+    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "RETRY 0"]);
+    assert_eq!(effects(&db).await, [1]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn blocked_job_is_given_back_while_its_neighbour_still_waits(db: PgPool) {
+    create_effects(&db).await;
+    let mut migration = db.begin().await.unwrap();
+    sqlx::query("lock effect").execute(&mut *migration).await.unwrap();
+    let unlock = async {
+        while whole(&db, "select count(*) from job where status = 'RETRY'").await == 0 {}
+        migration.commit().await.unwrap();
+    };
+
+    let (ends, ()) = futures::join!(run(&db, OWN, &["lock effect nowait", WRITE]), unlock);
+
+    assert_eq!(ends, ["RETRY 0", "SUCCEEDED 1"]);
+}
