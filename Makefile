@@ -19,6 +19,12 @@ test: ## Run the tests with their own PostgreSQL and AWS emulator
 	$(TOOL) selftest
 	$(TOOL) run -- cargo test
 
+.PHONY: test-samples
+test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
+	$(if $(DATA),,$(error name the folder: make test-samples DATA=folder))
+	TAILCAR_SAMPLES="$(abspath $(DATA))" TAILCAR_SAMPLE_BARS="$(abspath $(DATA))/bars/us8_2018-04-04_long_naive_et.csv" \
+		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
+
 .PHONY: proofs
 proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
 	$(TOOL) run -- $(TOOL) with-temporal cargo test --package system-tests

@@ -1,6 +1,4 @@
 //! An S3 prefix as a source, read with the SDK from an emulator.
-//!
-//! `make test` starts an emulator. Without `AWS_ENDPOINT_URL` the tests are skipped.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -20,13 +18,16 @@ use intraday::sources::{Fetched, Fetcher, FileKind, Wanted, WantedFiles};
 /// More than any source in these tests needs.
 const MOST: Duration = Duration::from_secs(30);
 
-/// A new bucket and a client for it; `None` without an emulator.
-async fn bucket() -> Option<(Client, String)> {
-    std::env::var_os("AWS_ENDPOINT_URL")?;
+/// A new bucket and a client for it.
+async fn bucket() -> (Client, String) {
+    assert!(
+        std::env::var_os("AWS_ENDPOINT_URL").is_some(),
+        "run it with `make test`, which starts an emulator"
+    );
     let s3 = tailcar::lambda::aws::s3(&tailcar::lambda::aws::load().await);
     let bucket = format!("source-{}", uuid::Uuid::new_v4());
     s3.create_bucket().bucket(&bucket).send().await.unwrap();
-    Some((s3, bucket))
+    (s3, bucket)
 }
 
 async fn put(s3: &Client, bucket: &str, key: &str, body: &str) {
@@ -79,7 +80,7 @@ fn messages(fetched: &Fetched) -> Vec<String> {
 
 #[tokio::test]
 async fn prefix_brings_its_objects_by_key_and_names_what_it_leaves_out() {
-    let Some((s3, bucket)) = bucket().await else { return };
+    let (s3, bucket) = bucket().await;
     for (key, body) in [
         ("bars/b c+ü%.csv", "2"),
         ("bars/a.csv", "1"),
@@ -107,7 +108,7 @@ async fn prefix_brings_its_objects_by_key_and_names_what_it_leaves_out() {
 
 #[tokio::test]
 async fn bucket_that_is_not_there_fails_its_source_by_name() {
-    let Some((s3, bucket)) = bucket().await else { return };
+    let (s3, bucket) = bucket().await;
     s3.delete_bucket().bucket(&bucket).send().await.unwrap();
 
     let fetched = fetch(s3, &bucket, "bars/").await;
@@ -119,7 +120,7 @@ async fn bucket_that_is_not_there_fails_its_source_by_name() {
 
 #[tokio::test]
 async fn object_that_has_not_changed_is_read_only_once() {
-    let Some((s3, bucket)) = bucket().await else { return };
+    let (s3, bucket) = bucket().await;
     put(&s3, &bucket, "bars/a.csv", "1").await;
     put(&s3, &bucket, "bars/b.csv", "1").await;
     let reads = Reads::default();

@@ -1,6 +1,6 @@
 //! Answers of real providers, read as a declaration or a preset says.
 //!
-//! `TAILCAR_SAMPLES` names the folder that has them; `.ci/run` sets it. Without it the tests are skipped. They are
+//! `TAILCAR_SAMPLES` names the folder that has them; `make test-samples` sets it. They are
 //! not part of the project: `src/records/tests.rs` has documents of the same shapes.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
@@ -219,12 +219,8 @@ const NEWS: &[(&str, &str, &str)] = &[
     ("yahoo_search_news_AAPL.json", "preset = 'yahoo'", "4"),
 ];
 
-fn samples(kind: &str) -> Option<PathBuf> {
-    let folder = std::env::var_os("TAILCAR_SAMPLES");
-    if folder.is_none() {
-        eprintln!("NOT RUN: TAILCAR_SAMPLES is not set");
-    }
-    folder.map(|folder| Path::new(&folder).join(kind))
+fn samples(kind: &str) -> PathBuf {
+    Path::new(&std::env::var_os("TAILCAR_SAMPLES").expect("run it with `make test-samples`")).join(kind)
 }
 
 /// A dataset that trades around the clock, whose source of `kind` is described by `declaration`.
@@ -257,8 +253,9 @@ fn compare(folder: &Path, found: &[(&str, String, &str)]) {
 }
 
 #[test]
+#[ignore = "needs real market data: make test-samples"]
 fn bars_of_real_providers_are_read_completely_or_refused_with_a_reason() {
-    let Some(folder) = samples("bars") else { return };
+    let folder = samples("bars");
     let read = |(file, zone, declaration, expected): &(&'static str, &str, &str, &'static str)| {
         let dataset = dataset(zone, "bars", declaration);
         let bytes = std::fs::read(folder.join(file)).unwrap();
@@ -273,8 +270,9 @@ fn bars_of_real_providers_are_read_completely_or_refused_with_a_reason() {
 }
 
 #[test]
+#[ignore = "needs real market data: make test-samples"]
 fn news_of_real_publishers_are_read_completely_or_refused_with_a_reason() {
-    let Some(folder) = samples("news") else { return };
+    let folder = samples("news");
     let read = |(file, declaration, expected): &(&'static str, &str, &'static str)| {
         let dataset = dataset("UTC", "news", declaration);
         let bytes = std::fs::read(folder.join(file)).unwrap();

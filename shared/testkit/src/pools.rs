@@ -22,10 +22,10 @@ pub async fn empty(db: &PgPool) {
     sqlx::raw_sql(anew).execute(db).await.unwrap();
 }
 
-/// Runs an example of the documentation in a new, migrated database on the server of `DATABASE_URL`, or not
-/// at all without that. Tests use `#[sqlx::test]`.
+/// Runs an example of the documentation in a new, migrated database on the server of `DATABASE_URL`.
+/// Tests use `#[sqlx::test]`.
 pub async fn scratch(example: impl AsyncFnOnce(PgPool)) {
-    let Ok(url) = std::env::var("DATABASE_URL") else { return };
+    let url = std::env::var("DATABASE_URL").expect("run it with `make test`, which starts a PostgreSQL");
     let options = PgConnectOptions::from_str(&url).unwrap();
     let mut server = options.connect().await.unwrap();
     // Only letters, digits and `_`, so it needs no quotes.

@@ -172,14 +172,12 @@ mod tests {
         assert_eq!(of_rule(&closes, Rule::SessionOpen), expected);
     }
 
-    /// Counts the triggers of a real day, if `TAILCAR_SAMPLE_BARS` names the file
+    /// Counts the triggers of a real day: `TAILCAR_SAMPLE_BARS` names the file
     /// `us8_2018-04-04_long_naive_et.csv`.
     #[test]
+    #[ignore = "needs real market data: make test-samples"]
     fn real_day_has_the_known_triggers() {
-        let Some(path) = std::env::var_os("TAILCAR_SAMPLE_BARS") else {
-            eprintln!("NOT RUN: TAILCAR_SAMPLE_BARS is not set");
-            return;
-        };
+        let path = std::env::var_os("TAILCAR_SAMPLE_BARS").expect("run it with `make test-samples`");
         let found = triggers(&read_closes(File::open(path).unwrap()), &thresholds());
 
         let by_symbol = |rule| {

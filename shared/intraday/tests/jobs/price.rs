@@ -249,14 +249,12 @@ async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(d
     assert_eq!(pipeline.jobs("price").await, [("SUCCEEDED".to_owned(), 2)]);
 }
 
-/// A real day, if `TAILCAR_SAMPLE_BARS` names the file `us8_2018-04-04_long_naive_et.csv`. Collects its
+/// A real day: `TAILCAR_SAMPLE_BARS` names the file `us8_2018-04-04_long_naive_et.csv`. Collects its
 /// minutes and runs its jobs in shuffled orders.
 #[sqlx::test(migrations = "../../migrations")]
+#[ignore = "needs real market data: make test-samples"]
 async fn real_day_in_disorder_has_the_known_triggers(db: PgPool) {
-    let Some(path) = std::env::var_os("TAILCAR_SAMPLE_BARS") else {
-        eprintln!("NOT RUN: TAILCAR_SAMPLE_BARS is not set");
-        return;
-    };
+    let path = std::env::var_os("TAILCAR_SAMPLE_BARS").expect("run it with `make test-samples`");
     let pipeline = Pipeline::new(db);
     let mut random = fastrand::Rng::with_seed(4);
     let mut minutes: Vec<_> = read_minutes(&std::fs::read_to_string(path).unwrap()).into_iter().collect();

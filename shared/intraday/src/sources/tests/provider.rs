@@ -225,10 +225,10 @@ async fn key_that_is_not_there_is_named() {
 
 #[tokio::test]
 async fn key_in_secrets_manager_is_read_whole_and_by_its_fields() {
-    // `make test` starts an emulator.
-    if std::env::var_os("AWS_ENDPOINT_URL").is_none() {
-        return;
-    }
+    assert!(
+        std::env::var_os("AWS_ENDPOINT_URL").is_some(),
+        "run it with `make test`, which starts an emulator"
+    );
     let name = format!("tailcar/{}", uuid::Uuid::new_v4());
     let secrets = aws_sdk_secretsmanager::Client::new(&tailcar::lambda::aws::load().await);
     secrets
