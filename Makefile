@@ -8,11 +8,12 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: check
-check: ## Check format, lints, prepared statements, documentation and the template
+check: ## Check format, lints, types, prepared statements, documentation, the template, and the build without Lambda
 	cargo fmt --all --check
 	$(TOOL) prepare --check
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
+	python3 -m tools.checks
 
 .PHONY: test
 test: ## Run the tests with their own PostgreSQL and AWS emulator
@@ -29,6 +30,11 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
 	$(TOOL) run -- $(TOOL) with-temporal cargo test --package system-tests
 	ORDER_EVENTS=100 MODEL_CASES=200 MODEL_SEED=2 $(TOOL) run -- cargo test --test model --test relay_sqs
+
+.PHONY: test-all
+test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of compat, PostgreSQL 14 and 18, a pooler, fuzzing
+	$(MAKE) --jobs=1 --keep-going test-postgres database-pooler experiment test-extending watch-test compat rehearse \
+		fuzz-short bench-build
 
 .PHONY: test-workflows
 test-workflows: ## Test the clients of workflow services, with a real Temporal server
@@ -54,14 +60,19 @@ chaos: ## Run many real components while random ones are killed, then check for 
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
 FUZZ_TRIPLE = $(shell rustc -vV | sed -n 's/^host: //p')
+FUZZ_SECONDS = $$(( $(or $(MINUTES),5) * 60 ))
 FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module $(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 .PHONY: fuzz
 fuzz: ## Fuzz a parser, guided by coverage, on stable Rust (PARSER=message|records|operator|collector|feed|bars, MINUTES=5)
 	mkdir -p target/fuzz/corpus/$(or $(PARSER),records)
-	SQLX_OFFLINE=true RUSTFLAGS="$(FUZZ_FLAGS)" cargo run --manifest-path fuzz/Cargo.toml --target-dir target/fuzz \
+	SQLX_OFFLINE=true RUSTFLAGS="$(FUZZ_FLAGS)" cargo run --locked --manifest-path fuzz/Cargo.toml --target-dir target/fuzz \
 		--target $(FUZZ_TRIPLE) --bin $(or $(PARSER),records) -- target/fuzz/corpus/$(or $(PARSER),records) \
-		-artifact_prefix=target/fuzz/ -max_total_time=$$(( $(or $(MINUTES),5) * 60 ))
+		-artifact_prefix=target/fuzz/ -max_total_time=$(FUZZ_SECONDS)
+
+.PHONY: fuzz-short
+fuzz-short: ## Fuzz each parser for ten seconds
+	for parser in $(basename $(notdir $(wildcard fuzz/targets/*.rs))); do $(MAKE) fuzz PARSER=$$parser FUZZ_SECONDS=10 || exit; done
 
 .PHONY: rehearse
 rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
@@ -102,6 +113,10 @@ stop: ## Stop the stack but keep its data
 .PHONY: bench
 bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=20000, ROUNDS=5, HISTORY=10000000)
 	python3 -m tools.bench
+
+.PHONY: bench-build
+bench-build: ## Only compile that benchmark
+	cargo build --manifest-path tools/bench/Cargo.toml --target-dir target/bench --release --locked
 
 .PHONY: bench-growth
 bench-growth: ## Time pages, repair, retention and gauges with millions of jobs (BENCH_JOBS, BENCH_FINISHED for the sizes)

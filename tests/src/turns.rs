@@ -6,7 +6,9 @@
 use fastrand::Rng;
 
 /// How the jobs behave. Successful ones are listed more often.
-const BEHAVIOURS: [&str; 12] = [
+const BEHAVIOURS: [&str; 14] = [
+    "quick",
+    "apply-fails",
     "succeed",
     "succeed",
     "slow",

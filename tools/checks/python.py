@@ -1,0 +1,31 @@
+"""Lints the Python files that are newer than this check, and checks the types of those that are no tests."""
+
+import subprocess
+from pathlib import Path
+
+from tools.stack import tools
+from tools.stack.paths import HOME, PROJECT
+from tools.stack.say import Failed, run_logged, step
+
+BEFORE_THE_CHECK = "ff18eb1"
+"""The files of this commit are left alone."""
+
+HERE = Path(__file__).parent
+
+
+def check() -> None:
+    files = _git("ls-files", "--cached", "--others", "--exclude-standard") - _git("ls-tree", "-r", "--name-only", BEFORE_THE_CHECK)
+    new = sorted(file for file in files if file.suffix == ".py" and (PROJECT / file).exists())
+    sources = [file for file in new if not file.name.startswith("test_") and "tests" not in file.parts]
+    log = HOME / "logs/python.log"
+    with step(f"ruff on {len(new)} files, mypy on {len(sources)}"):
+        tools.install(["--no-deps", "-r", HERE / "requirements.txt"], log)
+        run_logged([tools.tool("ruff"), "check", "--config", HERE / "ruff.toml", *new], log, cwd=PROJECT)
+        run_logged([tools.tool("mypy"), "--config-file", HERE / "mypy.ini", *sources], log, cwd=PROJECT)
+
+
+def _git(command: str, *arguments: str) -> set[Path]:
+    listed = subprocess.run(["git", command, "-z", *arguments], cwd=PROJECT, capture_output=True, text=True, check=False)
+    if listed.returncode != 0:
+        raise Failed(f"{listed.stderr.strip()}\nThis check needs a clone with its history: run `git fetch --unshallow`.")
+    return {Path(name) for name in listed.stdout.split("\0") if name}
