@@ -94,18 +94,21 @@ async fn job_that_ends_its_transaction_is_dead_alone_and_its_neighbours_are_appl
 }
 
 /// A job that locks accounts in order, may fail, and unless it shares its transaction may post for a tenant.
-fn random_job(random: &mut Rng, number: i32, mode: FinishMode) -> String {
+/// Returns its statements and how it must end.
+fn random_job(random: &mut Rng, number: i32, mode: FinishMode) -> (String, &'static str) {
     let (from, to) = (random.i32(0..3), random.i32(3..6));
-    let rest = match random.u8(0..if mode == OWN { 30 } else { 15 }) {
-        0 => "select 1 / 0".to_owned(),
-        1..15 => format!("insert into ledger.audit values ({number})"),
-        15..18 => posting(number, random.i32(1..5), 1),
-        _ => posting(number, random.i32(1..5), 100),
+    let (done, dead) = ("SUCCEEDED 1", "ATTEMPTS_EXHAUSTED 2");
+    let (rest, end) = match random.u8(0..if mode == OWN { 30 } else { 15 }) {
+        0 => ("select 1 / 0".to_owned(), dead),
+        1..15 => (format!("insert into ledger.audit values ({number})"), done),
+        15..18 => (posting(number, random.i32(1..5), 1), dead),
+        _ => (posting(number, random.i32(1..5), 100), done),
     };
-    format!(
+    let transfer = format!(
         "insert into ledger.account values ({from}, -{number}), ({to}, {number})
-             on conflict (id) do update set total = account.total + excluded.total; {rest}"
-    )
+             on conflict (id) do update set total = account.total + excluded.total"
+    );
+    (format!("{transfer}; {rest}"), end)
 }
 
 /// Two consumers run the jobs in batches of `size`. Returns how each job ended, and all rows.
@@ -135,13 +138,12 @@ async fn batches_of_1_10_and_100_leave_the_same_rows(db: PgPool) {
     execute(&db, LEDGER).await;
     for (seed, mode) in [(1, OWN), (2, OWN), (3, SHARED)] {
         let mut random = Rng::with_seed(seed);
-        let statements: Vec<_> = (0..120).map(|number| random_job(&mut random, number, mode)).collect();
+        let (statements, ends): (Vec<_>, Vec<_>) =
+            (0..120).map(|number| random_job(&mut random, number, mode)).collect();
 
         let alone = results(&db, mode, &statements, 1).await;
 
-        for end in ["SUCCEEDED 1", "ATTEMPTS_EXHAUSTED 2"] {
-            assert!(alone.0.iter().any(|outcome| outcome == end), "seed {seed} has no {end}");
-        }
+        assert_eq!(alone.0, ends, "seed {seed}");
         for size in [10, 100] {
             assert_eq!(results(&db, mode, &statements, size).await, alone, "seed {seed}, batches of {size}");
         }

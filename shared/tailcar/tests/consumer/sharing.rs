@@ -61,10 +61,11 @@ async fn batch_does_not_deadlock_with_a_service_that_locks_in_order(db: PgPool) 
             tx.commit().await.unwrap();
         };
 
-        let jobs = [second.as_str(), first.as_str()];
+        let mut jobs = [second.as_str(); 10];
+        jobs[5] = &first;
         let (ends, ()) = futures::join!(run(&db, mode, &jobs), service);
 
-        assert_eq!(ends, ["SUCCEEDED 1"; 2], "{mode:?}");
+        assert_eq!(ends, ["SUCCEEDED 1"; 10], "{mode:?}");
         assert_eq!(testkit::number::whole(&db, "select is_called::int from deadlock").await, 0, "{mode:?}");
     }
 }
