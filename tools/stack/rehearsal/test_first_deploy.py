@@ -1,5 +1,6 @@
 """`sam deploy --guided`, answered like a person would, for each kind of database in docs/deploy.md that runs on this machine."""
 
+import shutil
 import socket
 import subprocess
 import time
@@ -8,10 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tools.database import ways
 from tools.stack import aws, deploy, postgres, rehearse, sam, servers, sql, tools
+from tools.stack.paths import PROJECT
 from tools.stack.tests.template.translated import whole
 
 WAKES_UP_AFTER_S = 40
 PATIENCE_S = 120
+OWN_CONFIG = ("--config-file", "samconfig.local.toml")
 OWNER = f"create role owner login; alter database {servers.DATABASE} owner to owner"
 
 
@@ -19,12 +22,21 @@ class FirstDeploy(unittest.TestCase):
     def setUp(self):
         self.now, path = self.enterContext(servers.temporary())
         self.folder = path.parent
+        # Like a fresh clone after `sam build`.
+        shutil.copy(PROJECT / "samconfig.toml", self.folder)
+        (self.folder / ".aws-sam").mkdir()
+        (self.folder / ".aws-sam/build").symlink_to(rehearse.BUILT)
         self.server = self.now["postgres"]
         self.login = {"username": "postgres", "password": self.server["password"], "sslmode": "disable"}
         self.address = {"host": "127.0.0.1", "port": self.server["port"]}
 
     def test_secret_that_says_where_the_database_is_is_the_only_answer(self):
         self.is_green(self.guided({**self.login, **self.address}))
+
+    def test_answers_stay_out_of_the_tracked_file_and_a_later_deploy_needs_none(self):
+        self.is_green(self.guided({**self.login, **self.address}))
+        self.assertEqual((self.folder / "samconfig.toml").read_text(), (PROJECT / "samconfig.toml").read_text())
+        self.is_green(self.sam("deploy", "--parameter-overrides", "MaximumConcurrency=3", typed="y\n"))
 
     def test_secret_of_rds_works_with_the_endpoint(self):
         self.is_green(self.guided(self.login, DatabaseHost="{host}:{port}".format(**self.address)))
@@ -41,7 +53,7 @@ class FirstDeploy(unittest.TestCase):
         self.assertIn("permission denied to create role", " ".join(aws.failures(self.now, sam.STACK)))
         sql.execute(self.server, "alter role owner createrole")
         sam.delete(self.now, self.folder / "logs/delete.log")
-        self.is_green(self.sam("deploy", "--config-file", self.folder / "samconfig.toml"))
+        self.is_green(self.sam("deploy", *OWN_CONFIG, typed="y\n"))
 
     def test_deploy_waits_for_a_database_that_wakes_up(self):
         postgres.stop(self.server)
@@ -58,15 +70,17 @@ class FirstDeploy(unittest.TestCase):
         """Answers the questions, most of them with Enter."""
         answers["DatabaseSecretArn"] = aws.keep_secret(self.now, "first", secret)
         typed = [
-            *(sam.STACK, self.now["aws"]["AWS_REGION"]),
+            *("", self.now["aws"]["AWS_REGION"]),
             *(answers.get(name, "") for name in whole()["Parameters"]),
-            *("n", "y", "n"),  # confirm the changes, create roles, keep what failed
-            *("y", str(self.folder / "samconfig.toml"), ""),  # save the answers, the file, its environment
+            *("", "y", "n"),  # confirm the changes, create roles, keep what failed
+            *("", "", ""),  # save the answers, the file, its environment
+            "y",  # deploy these changes
         ]
-        return self.sam("deploy", "--guided", typed="\n".join([*typed, ""]))
+        shutil.copy(self.folder / "samconfig.toml", self.folder / "samconfig.local.toml")
+        return self.sam("deploy", "--guided", *OWN_CONFIG, typed="\n".join([*typed, ""]))
 
     def sam(self, *arguments, typed=""):
-        command = [tools.tool("sam"), *arguments, "--template", rehearse.BUILT / "template.yaml"]
+        command = [tools.tool("sam"), *arguments]
         options = {"cwd": self.folder, "env": sam.environment(self.now["aws"]), "check": False}
         return subprocess.run(command, input=typed, text=True, capture_output=True, **options)
 
