@@ -22,10 +22,10 @@ MOVE_MINUTE = 35
 LENGTH_MIN = 40
 
 
-def put(now):
+def put(now, project=PROJECT):
     s3 = aws.client(now, "s3")
     s3.create_bucket(Bucket=BUCKET)
-    for key, text in {"tailcar.toml": _config(), "aapl.csv": _bars(), "news.json": _feed(_items())}.items():
+    for key, text in {"tailcar.toml": _config(project), "aapl.csv": _bars(), "news.json": _feed(_items())}.items():
         s3.put_object(Bucket=BUCKET, Key=key, Body=text.encode())
 
 
@@ -35,19 +35,30 @@ def put_news(now, item_id):
     aws.client(now, "s3").put_object(Bucket=BUCKET, Key="news.json", Body=_feed(texts).encode())
 
 
+def put_bars(now, length_min, is_final=True):
+    """Replaces the bars. Unless they are final, the last one has a tenth of its volume."""
+    text = _bars(length_min) if is_final else _bars(length_min).removesuffix("0\n") + "\n"
+    aws.client(now, "s3").put_object(Bucket=BUCKET, Key="aapl.csv", Body=text.encode())
+
+
+def feed_with(item_id):
+    """A feed for the inbox, with one item."""
+    return _feed([_item(item_id, f"Apple says {item_id}", 1)])
+
+
 def replay(first_min, last_min):
     """An event for the collector: close these minutes, both inclusive, as if each had just ended."""
     return {"dataset": "us8", "from": _at(first_min), "to": _at(last_min)}
 
 
-def _config():
-    text = (PROJECT / "tailcar.toml").read_text()
+def _config(project):
+    text = (project / "tailcar.toml").read_text()
     return re.sub(r'folder = "input/(bars|news)"', f's3 = "s3://{BUCKET}/"', text)
 
 
-def _bars():
+def _bars(length_min=LENGTH_MIN):
     rows = ["timestamp,symbol,open,high,low,close,volume"]
-    for minute in range(LENGTH_MIN):
+    for minute in range(length_min):
         price = "100.00" if minute < MOVE_MINUTE else "103.00"
         rows.append(f"{_at(minute)},AAPL,{price},{price},{price},{price},100")
     return "\n".join([*rows, ""])

@@ -4,6 +4,7 @@ import json
 import unittest
 
 from tools.stack import aws, rehearse, sam, servers
+from tools.stack.paths import PROJECT
 from tools.stack.say import Failed
 
 from . import release, session
@@ -13,11 +14,10 @@ TODAY = rehearse.BUILT
 UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", "port": 1}
 
 
-@unittest.skipUnless(release.is_known(), f"the last release's commit {release.COMMIT} is not in this clone: fetch its history")
 class Upgrade(unittest.TestCase):
     def test_upgrade_and_rollback_lose_nothing_and_do_nothing_twice(self):
         with servers.temporary() as (now, path):
-            session.put(now)
+            session.put(now, release.source())
             stack = Deployment(now, path.parent)
             self.last_release_leaves_messages_in_flight(stack)
             nobody = aws.keep_secret(now, "nobody", UNREACHABLE)
@@ -31,7 +31,7 @@ class Upgrade(unittest.TestCase):
 
     def last_release_leaves_messages_in_flight(self, stack):
         stack.deploy(release.build(), log="last-release")
-        stack.do("migrator")
+        self.schema_is_that_of(stack, release.source())
         stack.listen(False)
         stack.do("collector", session.replay(0, 19))
         stack.do("relay")
@@ -54,6 +54,7 @@ class Upgrade(unittest.TestCase):
 
     def this_release_finishes_what_the_last_one_sent(self, stack):
         stack.deploy(TODAY, log="upgrade")
+        self.schema_is_that_of(stack, PROJECT)
         stack.listen(True)
         stack.finish()
         self.assertEqual(set(stack.jobs()), {"SUCCEEDED"})
@@ -79,6 +80,9 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(stack.client("lambda").list_functions()["Functions"], [])
         self.assertEqual(stack.client("sqs").list_queues().get("QueueUrls", []), [])
         self.assertEqual(stack.client("s3").list_objects_v2(Bucket=stack.now["bucket"])["KeyCount"], objects)
+
+    def schema_is_that_of(self, stack, project):
+        self.assertEqual(stack.count("select count(*) from _sqlx_migrations"), len(list(project.glob("migrations/*.sql"))))
 
     def everything_is_there_once(self, stack, windows):
         """Jobs are unique by id, and so are a window's price job and its effects."""
