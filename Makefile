@@ -26,6 +26,14 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 	TAILCAR_SAMPLES="$(abspath $(DATA))" TAILCAR_SAMPLE_BARS="$(abspath $(DATA))/bars/us8_2018-04-04_long_naive_et.csv" \
 		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
 
+.PHONY: compat-quick
+compat-quick: ## Upgrade from the last release and roll back; check its examples, migrations, template and commands (ONLY="words")
+	python3 -m tools.compat --quick $(ONLY)
+
+.PHONY: compat
+compat: ## The same, and also run cargo-semver-checks and the last release's tutorial (ONLY="words")
+	python3 -m tools.compat $(ONLY)
+
 .PHONY: proofs
 proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
 	$(TOOL) run -- $(TOOL) with-temporal cargo test --package system-tests
@@ -137,6 +145,7 @@ database-pooler: ## Run the store's tests through pgbouncer in transaction mode 
 .PHONY: prepare
 prepare: ## Update .sqlx/ after editing SQL or a migration
 	$(TOOL) prepare
+	python3 -m tools.compat.checksums
 
 .PHONY: deploy-local
 deploy-local: ## Build the functions and deploy template.yaml to the running stack

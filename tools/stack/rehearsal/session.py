@@ -42,8 +42,8 @@ def put_bars(now, length_min, is_final=True):
 
 
 def feed_with(item_id):
-    """A feed for the inbox, with one item."""
-    return _feed([_item(item_id, f"Apple says {item_id}", 1)])
+    """A feed for the inbox, with one item that mentions AAPL."""
+    return _feed([_item(item_id, f"Apple Inc says {item_id}", 1)])
 
 
 def replay(first_min, last_min):

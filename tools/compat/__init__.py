@@ -1,0 +1,1 @@
+"""Checks the promises of docs/compatibility.md against the last release."""

@@ -1,0 +1,1 @@
+"""The checks that reuse the dependencies which `make test` has compiled."""

@@ -1,0 +1,116 @@
+"""The real functions of the release and of today take turns on one database, and each finishes what the other left."""
+
+import unittest
+
+from tools.compat import snapshot
+from tools.compat.backlog import Backlog
+from tools.compat.stack import Stack, released_event
+from tools.compat.workspace import RELEASE, TODAY
+from tools.stack import servers
+from tools.stack.say import step
+
+FINAL = {
+    "succeeded": "SUCCEEDED",
+    "stale": "STALE",
+    "expired": "EXPIRED",
+    "bad payload": "BAD_PAYLOAD",
+    "dismissed": "BAD_PAYLOAD",
+}
+DUE = dict.fromkeys(["unsent", "in flight", "redriven"], "PENDING")
+STUCK = {"lost": "PENDING", "claimed": "CLAIMED", "retry": "RETRY", "exhausted": "ATTEMPTS_EXHAUSTED"}
+EVENTS = {"sent": "PUBLISHED", "unsent": "NEW", "redriven": "NEW", "dead": "DEAD", "dismissed": "DEAD"}
+
+
+def content(message):
+    return {"body": message["Body"].strip()} | {name: each["StringValue"] for name, each in message["MessageAttributes"].items()}
+
+
+class Upgrade(unittest.TestCase):
+    maxDiff = None
+    last_sequence = 0
+
+    def test_upgrade_and_rollback_keep_every_row_and_finish_all_work_once(self):
+        for workspace in (RELEASE, TODAY):
+            workspace.build("tailcar")
+        with servers.temporary() as (now, path):
+            self.stack = Stack(now, path.parent)
+            self.hand_over(range(40), RELEASE, TODAY, template=TODAY)
+            self.hand_over(range(40, 44), TODAY, RELEASE, template=RELEASE)
+            # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
+            self.hand_over(range(44, 48), RELEASE, TODAY, template=RELEASE)
+
+    def hand_over(self, minutes, writer, reader, template):
+        stack, backlog = self.stack, Backlog(self.stack, minutes)
+        with step(f"Leaving work in every state ({writer.name})"):
+            backlog.write()
+        self.assertEqual(backlog.states(), FINAL | DUE | STUCK)
+        for queue in backlog.events:
+            self.assertEqual(backlog.event_states(queue), EVENTS)
+        tables, job = snapshot.columns(stack), backlog.jobs["exhausted"]
+        stored, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, job)
+
+        stack.install(reader, template)
+
+        self.assertEqual(stored - snapshot.rows(stack, tables) - snapshot.grants(stack), set(), "lost in the deploy")
+        missing = offered - snapshot.routes(stack, job)
+        if reader is TODAY:
+            self.assertEqual(missing, set(), "no longer offered")
+        with step(f"Taking it over ({reader.name})"):
+            self.unfinished_work_finishes(backlog, command=writer)
+            self.repeated_input_and_messages_change_nothing(backlog, tables)
+            self.each_effect_is_there_once(backlog)
+            self.each_event_arrived_once(backlog)
+            self.retention_leaves_only_jobs_that_need_a_person()
+
+    def unfinished_work_finishes(self, backlog, command):
+        stack = self.stack
+        stack.do("monitor", released_event("monitor"))
+        stack.work()
+        self.assertEqual(backlog.states(), FINAL | dict.fromkeys(DUE, "SUCCEEDED") | STUCK)
+
+        dead = [backlog.jobs["exhausted"], *(events["dead"] for events in backlog.events.values())]
+        stack.tailcar(command, "redrive", *dead, "--stack", "tailcar", "--why", "repaired", "--rate", "100", "--yes")
+        stack.elapse("1 hour")
+        stack.do("reconciler", released_event("reconciler"))
+        stack.work()
+        stack.work()  # follow-up jobs
+        self.assertEqual(backlog.states(), FINAL | dict.fromkeys(DUE | STUCK, "SUCCEEDED"))
+        self.assertEqual(set(stack.jobs()), {"SUCCEEDED", "DEAD"})
+
+    def repeated_input_and_messages_change_nothing(self, backlog, tables):
+        """So both versions compute the same job ids, item ids and digests."""
+        stack = self.stack
+        before = snapshot.rows(stack, tables)
+        backlog.repeat()
+        for destination in stack.now["queues"]:
+            bodies = stack.rows(f"select body from outbox_event where destination = '{destination}'")
+            stack.deliver(destination, [body for (body,) in bodies])
+        self.assertEqual(snapshot.rows(stack, tables), before)
+
+    def each_effect_is_there_once(self, backlog):
+        count = self.stack.count
+        mentions = count("select count(*) from news_revision where title like 'Apple Inc %'")
+        self.assertEqual(count("select sum(mentions) from mention_bucket"), mentions)
+        price_jobs = count("select count(*) from job where job_type = 'price' and status = 'SUCCEEDED'")
+        self.assertEqual(price_jobs, len(backlog.minutes))
+        for table in ("price_trigger", "explanation", "quarantined_message"):
+            self.assertEqual(count(f"select count(*) from {table}"), 1, table)
+
+    def each_event_arrived_once(self, backlog):
+        for queue, url in self.stack.event_queues.items():
+            arrived = [content(message) for batch in self.stack.take(url) for message in batch]
+            expected = [(name, event, "placed") for name, event in backlog.events[queue].items() if name != "dismissed"]
+            self.assertCountEqual([(each["body"], each["tailcar_event_id"], each["kind"]) for each in arrived], expected, queue)
+            if queue.endswith(".fifo"):
+                sequences = [int(each["tailcar_sequence"]) for each in arrived]
+                self.assertGreater(min(sequences), self.last_sequence, "receivers would drop a new event as old")
+                self.last_sequence = max(sequences)
+
+    def retention_leaves_only_jobs_that_need_a_person(self):
+        stack = self.stack
+        stack.elapse("40 days")
+        for function in ("janitor", "sweeper"):
+            stack.do(function, released_event(function))
+        left = stack.rows("select distinct dead_reason, dismissed_at from job")
+        self.assertCountEqual(left, [["BAD_PAYLOAD", None], ["EXPIRED", None]])
+        self.assertEqual(stack.count("select count(*) from outbox_event"), stack.count("select count(*) from job"))

@@ -1,0 +1,46 @@
+"""cargo-semver-checks finds no break in the documented Rust API."""
+
+import shutil
+import subprocess
+import unittest
+from dataclasses import replace
+
+from tools.compat.workspace import RELEASE, TARGET, TODAY
+from tools.stack.paths import HOME
+from tools.stack.say import run_logged, step
+
+TOOL, VERSION = "cargo-semver-checks", "0.51.0"
+CRATES = ("tailcar", "testkit")
+RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
+
+
+def tool():
+    """The one on the PATH, or else ours. That is not optimised, which would take far longer than it saves."""
+    root = HOME / f"{TOOL}-{VERSION}"
+    if found := shutil.which(TOOL) or shutil.which(TOOL, path=root / "bin"):
+        return found
+    profile = ["--debug", "--config=profile.dev.debug=false", '--config=profile.dev.package."*".opt-level=0']
+    with step(f"Installing {TOOL}"):
+        run_logged(["cargo", "install", f"{TOOL}@{VERSION}", "--locked", "--root", root, *profile], HOME / f"logs/{TOOL}.log")
+    return root / "bin" / TOOL
+
+
+def document(workspace):
+    """Returns a folder with rustdoc's JSON. Left to itself, the tool would compile the AWS SDK for each crate and version."""
+    workspace = replace(workspace, target=TARGET / "compat" / workspace.name)
+    # Only rustdoc may see RUSTC_BOOTSTRAP: build scripts watch it, and Cargo would compile all dependencies again.
+    rustdoc = HOME / "rustdoc-json"
+    rustdoc.write_text(f'#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@" {RUSTDOC_FLAGS}\n')
+    rustdoc.chmod(0o755)
+    shutil.rmtree(workspace.target / "doc", ignore_errors=True)
+    workspace.cargo("doc", "--workspace", "--lib", "--no-deps", RUSTDOC=str(rustdoc))
+    return workspace.target / "doc"
+
+
+class Semver(unittest.TestCase):
+    def test_no_change_needs_a_major_version(self):
+        old, new = document(RELEASE), document(TODAY)
+        for crate in CRATES:
+            with self.subTest(crate):
+                files = ["--baseline-rustdoc", old / f"{crate}.json", "--current-rustdoc", new / f"{crate}.json"]
+                self.assertEqual(subprocess.call([tool(), "semver-checks", "--release-type=minor", *files]), 0, "see above")

@@ -1,0 +1,110 @@
+"""A stack on the emulator in which nothing happens by itself: the test invokes functions, delivers messages and moves time."""
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from samtranslator.yaml_helper import yaml_parse
+
+from tools.stack import aws, deploy, postgres, sam, servers
+from tools.stack.rehearsal import session
+from tools.stack.rehearsal.deployment import Deployment
+from tools.stack.say import Failed, step
+
+from .workspace import RELEASE, Workspace
+
+EVENT_QUEUES = ("orders", "orders.fifo")
+ROLES = "collector relay consumer dead_letter reconciler sweeper janitor monitor operator api inbox"
+TIMES = {
+    "job": ("enqueued_at", "next_attempt_at", "lease_until", "last_requeued_at", "finished_at", "dismissed_at"),
+    "outbox_event": ("created_at", "next_attempt_at", "published_at"),
+    "lane": ("lease_until", "retry_at", "paused_until"),
+}
+
+
+class Stack(Deployment):
+    def __init__(self, now: dict[str, Any], folder: Path) -> None:
+        super().__init__(now, folder)  # type: ignore[no-untyped-call]
+        session.put(now, RELEASE.root)
+        self.sqs = self.client("sqs")
+        self.event_queues = {name: self._create_queue(name) for name in EVENT_QUEUES}
+        # Neither logs in as the owner, so that a lost permission shows.
+        self.rows("create role functions login; create role service")
+        login = {**postgres.secret(now["postgres"], servers.DATABASE), "username": "functions"}
+        self.parameters = {
+            **session.PARAMETERS,
+            "Profile": "economy",  # production's timeouts, and a relay that returns when it has sent everything
+            "DatabaseSecretArn": now["database_secret"],
+            "FunctionSecretArn": aws.keep_secret(now, "functions", login),
+        }
+        self.install(RELEASE, template=RELEASE)
+        self.rows(f"grant {', '.join(f'tailcar_{role}' for role in ROLES.split())} to functions")
+        self.rows("grant execute on function tailcar_enqueue, tailcar_publish to service")
+
+    def install(self, code: Workspace, template: Workspace) -> None:
+        """Deploys without schedules and event source mappings."""
+        arns = ",".join(self._arn(url) for url in self.event_queues.values())
+        described = yaml_parse((template.root / "template.yaml").read_text().replace('&event-queues ""', f"&event-queues {arns}"))
+        functions = list(deploy._functions(described))
+        for function, _ in functions:
+            function["Properties"].pop("Events", None)
+        code.build(*(name for _, name in functions))
+        with step(f"Deploying ({code.name})"), patch.dict(os.environ, CARGO_TARGET_DIR=str(code.target)):
+            deploy.put(self.now, sam.STACK, deploy._with_code(self.now, described), self.parameters)
+        self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
+
+    def request(self, function: str, target: str, body: str | None = None, content_type: str = "application/json") -> Any:
+        """Sends a GET, or a POST of `body`, as the function's URL would. Returns the response's JSON, or else its text."""
+        path, _, query = target.partition("?")
+        event = released_event("api") | {"rawPath": path, "rawQueryString": query, "body": body}
+        event["headers"]["content-type"] = content_type
+        event["requestContext"]["http"] |= {"method": "POST" if body else "GET", "path": path}
+        event["requestContext"]["authorizer"] = {"iam": {"userArn": "ada"}}
+        response = json.loads(self.do(function, event))
+        if response["statusCode"] >= 400:
+            raise Failed(f"{function} responds to {target} with {response['statusCode']}: {response['body'][-500:]}")
+        return json.loads(response["body"]) if "json" in response["headers"].get("content-type", "") else response.get("body")
+
+    def tailcar(self, code: Workspace, *arguments: str) -> None:
+        environment = {**os.environ, **self.now["aws"]}
+        subprocess.run([code.program("tailcar"), *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
+
+    def take(self, url: str) -> Iterator[list[dict[str, Any]]]:
+        """Empties a queue, batch by batch."""
+        while batch := self.sqs.receive_message(QueueUrl=url, MaxNumberOfMessages=10, MessageAttributeNames=["All"]).get(
+            "Messages"
+        ):
+            for message in batch:
+                self.sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
+            yield batch
+
+    def deliver(self, destination: str, bodies: list[str]) -> None:
+        records = [{"messageId": str(position), "body": body} for position, body in enumerate(bodies)]
+        self.do(f"{destination}-consumer", {"Records": records})
+
+    def work(self) -> None:
+        """Sends what is due and delivers each message once. A job that does not finish needs the reconciler."""
+        self.do("relay")
+        for destination, url in self.now["queues"].items():
+            for batch in self.take(url):
+                self.deliver(destination, [message["Body"] for message in batch])
+
+    def elapse(self, interval: str) -> None:
+        for table, columns in TIMES.items():
+            earlier = ", ".join(f"{column} = {column} - interval '{interval}'" for column in columns)
+            self.rows(f"set session_replication_role = replica; update {table} set {earlier}")  # fires no trigger
+
+    def _create_queue(self, name: str) -> str:
+        attributes = {"FifoQueue": "true"} if name.endswith(".fifo") else {}
+        return str(self.sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
+
+    def _arn(self, url: str) -> str:
+        return str(self.sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"])
+
+
+def released_event(function: str) -> Any:
+    return json.loads((RELEASE.root / f"docs/events/{function}.json").read_text())
