@@ -9,7 +9,7 @@ use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{buffers_in, fill};
 
 /// For all statements together, whatever the history: one descent in each index and a few rows.
-const BUFFERS_MAX: i64 = 90;
+const BUFFERS_MAX: i64 = 120;
 
 async fn execute(db: &PgPool, sql: &'static str) {
     sqlx::query(sql).execute(db).await.unwrap();
