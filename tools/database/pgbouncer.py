@@ -36,7 +36,8 @@ max_db_connections = 4
 max_client_conn = 2000
 ; Set by the tests' own connection pools. Functions behind a pooler set nothing.
 ignore_startup_parameters = extra_float_digits,options
-server_idle_timeout = 5
+; A test's database can be dropped only when the pooler has let go of it.
+server_idle_timeout = 0.1
 """
 
 
