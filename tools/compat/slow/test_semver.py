@@ -30,10 +30,10 @@ def document(workspace):
     workspace = replace(workspace, target=TARGET / "compat" / workspace.name)
     # Only rustdoc may see RUSTC_BOOTSTRAP: build scripts watch it, and Cargo would compile all dependencies again.
     rustdoc = HOME / "rustdoc-json"
-    rustdoc.write_text(f'#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@" {RUSTDOC_FLAGS}\n')
+    rustdoc.write_text('#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n')
     rustdoc.chmod(0o755)
     shutil.rmtree(workspace.target / "doc", ignore_errors=True)
-    workspace.cargo("doc", "--workspace", "--lib", "--no-deps", RUSTDOC=str(rustdoc))
+    workspace.cargo("doc", "--workspace", "--lib", "--no-deps", RUSTDOC=str(rustdoc), RUSTDOCFLAGS=RUSTDOC_FLAGS)
     return workspace.target / "doc"
 
 
