@@ -48,24 +48,33 @@ const BY_CODE: [(&str, Blame); 12] = [
 ];
 
 /// Prefixes of codes that concern the lane: permissions, keys, throttling, a missing queue.
-const LANE_PREFIXES: [&str; 17] = [
+///
+/// SQS names an error twice, such as `KMS.DisabledException` in a header and `KmsDisabled` in the body. The SDK reports
+/// the second only if the first is missing.
+const LANE_PREFIXES: [&str; 23] = [
     "AccessDenied",
     "ExpiredToken",
+    "HTTP",
     "IncompleteSignature",
     "InvalidAccessKeyId",
+    "InvalidAction",
     "InvalidAddress",
     "InvalidClientTokenId",
     "InvalidSecurity",
+    "KMS.",
     "Kms",
     "MissingAuthenticationToken",
     "NonExistentQueue",
+    "NotAuthorized",
     "OptInRequired",
     "OverLimit",
     "QueueDoesNotExist",
+    "RequestExpired",
     "RequestThrottled",
     "SignatureDoesNotMatch",
     "Throttl",
     "UnrecognizedClient",
+    "UnsupportedOperation",
 ];
 
 pub fn entry(code: &str, sender_fault: bool) -> Blame {
@@ -84,6 +93,17 @@ pub fn call(code: Option<&str>) -> Blame {
     }
 }
 
+/// The code to classify a failed call by. An unknown one gives way to a status that cannot be about the call's content,
+/// such as a proxy's 502.
+pub fn code_of(status: u16, code: Option<&str>) -> String {
+    let code = code.unwrap_or("Unknown");
+    if matches!(status, 400 | 413) || known(code).is_some() {
+        code.to_owned()
+    } else {
+        format!("HTTP {status} {code}")
+    }
+}
+
 fn known(code: &str) -> Option<Blame> {
     let code = code.strip_prefix("AWS.SimpleQueueService.").unwrap_or(code);
     let exact = BY_CODE.iter().find(|(known, _)| *known == code).map(|(_, blame)| *blame);
@@ -95,7 +115,7 @@ fn known(code: &str) -> Option<Blame> {
 mod tests {
     use super::*;
 
-    /// Every error of `SendMessageBatch` in the API's model, and those known to occur for entries.
+    /// The names in the body of a response. `tests/relay_sqs/wire.rs` sends those of the header through the SDK.
     #[test]
     fn every_code_of_the_api_is_classified_by_itself() {
         for code in [

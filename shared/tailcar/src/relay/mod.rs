@@ -25,6 +25,7 @@ mod rhythm;
 pub mod sender;
 mod settings;
 pub mod sqs;
+mod trace;
 mod work;
 
 use std::sync::{Mutex, OnceLock};

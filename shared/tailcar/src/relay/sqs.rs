@@ -17,6 +17,7 @@ use aws_sdk_sqs::types::{
 };
 
 use super::batch::CALL_BYTES_MAX;
+use super::classify;
 use super::sender::{BatchEntry, Refused, SendError, SendReply, Sender};
 use crate::fault::FaultPoint;
 
@@ -98,16 +99,15 @@ fn from_sdk(failed: BatchResultErrorEntry) -> Refused {
 }
 
 /// Has a code only if the service returned one. Otherwise nobody knows whether the call was carried out.
-fn call_error<E, R>(error: &SdkError<E, R>) -> SendError
+fn call_error<E>(error: &SdkError<E>) -> SendError
 where
     E: Error + ProvideErrorMetadata + 'static,
-    R: std::fmt::Debug,
 {
-    match error.as_service_error() {
-        Some(refusal) => SendError {
-            code: Some(refusal.code().unwrap_or("Unknown").to_owned()),
-            message: refusal.message().unwrap_or("the queue gave no reason").to_owned(),
+    match error {
+        SdkError::ServiceError(refusal) => SendError {
+            code: Some(classify::code_of(refusal.raw().status().as_u16(), error.code())),
+            message: error.message().unwrap_or("the queue gave no reason").to_owned(),
         },
-        None => SendError::unanswered(DisplayErrorContext(error).to_string()),
+        _ => SendError::unanswered(DisplayErrorContext(error).to_string()),
     }
 }

@@ -70,7 +70,7 @@ async fn entry_in_neither_list_counts_as_not_sent(db: PgPool) {
 async fn blame_by_the_queue_kills_no_event_when_the_code_says_otherwise(db: PgPool) {
     fill(&db, NEWS, "a", 3, "{}").await.unwrap();
     let relay = relay(&db);
-    relay.sender().fail_next(&url(NEWS), [QueueFault::Refuse(0, "KmsAccessDenied", true)]);
+    relay.sender().fail_next(&url(NEWS), [QueueFault::Refuse(0, "KMS.AccessDeniedException", true)]);
 
     let report = drain(&relay).await;
 

@@ -1,10 +1,11 @@
 //! The relay through the SDK against an emulator: real responses of SQS, as the relay reads them.
 //!
-//! `make test` starts an emulator. Without `AWS_ENDPOINT_URL` these tests do nothing.
+//! `make test` starts an emulator.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod order;
+mod wire;
 
 use std::time::Duration;
 
@@ -18,9 +19,9 @@ use testkit::outbox::fill;
 const NEWS: &str = "news";
 const MIB: usize = 1_048_576;
 
-async fn emulator() -> Option<SdkConfig> {
-    std::env::var_os("AWS_ENDPOINT_URL")?;
-    Some(tailcar::lambda::aws::load().await)
+async fn emulator() -> SdkConfig {
+    std::env::var_os("AWS_ENDPOINT_URL").expect("run it with `make test`, which starts the emulator");
+    tailcar::lambda::aws::load().await
 }
 
 async fn drain(db: &PgPool, aws: &SdkConfig, queue_url: String) -> LaneReport {
@@ -51,7 +52,7 @@ async fn arrived(aws: &SdkConfig, queue_url: &str) -> usize {
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(db: PgPool) {
-    let Some(aws) = emulator().await else { return };
+    let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await;
     fill(&db, NEWS, "full", 1, &"x".repeat(MIB)).await.unwrap();
     fill(&db, NEWS, "over", 1, &"x".repeat(MIB + 1)).await.unwrap();
@@ -68,7 +69,7 @@ async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(d
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
-    let Some(aws) = emulator().await else { return };
+    let aws = emulator().await;
     let queue_url = queue(&aws, 1_024).await;
     fill(&db, NEWS, "fits", 3, &"x".repeat(1_024)).await.unwrap();
     fill(&db, NEWS, "over", 1, &"x".repeat(1_025)).await.unwrap();
@@ -80,7 +81,7 @@ async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
-    let Some(aws) = emulator().await else { return };
+    let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await.replace("relay-", "missing-");
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
 
@@ -93,12 +94,14 @@ async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn endpoint_that_can_not_be_reached_is_the_lanes_trouble(db: PgPool) {
-    let Some(_) = emulator().await else { return };
-    // A closed port of this machine.
-    let aws = tailcar::lambda::aws::defaults().endpoint_url("http://127.0.0.1:9").load().await;
+    // Bound but not listening: it refuses connections, and nobody else can have the port.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = format!("http://{}", closed.local_addr().unwrap());
+    let aws = testkit::secrets_manager::aws_at(&address);
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
 
-    let report = drain(&db, &aws, "http://127.0.0.1:9/1/news".to_owned()).await;
+    let report = drain(&db, &aws, format!("{address}/1/news")).await;
 
     assert_eq!((report.ending, report.dead, report.transient), (Ending::BackingOff, 0, 0), "{report:?}");
     assert!(report.last_error.unwrap().starts_with("no answer"));

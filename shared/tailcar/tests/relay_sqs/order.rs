@@ -71,7 +71,7 @@ async fn end_lease(db: &PgPool) {
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn each_key_arrives_whole_and_in_order_while_relays_fail_die_and_overlap(db: PgPool) {
-    let Some(aws) = emulator().await else { return };
+    let aws = emulator().await;
     let sqs = tailcar::lambda::aws::sqs(&aws);
     let name = format!("{}.fifo", uuid::Uuid::new_v4());
     let queue = sqs.create_queue().queue_name(name).attributes(QueueAttributeName::FifoQueue, "true");

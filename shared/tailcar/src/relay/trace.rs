@@ -1,0 +1,30 @@
+//! Recognises the trace headers of X-Ray. SQS refuses a message that has any other.
+
+/// The limit that AWS documents for the header elsewhere; SQS names none.
+const BYTES_MAX: usize = 256;
+
+/// Whether `header` is like `Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1`.
+pub(super) fn is_x_ray(header: &str) -> bool {
+    let fields = || header.split_terminator(';');
+    header.len() <= BYTES_MAX
+        && header.bytes().all(|byte| byte.is_ascii_graphic())
+        && fields().any(|field| field.starts_with("Root="))
+        && fields().all(is_field)
+}
+
+fn is_field(field: &str) -> bool {
+    match field.split_once('=') {
+        Some(("Root", id)) => id
+            .strip_prefix("1-")
+            .and_then(|id| id.split_once('-'))
+            .is_some_and(|(time, random)| is_hex(time, 8) && is_hex(random, 24)),
+        Some(("Parent", id)) => is_hex(id, 16),
+        Some(("Sampled", decision)) => matches!(decision, "0" | "1" | "?"),
+        Some((name, value)) => !name.is_empty() && !value.is_empty(),
+        None => false,
+    }
+}
+
+fn is_hex(text: &str, digits: usize) -> bool {
+    text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
