@@ -1,12 +1,14 @@
 //! Queues that are missing, throttled or silent: the lane backs off, and no event counts an attempt.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::Backoff;
+use tailcar::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 use tailcar::relay::{Ending, Relay, RelayReport, Settings};
 use testkit::outbox::{count, fill};
 use testkit::{Health, QueueFault, Queues};
+use tokio::sync::Barrier;
 
 use crate::fixtures::{BUDGET, NEWS, drain, let_time_pass, number, relay, settings, url};
 
@@ -21,9 +23,7 @@ async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffect
     relay.sender().set_health(&url("throttled"), Health::Throttled);
     relay.sender().set_health(&url("hole"), Health::BlackHole);
 
-    let began = Instant::now();
     let report = relay.run(BUDGET).await.unwrap();
-    assert!(began.elapsed() < BUDGET);
     assert_eq!(report.errors(), 0, "a queue in trouble is not an error of the relay");
     let RelayReport { destinations, .. } = report;
 
@@ -41,6 +41,54 @@ async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffect
         "no event counts an attempt"
     );
     assert_eq!(number(&db, "select count(*) from outbox_event where status = 'NEW'").await, 3_000);
+}
+
+/// Two queues. The call to one hangs from before the first message of [`NEWS`] until its last, and then fails.
+struct Hanging {
+    healthy: Queues,
+    began: Barrier,
+    ended: Barrier,
+}
+
+impl Hanging {
+    /// More than the relay reads ahead, so the healthy lane must also read and mark during the call.
+    const MESSAGES: u16 = 2_000;
+}
+
+impl Sender for Hanging {
+    async fn send(&self, queue_url: &str, entries: &[BatchEntry]) -> Result<SendReply, SendError> {
+        if queue_url != url(NEWS) {
+            self.began.wait().await;
+            self.ended.wait().await;
+            return Err(SendError::unanswered("outlasted the healthy lane"));
+        }
+        let reply = self.healthy.send(queue_url, entries).await;
+        if self.healthy.count(queue_url) == usize::from(Self::MESSAGES) {
+            self.ended.wait().await;
+        }
+        reply
+    }
+
+    async fn message_bytes_max(&self, queue_url: &str) -> Result<usize, SendError> {
+        if queue_url == url(NEWS) {
+            self.began.wait().await;
+        }
+        self.healthy.message_bytes_max(queue_url).await
+    }
+}
+
+/// Lanes that ran one after another, in either order, would wait for each other until their calls time out.
+#[sqlx::test(migrations = "../../migrations")]
+async fn healthy_lane_is_drained_while_a_call_of_another_hangs(db: PgPool) {
+    fill(&db, "hanging", "a", 1, "{}").await.unwrap();
+    fill(&db, NEWS, "a", Hanging::MESSAGES.into(), "{}").await.unwrap();
+    let queues = Hanging { healthy: Queues::default(), began: Barrier::new(2), ended: Barrier::new(2) };
+    let settings = Settings { send_timeout: BUDGET / 2, in_flight: 1, ..settings(&["hanging", NEWS]) };
+
+    let lanes = Relay::new(db, queues, settings).run(BUDGET).await.unwrap().destinations;
+
+    assert_eq!(lanes["hanging"].last_error.as_deref(), Some("no answer: outlasted the healthy lane"));
+    assert_eq!(lanes[NEWS].published, u64::from(Hanging::MESSAGES));
 }
 
 #[sqlx::test(migrations = "../../migrations")]
