@@ -1,78 +1,97 @@
-//! The little of protobuf that one call needs, and the codec with which gRPC sends it.
-//!
-//! A message is a list of fields, each with its number, and a length before the content. Numbers in a message have no length.
+//! The messages of Temporal's API (`temporal.api.*.v1`) that a start needs, each with only the fields that it uses.
 
-use bytes::{Buf, BufMut};
-use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use std::collections::BTreeMap;
 
-const HAS_LENGTH: u8 = 2;
+use prost::{Enumeration, Message};
 
-/// A message with these fields, whose numbers are below 16. The contents are texts, bytes or messages.
-pub fn message(fields: &[(u8, &[u8])]) -> Vec<u8> {
-    let mut message = Vec::new();
-    for (number, content) in fields {
-        message.push(number << 3 | HAS_LENGTH);
-        let mut length = content.len();
-        while length >= 0x80 {
-            message.push(length.to_le_bytes()[0] | 0x80);
-            length >>= 7;
-        }
-        message.push(length.to_le_bytes()[0]);
-        message.extend_from_slice(content);
-    }
-    message
+#[derive(Clone, Message)]
+pub struct StartWorkflowExecutionRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub workflow_id: String,
+    #[prost(message, optional, tag = "3")]
+    pub workflow_type: Option<WorkflowType>,
+    #[prost(message, optional, tag = "4")]
+    pub task_queue: Option<TaskQueue>,
+    #[prost(message, optional, tag = "5")]
+    pub input: Option<Payloads>,
+    #[prost(string, tag = "10")]
+    pub request_id: String,
+    #[prost(enumeration = "WorkflowIdReusePolicy", tag = "11")]
+    pub workflow_id_reuse_policy: i32,
 }
 
-/// The content of the first field with this number; empty if there is none.
-pub fn field(mut message: &[u8], number: u8) -> &[u8] {
-    while let [key, rest @ ..] = message {
-        let end = rest.iter().position(|byte| byte & 0x80 == 0).map_or(rest.len(), |last| last + 1);
-        let (digits, rest) = rest.split_at(end);
-        let length = digits.iter().rev().fold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f));
-        let length = if key & 7 == HAS_LENGTH { length.min(rest.len()) } else { 0 };
-        let (content, rest) = rest.split_at(length);
-        if *key == number << 3 | HAS_LENGTH {
-            return content;
-        }
-        message = rest;
-    }
-    &[]
+#[derive(Clone, Message)]
+pub struct WorkflowType {
+    #[prost(string, tag = "1")]
+    pub name: String,
 }
 
-/// Sends and receives messages as they are.
-pub struct Bytes;
+#[derive(Clone, Message)]
+pub struct TaskQueue {
+    #[prost(string, tag = "1")]
+    pub name: String,
+}
 
-impl Codec for Bytes {
-    type Encode = Vec<u8>;
-    type Decode = Vec<u8>;
-    type Encoder = Self;
-    type Decoder = Self;
+#[derive(Clone, Message)]
+pub struct Payloads {
+    #[prost(message, repeated, tag = "1")]
+    pub payloads: Vec<Payload>,
+}
 
-    fn encoder(&mut self) -> Self {
-        Self
-    }
+#[derive(Clone, Message)]
+pub struct Payload {
+    #[prost(btree_map = "string, bytes", tag = "1")]
+    pub metadata: BTreeMap<String, Vec<u8>>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub data: Vec<u8>,
+}
 
-    fn decoder(&mut self) -> Self {
-        Self
+#[derive(Clone, Copy, Debug, Enumeration)]
+pub enum WorkflowIdReusePolicy {
+    Unspecified = 0,
+    /// An id is not used again after its workflow has ended.
+    RejectDuplicate = 3,
+}
+
+#[derive(Message)]
+pub struct StartWorkflowExecutionResponse {
+    #[prost(string, tag = "1")]
+    pub run_id: String,
+}
+
+#[derive(Message)]
+pub struct WorkflowExecutionAlreadyStartedFailure {
+    #[prost(string, tag = "1")]
+    pub start_request_id: String,
+    #[prost(string, tag = "2")]
+    pub run_id: String,
+}
+
+impl WorkflowExecutionAlreadyStartedFailure {
+    const TYPE: &str = "/temporal.api.errordetails.v1.WorkflowExecutionAlreadyStartedFailure";
+
+    /// Finds it among the details of a gRPC error.
+    pub fn find(details: &[u8]) -> Option<Self> {
+        let details = Status::decode(details).ok()?.details;
+        let detail = details.iter().find(|detail| detail.type_url.ends_with(Self::TYPE))?;
+        Self::decode(detail.value.as_slice()).ok()
     }
 }
 
-impl Encoder for Bytes {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn encode(&mut self, message: Vec<u8>, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        to.put_slice(&message);
-        Ok(())
-    }
+/// `google.rpc.Status`
+#[derive(Message)]
+struct Status {
+    #[prost(message, repeated, tag = "3")]
+    details: Vec<Any>,
 }
 
-impl Decoder for Bytes {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Vec<u8>>, Status> {
-        Ok(Some(from.copy_to_bytes(from.remaining()).into()))
-    }
+/// `google.protobuf.Any`
+#[derive(Message)]
+struct Any {
+    #[prost(string, tag = "1")]
+    type_url: String,
+    #[prost(bytes = "vec", tag = "2")]
+    value: Vec<u8>,
 }

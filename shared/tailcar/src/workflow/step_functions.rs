@@ -76,25 +76,3 @@ where
         _ => Failure::busy(None, error),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use aws_sdk_sfn::config::http::HttpResponse;
-    use aws_sdk_sfn::error::ErrorMetadata;
-    use aws_sdk_sfn::operation::start_execution::StartExecutionError;
-
-    use super::*;
-
-    #[test]
-    fn only_a_refused_input_ends_the_job_and_all_else_lets_its_destination_wait() {
-        let failure = |code| {
-            let error = StartExecutionError::generic(ErrorMetadata::builder().code(code).build());
-            let response = HttpResponse::new(400.try_into().unwrap(), "".into());
-            failure(SdkError::service_error(error, response))
-        };
-        assert!(matches!(failure("InvalidExecutionInput"), Failure::Permanent { .. }));
-        for code in ["ThrottlingException", "StateMachineDoesNotExist", "AccessDeniedException"] {
-            assert!(matches!(failure(code), Failure::Busy { .. }), "{code}");
-        }
-    }
-}

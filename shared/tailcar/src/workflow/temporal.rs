@@ -3,7 +3,7 @@
 //! Temporal recognises a repeated start by its request id and does not compare the input. So the request id is the
 //! digest of the input: a start with other input is another request, which Temporal refuses.
 //!
-//! One call does it all, so its message is written by hand. The official client has 220 crates, and makes up a request
+//! One call does it all, so its messages are declared here. The official client has 220 crates, and makes up a request
 //! id of its own for each start.
 
 use std::error::Error;
@@ -18,8 +18,12 @@ use tonic::body::Body;
 use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
+use tonic_prost::ProstCodec;
 
-use super::protobuf::{Bytes, field, message};
+use super::protobuf::{
+    Payload, Payloads, StartWorkflowExecutionRequest, StartWorkflowExecutionResponse, TaskQueue,
+    WorkflowExecutionAlreadyStartedFailure, WorkflowIdReusePolicy, WorkflowType,
+};
 use super::{Workflows, conflict};
 use crate::Failure;
 use crate::fault::FaultPoint;
@@ -31,9 +35,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Begins the request ids of starters. Temporal makes up others when a workflow continues as a new run.
 const REQUEST: &str = "tailcar-";
-/// The field `workflow_id_reuse_policy` with the value `REJECT_DUPLICATE`: an id is not used again after its workflow has
-/// ended.
-const REJECT_DUPLICATE: [u8; 2] = [11 << 3, 3];
 
 /// Where workflows run, and which.
 #[derive(Clone)]
@@ -72,28 +73,31 @@ impl Temporal {
         Ok(Self { server: Grpc::with_origin(client()?, address.parse()?), headers, settings })
     }
 
-    fn request(&self, id: &str, input: &str) -> Vec<u8> {
+    fn request(&self, id: &str, input: &str) -> StartWorkflowExecutionRequest {
         let TemporalSettings { namespace, workflow_type, task_queue, .. } = &self.settings;
-        let json = message(&[(1, b"encoding"), (2, b"json/plain")]);
-        let mut request = message(&[
-            (1, namespace.as_bytes()),
-            (2, id.as_bytes()),
-            (3, &message(&[(1, workflow_type.as_bytes())])),
-            (4, &message(&[(1, task_queue.as_bytes())])),
-            (5, &message(&[(1, &message(&[(1, &json), (2, input.as_bytes())]))])),
-            (10, format!("{REQUEST}{}", sha256_hex(input.as_bytes())).as_bytes()),
-        ]);
-        request.extend(REJECT_DUPLICATE);
-        request
+        let json =
+            Payload { metadata: [("encoding".into(), "json/plain".into())].into(), data: input.into() };
+        StartWorkflowExecutionRequest {
+            namespace: namespace.clone(),
+            workflow_id: id.to_owned(),
+            workflow_type: Some(WorkflowType { name: workflow_type.clone() }),
+            task_queue: Some(TaskQueue { name: task_queue.clone() }),
+            input: Some(Payloads { payloads: vec![json] }),
+            request_id: format!("{REQUEST}{}", sha256_hex(input.as_bytes())),
+            workflow_id_reuse_policy: WorkflowIdReusePolicy::RejectDuplicate.into(),
+        }
     }
 
-    async fn call(&self, request: &[u8]) -> Result<Vec<u8>, Status> {
-        let request = Request::from_parts(self.headers.clone(), Extensions::default(), request.to_vec());
+    async fn call(
+        &self,
+        request: &StartWorkflowExecutionRequest,
+    ) -> Result<StartWorkflowExecutionResponse, Status> {
+        let request = Request::from_parts(self.headers.clone(), Extensions::default(), request.clone());
         let mut server = self.server.clone();
         let call = async {
             server.ready().await.map_err(|error| Status::from_error(error.into()))?;
             let path = START.parse().map_err(|_| Status::internal(START))?;
-            server.unary(request, path, Bytes).await
+            server.unary(request, path, ProstCodec::default()).await
         };
         let started = tokio::time::timeout(CALL_TIMEOUT, call).fault_point("temporal::start_workflow").await;
         Ok(started.map_err(|late| Status::from_error(late.into()))??.into_inner())
@@ -118,8 +122,8 @@ impl Workflows for Temporal {
             started = self.call(&request).await;
         }
         match started {
-            Ok(started) => Ok(run(id, field(&started, 1))),
-            Err(status) if status.code() == Code::AlreadyExists => known(id, status.details()),
+            Ok(started) => Ok(run(id, &started.run_id)),
+            Err(status) if status.code() == Code::AlreadyExists => known(id, status),
             // Only a refused input is the job's own fault. Whatever else is wrong is wrong for all jobs, so they wait.
             Err(status) if status.code() == Code::InvalidArgument => {
                 Err(Failure::permanent("WORKFLOW_REFUSED", status))
@@ -129,32 +133,51 @@ impl Workflows for Temporal {
     }
 }
 
-fn run(id: &str, run_id: &[u8]) -> String {
-    format!("{id}/{}", String::from_utf8_lossy(run_id))
+fn run(id: &str, run_id: &str) -> String {
+    format!("{id}/{run_id}")
 }
 
 /// The workflow exists, but was not started by this request. The details name the request that did it, and the run.
-fn known(id: &str, details: &[u8]) -> Result<String, Failure> {
-    let started = field(field(details, 3), 2);
-    let (request_id, run_id) = (field(started, 1), field(started, 2));
-    if request_id.starts_with(REQUEST.as_bytes()) || run_id.is_empty() {
-        return Err(conflict(id));
+fn known(id: &str, status: Status) -> Result<String, Failure> {
+    match WorkflowExecutionAlreadyStartedFailure::find(status.details()) {
+        Some(started) if started.start_request_id.starts_with(REQUEST) => Err(conflict(id)),
+        // Ours, which has continued as a new run.
+        Some(started) if !started.run_id.is_empty() => Ok(run(id, &started.run_id)),
+        // It may be ours, and after a conflict a redrive would start a second one.
+        _ => Err(Failure::transient(status)),
     }
-    // Ours, which has continued as a new run.
-    Ok(run(id, run_id))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// A `google.rpc.Status` as it is on the wire. Another detail comes first, and the failure begins with a field
+    /// that this release does not know.
+    fn already_started(request_id: &[u8; 9]) -> Status {
+        let details: [&[u8]; 5] = [
+            b"\x08\x06\x1a\x07\x0a\x05other",
+            b"\x1a\x71\x0a\x57type.googleapis.com/temporal.api.errordetails.v1.WorkflowExecutionAlreadyStartedFailure",
+            b"\x12\x16\x80\x01\x0a\x0a\x09",
+            request_id,
+            b"\x12\x06second",
+        ];
+        Status::with_details(Code::AlreadyExists, "", details.concat().into())
+    }
+
     #[test]
     fn workflow_that_has_continued_as_a_new_run_is_still_ours() {
-        let answer = |request_id: &str| {
-            let started = message(&[(1, request_id.as_bytes()), (2, b"second")]);
-            known("a-0", &message(&[(2, &[b'a'; 300]), (3, &message(&[(2, &started)]))]))
-        };
-        assert_eq!(answer("made up by Temporal").unwrap(), "a-0/second");
-        assert!(answer("tailcar-other-input").is_err());
+        assert_eq!(known("a-0", already_started(b"generated")).unwrap(), "a-0/second");
+        assert!(matches!(known("a-0", already_started(b"tailcar-1")), Err(Failure::Permanent { .. })));
+    }
+
+    #[test]
+    fn workflow_is_no_conflict_when_the_details_are_missing_or_cut_off() {
+        let whole = already_started(b"generated");
+        for length in 0..whole.details().len() {
+            let cut =
+                Status::with_details(Code::AlreadyExists, "", whole.details()[..length].to_vec().into());
+            assert!(matches!(known("a-0", cut), Err(Failure::Transient(_))), "{length}");
+        }
     }
 }
