@@ -1217,7 +1217,7 @@ Resources:
       ServiceTimeout: 960
       # CloudFormation invokes the migrator when one of these properties changes: other migrations (`make prepare` writes
       # the hash), another database, users to create, or another login or configuration to check.
-      SchemaHash: 94b0423427393064
+      SchemaHash: e216dac157c1098e
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName]
       Logins: !If [ByIam, iam, none]
       FunctionSecret: !Ref FunctionSecretArn

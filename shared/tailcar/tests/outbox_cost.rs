@@ -5,10 +5,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+use std::time::Duration;
+
 use serde_json::json;
 use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
-use tailcar::relay::outbox::{self, Bounds, Cursor, Event};
+use tailcar::relay::burial::{self, Unsendable};
+use tailcar::relay::outbox::{self, Bounds, Cursor, Event, Postponed};
 use tailcar::{JobType, NewJob, enqueue_one};
 use testkit::outbox::{buffers_in, buffers_of, fill};
 
@@ -140,4 +143,81 @@ async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
     let (_, buffers) = buffers_in(&mut writer, &["job"], enqueue).await.unwrap();
 
     assert!(buffers <= 50, "{buffers} buffers of jobs");
+}
+
+/// Publishes `count` events to a FIFO queue, each with a key of its own.
+async fn publish(db: &mut PgConnection, count: i32) {
+    let publish = "select tailcar_publish('a.fifo', 'x', ordering_key => md5(n::text)::uuid::text) from generate_series(1, $1) as n";
+    sqlx::query(publish).bind(count).execute(db).await.unwrap();
+}
+
+/// Reads, postpones, marks and buries `count` events. Returns the statements that took more buffers than finding each
+/// event by an index explains, or that scanned the table.
+async fn costly_statements(db: &mut PgConnection, count: u16) -> Vec<String> {
+    let bounds = Bounds { events: count.into(), ..BOUNDS };
+    let read = async |db: &mut PgConnection| {
+        outbox::read_ordered(db, "a.fifo", "", bounds)
+            .await
+            .unwrap()
+            .events
+            .into_iter()
+            .map(|event| event.key)
+    };
+    let (keys, reading) = cost(db, &read).await;
+    let keys: Vec<_> = keys.collect();
+    let failed: Vec<_> =
+        keys.iter().cloned().map(|key| Postponed { key, delay: Duration::ZERO, error: "e".into() }).collect();
+    let (postponed, postponing) = cost(db, async |db| outbox::postpone(db, &failed).await.unwrap()).await;
+    let (marked, marking) = cost(db, async |db| outbox::mark_published(db, &keys).await.unwrap()).await;
+    let refused: Vec<_> =
+        read(db).await.map(|key| Unsendable { key, reason: "R", error: "e".into() }).collect();
+    let (buried, burying) = cost(db, async |db| burial::bury(db, &refused).await.unwrap()).await;
+    assert_eq!([postponed, marked, buried.dead], [u64::from(count); 3]);
+
+    [("read", reading), ("postpone", postponing), ("mark", marking), ("bury", burying)]
+        .into_iter()
+        .filter(|(_, (buffers, scans))| *buffers > 50 * i64::from(count) || *scans > 0)
+        .map(|(statement, (buffers, scans))| format!("{statement}: {buffers} buffers, {scans} scans"))
+        .collect()
+}
+
+/// The result of `act`, with its buffers and its sequential scans of the outbox.
+async fn cost<T>(db: &mut PgConnection, act: impl AsyncFnOnce(&mut PgConnection) -> T) -> (T, (i64, i64)) {
+    let scans = || sqlx::query_scalar::<_, i64>("select pg_stat_get_xact_numscans('outbox_event'::regclass)");
+    let counted = async |db: &mut PgConnection| {
+        let before = scans().fetch_one(&mut *db).await.unwrap();
+        (act(db).await, scans().fetch_one(db).await.unwrap() - before)
+    };
+    let ((value, scans), buffers) = buffers_of(db, counted).await.unwrap();
+    (value, (buffers, scans))
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
+    execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
+    let mut relay = connection(&db).await;
+    publish(&mut relay, 5_000).await;
+    execute(&db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
+    execute(&db, "vacuum analyze outbox_event, job").await;
+    publish(&mut relay, 20_000).await;
+
+    assert_eq!(costly_statements(&mut relay, 500).await, [""; 0]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
+    execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
+    let mut relay = connection(&db).await;
+    for statistics in ["select 'none'", "analyze outbox_event, job"] {
+        execute(&db, "truncate outbox_event, job cascade").await;
+        execute(&db, statistics).await;
+        // PostgreSQL may keep a plan after five executions.
+        for _ in 0..8 {
+            publish(&mut relay, 2).await;
+            costly_statements(&mut relay, 1).await;
+        }
+        publish(&mut relay, 2_000).await;
+
+        assert_eq!(costly_statements(&mut relay, 20).await, [""; 0], "{statistics}");
+    }
 }

@@ -28,6 +28,7 @@ pub struct Claim {
     claimed_by: Uuid,
     attempt_count: i32,
     redrive_generation: i32,
+    workflow_generation: i32,
     blocked_count: i32,
     deferred_count: i32,
 }
@@ -60,6 +61,10 @@ impl Claim {
     /// How often the job was redriven.
     pub fn redrive_generation(&self) -> i32 {
         self.redrive_generation
+    }
+
+    pub(super) fn workflow_generation(&self) -> i32 {
+        self.workflow_generation
     }
 }
 
@@ -171,6 +176,7 @@ struct Row {
     blocked_count: Option<i32>,
     deferred_count: Option<i32>,
     redrive_generation: Option<i32>,
+    workflow_generation: Option<i32>,
     job_type: Option<String>,
     payload: Option<String>,
     artifact_key: Option<String>,
@@ -201,6 +207,7 @@ impl Row {
             claimed_by: self.claimed_by?,
             attempt_count: self.attempt_count?,
             redrive_generation: self.redrive_generation?,
+            workflow_generation: self.workflow_generation?,
             blocked_count: self.blocked_count?,
             deferred_count: self.deferred_count?,
         };

@@ -70,7 +70,8 @@ with asked as (
            last_error    = case when answer = 'exhausted' and status = 'CLAIMED'
                                 then 'the last attempt never ended: its function was killed, ran out of time or of memory'
                                 else last_error
-                           end
+                           end,
+           keeps_workflow = keeps_workflow or redrive_generation > 0 and attempt_count + blocked_count + deferred_count = 0
       from verdict
      where job.job_id = verdict.job_id
     returning job.*
@@ -87,6 +88,8 @@ select answered.answer as "answer!",
        moved.blocked_count as "blocked_count?",
        moved.deferred_count as "deferred_count?",
        moved.redrive_generation as "redrive_generation?",
+       case when moved.keeps_workflow then moved.workflow_generation else moved.redrive_generation end
+           as "workflow_generation?",
        moved.job_type as "job_type?",
        moved.payload::text as "payload?",
        moved.artifact_key as "artifact_key?",

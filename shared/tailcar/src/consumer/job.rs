@@ -60,6 +60,11 @@ impl<P> Job<P> {
         self.claimed.claim.redrive_generation()
     }
 
+    /// The last redrive generation in which it may have started a workflow.
+    pub(crate) fn workflow_generation(&self) -> i32 {
+        self.claimed.claim.workflow_generation()
+    }
+
     /// The part of an object that the work reads.
     pub fn artifact(&self) -> Option<&Part> {
         self.claimed.artifact.as_ref()

@@ -9,11 +9,14 @@ use tracing::error;
 
 use super::batch::Outgoing;
 use super::burial::{self, Unsendable};
-use super::classify::{self, Blame};
+use super::classify::{self, Blame, REJECTED};
 use super::drain::{Pass, SendOutcome};
 use super::lane::Stop;
 use super::outbox::{self, Postponed};
 use super::sender::{BatchEntry, Refused, SendError, SendReply, Sender};
+
+/// Attempts before an event that is refused for an unknown reason is given up: about an hour of back-off.
+const ATTEMPTS_MAX: u32 = 25;
 
 impl<S: Sender> Pass<'_, S> {
     /// Sends `call`, split where necessary. Once the pass has stopped, nothing more is sent.
@@ -52,7 +55,11 @@ impl<S: Sender> Pass<'_, S> {
         error: &SendError,
         outcome: &mut SendOutcome,
     ) -> Vec<Vec<Outgoing>> {
-        let (blame, is_single) = (classify::call(error.code.as_deref()), call.len() == 1);
+        let is_single = call.len() == 1;
+        let blame = match classify::call(error.code.as_deref()) {
+            Blame::Unclear if is_single && self.gives_up(&call[0]) => Blame::Event(REJECTED),
+            blame => blame,
+        };
         match blame {
             Blame::Event(_) if !is_single => {
                 self.lane.note(|report| report.splits += 1);
@@ -77,6 +84,12 @@ impl<S: Sender> Pass<'_, S> {
             blame => self.stop_lane(blame, error.to_string()),
         }
         Vec::new()
+    }
+
+    /// While the lane probes, the queue may be refusing everything, and an outage must kill no job. A FIFO lane cannot
+    /// wait for another event to show that the queue works: all others may be behind this one.
+    fn gives_up(&self, event: &Outgoing) -> bool {
+        event.attempt_count >= ATTEMPTS_MAX - 1 && (!self.probes || self.lane.is_fifo())
     }
 
     fn sort_answer(&self, call: Vec<Outgoing>, answer: SendReply, outcome: &mut SendOutcome) {

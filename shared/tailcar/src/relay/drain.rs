@@ -104,7 +104,7 @@ impl SendOutcome {
 pub(super) struct Pass<'a, S> {
     pub lane: &'a Lane<'a, S>,
     lease: &'a Lease,
-    probes: bool,
+    pub probes: bool,
     started: Instant,
     /// Limits the calls in flight, over all batches of the pass.
     in_flight: Semaphore,
@@ -170,7 +170,8 @@ impl<'a, S: Sender> Pass<'a, S> {
             state.place.key = last.ordering_key.clone().unwrap_or_default();
             state.found = true;
         }
-        let goes_on = batch.more && !self.probes && self.started.elapsed() < PASS_MAX;
+        // A probe that found nothing after the last key of a FIFO lane still has to try the first.
+        let goes_on = batch.more && (!self.probes || is_empty) && self.started.elapsed() < PASS_MAX;
         Ok((batch.events, goes_on))
     }
 

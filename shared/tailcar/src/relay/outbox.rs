@@ -6,6 +6,8 @@
 //!
 //! `send_round` counts how often an event returned to NEW. Each change of an event compares it, so a relay
 //! that read an earlier round cannot mark or bury an event that has to be sent again.
+//!
+//! Statements whose plan must not depend on statistics are SQL functions: `migrations/0009_relay_plans.sql`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +19,7 @@ use sqlx::types::Json;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::EventId;
-use crate::job::values::{error_text, interval, milliseconds};
+use crate::job::values::{error_text, interval, milliseconds, unsigned};
 
 /// An event in one of its rounds. A relay may change it only in the round that it has read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -164,8 +166,8 @@ pub async fn read_due(
 
 /// Reads the next events of a FIFO queue: of each key after `key` the first 10, so that no backlog stops other keys.
 ///
-/// While an event waits after a failure, all others with its key are left out. One that is DEAD or redriven holds nothing
-/// back. The statement jumps from key to key in the index. An event without a key is alone under its own id.
+/// No event overtakes an earlier NEW one of its key. One that waits after a failure holds the later ones back; those that
+/// wait for a redrive's rate go early when the key's newest is due. An event without a key is alone under its own id.
 pub async fn read_ordered(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -176,46 +178,12 @@ pub async fn read_ordered(
         Row,
         r#"
         -- outbox::read_ordered
-        with recursive named (key) as (
-            select $2::text collate "C"
-            union all
-            select (select coalesce(ordering_key, event_id)
-                      from outbox_event
-                     where destination = $1
-                       and destination like '%.fifo'
-                       and status = 'NEW'
-                       and coalesce(ordering_key, event_id) > named.key
-                     order by coalesce(ordering_key, event_id)
-                     limit 1)
-              from named
-             where key is not null
-        )
-        select event_id, event_type, send_round, body, attributes as "attributes: _", key as ordering_key, trace_header,
-               attempt_count, next_attempt_at, sequence, bytes as "bytes!",
-               (extract(epoch from now() - created_at) * 1000)::bigint as "age_ms!"
-          from (select *, sum(bytes) over (order by key, sequence) as bytes_so_far
-                  from (select event.*, key, octet_length(body) + octet_length(concat(attributes, ordering_key)) as bytes
-                          from named
-                         cross join lateral (
-                               select *
-                                 from outbox_event
-                                where destination = $1
-                                  and destination like '%.fifo'
-                                  and status = 'NEW'
-                                  and coalesce(ordering_key, event_id) = named.key
-                                  and next_attempt_at <= now()
-                                order by sequence
-                                limit 10) as event
-                         where key > $2
-                           and key not in (select coalesce(ordering_key, event_id)
-                                             from outbox_event
-                                            where destination = $1
-                                              and status = 'NEW'
-                                              and attempt_count > 0
-                                              and next_attempt_at > now())
-                         limit $3) as next) as measured
-         where bytes_so_far - bytes < $4
-         order by key, sequence
+        select event_id as "event_id!", event_type as "event_type!", send_round as "send_round!", body,
+               attributes as "attributes: _", coalesce(ordering_key, event_id) as ordering_key, trace_header,
+               attempt_count as "attempt_count!", next_attempt_at as "next_attempt_at!", sequence as "sequence!",
+               octet_length(body) as "bytes!", (extract(epoch from now() - created_at) * 1000)::bigint as "age_ms!"
+          from tailcar_ordered_events($1, $2, $3, $4) with ordinality
+         order by ordinality
         "#,
         destination,
         key,
@@ -234,9 +202,6 @@ pub async fn read_ordered(
 /// The others were marked by another relay, are DEAD, or became NEW again since they were read. That is fine:
 /// consumers tolerate repeated messages.
 ///
-/// The statement compares `published_at` and not `status`. With `status`, PostgreSQL may choose the partial
-/// index of NEW events and scan the whole backlog, if its statistics are from an idle outbox.
-///
 /// # Errors
 ///
 /// [`Error::Database`]. Events that were not marked are sent again.
@@ -245,22 +210,15 @@ pub async fn mark_published(db: impl PgExecutor<'_>, sent: &[EventKey]) -> Resul
     let done = sqlx::query!(
         r#"
         -- outbox::mark_published
-        update outbox_event as event
-           set status = 'PUBLISHED',
-               published_at = now()
-          from unnest($1::text[], $2::int[]) as sent (event_id, send_round)
-         where event.event_id = sent.event_id
-           and event.send_round = sent.send_round
-           and event.published_at is null
-           and event.dead_reason is null
+        select tailcar_mark_published($1, $2) as "events!"
         "#,
         &event_ids,
         &rounds,
     )
-    .execute(db)
+    .fetch_one(db)
     .fault_point("outbox::mark_published")
     .await?;
-    Ok(done.rows_affected())
+    Ok(unsigned(done.events))
 }
 
 /// An event that its queue did not take now but may take later.
@@ -288,25 +246,17 @@ pub async fn postpone(db: impl PgExecutor<'_>, failed: &[Postponed]) -> Result<u
     let done = sqlx::query!(
         r#"
         -- outbox::postpone
-        update outbox_event as event
-           set attempt_count = event.attempt_count + 1,
-               next_attempt_at = now() + failed.delay,
-               last_error = failed.error
-          from unnest($1::text[], $2::int[], $3::interval[], $4::text[]) as failed (event_id, send_round, delay, error)
-         where event.event_id = failed.event_id
-           and event.send_round = failed.send_round
-           and event.published_at is null
-           and event.dead_reason is null
+        select tailcar_postpone($1, $2, $3, $4) as "events!"
         "#,
         &event_ids,
         &rounds,
         &delays,
         &errors,
     )
-    .execute(db)
+    .fetch_one(db)
     .fault_point("outbox::postpone")
     .await?;
-    Ok(done.rows_affected())
+    Ok(unsigned(done.events))
 }
 
 fn whole(count: usize) -> i64 {

@@ -3,7 +3,7 @@
 //! A job is *lost* if it is not finished, its event of the current generation is PUBLISHED, and nothing has
 //! happened to it for a safe delay. Then its message was lost, purged or expired, or a consumer died. The
 //! reconciler makes the event NEW again, and the relay sends it; the job's state does not change. If the first
-//! message still arrives, the job nevertheless runs only once.
+//! message still arrives, the job nevertheless runs only once. An event that somebody deleted is written again.
 //!
 //! A run goes through the unfinished jobs page by page until its time is up, and the next run in the same
 //! sandbox continues there. Several may run at once.
@@ -19,6 +19,7 @@ use tracing::{debug, info};
 
 use crate::Error;
 use crate::fault::FaultPoint;
+use crate::job::message;
 use crate::lambda::time_left::TimeLeft;
 
 /// Time that one page may take.
@@ -129,73 +130,15 @@ pub struct Page {
 /// Locked rows are skipped, and the condition is checked again on the rows it locks. So several reconcilers
 /// wake a job only once, and none waits or deadlocks.
 pub async fn requeue(db: impl PgExecutor<'_>, pace: &Pace, after: &Position) -> Result<Page, Error> {
-    let rows = sqlx::query!(
-        r#"
-        -- reconciler::requeue
-        with place as materialized (
-            select min(destination) as destination from job where finished_at is null and destination >= $4
-        ), page as materialized (
-            select destination, enqueued_at, job_id, patience.ends,
-                   greatest(next_attempt_at, last_requeued_at, lease_until) < patience.ends as is_silent
-              from job
-             cross join lateral (
-                   select now() - make_interval(secs => least($1 * power(2, least(requeue_count, 30)), $2))
-                   ) as patience (ends)
-             where finished_at is null
-               and destination = (select destination from place)
-               and (enqueued_at, job_id)
-                   > (case when (select destination from place) = $4 then $5 else '-infinity'::timestamptz end, $6)
-             order by enqueued_at, job_id
-             limit $3
-        ), lost as (
-            select job.job_id, e.event_id
-              from page
-              join job using (job_id)
-              join outbox_event e
-                on e.event_id = tailcar_event_id(job.job_type, job.job_id, job.redrive_generation)
-             where page.is_silent
-               and job.finished_at is null
-               and e.status = 'PUBLISHED'
-               and e.published_at < page.ends
-               for update of job, e skip locked
-        ), event as (
-            update outbox_event e
-               set status          = 'NEW',
-                   send_round      = e.send_round + 1,
-                   published_at    = null,
-                   attempt_count   = 0,
-                   next_attempt_at = now(),
-                   last_error      = null
-              from lost
-             where e.event_id = lost.event_id
-            returning e.job_id
-        ), requeued as (
-            update job
-               set last_requeued_at = now(),
-                   requeue_count    = job.requeue_count + 1
-              from event
-             where job.job_id = event.job_id
-            returning job.job_id, job.requeue_count
-        ), last as (
-            select enqueued_at, job_id
-              from page
-             where (select count(*) from page) = $3
-             order by enqueued_at desc, job_id desc
-             limit 1
-        )
-        select place.destination as "destination!", last.enqueued_at as "enqueued_at?", last.job_id as "job_id?",
-               requeued.job_id as "requeued_id?", requeued.requeue_count as "requeue_count?"
-          from place
-          left join last on true
-          left join requeued on true
-         where place.destination is not null
-        "#,
+    let rows = sqlx::query_file!(
+        "src/repair/reconciler.sql",
         pace.safe_delay.as_secs_f64(),
         pace.longest_delay.as_secs_f64(),
         pace.limit,
         after.destination,
         after.enqueued_at,
         after.job_id,
+        i64::from(message::VERSION),
     )
     .fetch_all(db)
     .fault_point("reconciler::requeue")

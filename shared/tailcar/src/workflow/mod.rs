@@ -4,8 +4,9 @@
 //! your transaction: row + job ──▶ queue ──▶ prepare: start the workflow ──▶ apply: write its run into the row
 //! ```
 //!
-//! The workflow gets the job's payload as its input, and the id `<job id>-<redrive generation>`. A process that dies
-//! between two steps repeats them, and the service returns the run that is there. A redrive starts a new one.
+//! The workflow gets the job's payload as its input, and the id `<job id>-<generation>`. A process that dies
+//! between two steps repeats them, and the service returns the run that is there. So does a redrive: the
+//! generation rises only after a conflict or a refusal.
 
 #[cfg(feature = "temporal")]
 mod protobuf;
@@ -84,7 +85,7 @@ impl<W: Workflows> Handler for Starter<W> {
     }
 
     async fn prepare(&self, job: &Job<Self::Payload>) -> Result<String, Failure> {
-        let id = format!("{}-{}", job.id(), job.redrive_generation());
+        let id = format!("{}-{}", job.id(), job.workflow_generation());
         self.workflows.start(&id, job.payload.get()).await
     }
 

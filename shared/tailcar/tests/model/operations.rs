@@ -57,6 +57,8 @@ pub enum Operation {
     /// A neighbour has said *busy*.
     Skip(usize),
     Bury(usize),
+    /// The handler finds that the id of its workflow is taken.
+    Conflict(usize),
     /// Messages reach the dead-letter queue and are decided.
     DeadLetter(Vec<usize>),
     Duplicate(usize),
@@ -83,6 +85,10 @@ pub enum Operation {
     BuryStrays,
     /// The janitor removes at most this many jobs with their events.
     Purge(i64),
+    /// Somebody deletes the job with SQL.
+    DeleteJob(Slot),
+    /// Somebody deletes its events.
+    DeleteEvents(Slot),
     /// This many hours pass.
     Pass(i64),
 }
@@ -107,6 +113,8 @@ fn some_operations() -> impl Strategy<Value = Vec<Operation>> {
         1 => seldom::corrected(),
         2 => seldom::purged(),
         1 => seldom::blocked(),
+        1 => seldom::conflicted(),
+        1 => seldom::eventless(),
     ]
 }
 
@@ -140,6 +148,8 @@ fn operation() -> impl Strategy<Value = Operation> {
         2 => Just(Op::Reconcile),
         1 => Just(Op::BuryStrays),
         3 => select(LIMITS.to_vec()).prop_map(Op::Purge),
+        1 => free().prop_map(Op::DeleteJob),
+        1 => any_slot().prop_map(Op::DeleteEvents),
         4 => (1..5_i64).prop_map(Op::Pass),
     ]
 }

@@ -16,6 +16,7 @@ pub struct JobRow {
     pub status: JobStatus,
     pub attempts: i32,
     pub generation: i32,
+    pub workflow: i32,
     pub reason: Option<String>,
     pub due: i64,
     pub lease: Option<i64>,

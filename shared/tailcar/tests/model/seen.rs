@@ -8,7 +8,7 @@ use tailcar::job::JobStatus;
 use crate::outcome::Outcome;
 
 /// What every run with the default settings must reach, as outcomes are written.
-const WANTED: [&str; 26] = [
+const WANTED: [&str; 27] = [
     "Lost",
     "Dead",
     "Waiting",
@@ -22,6 +22,7 @@ const WANTED: [&str; 26] = [
     "UnknownJob",
     "WrongDestination",
     "FutureGeneration",
+    "NoEvent",
     "BackingOff",
     "failures: 1",
     "deferred: 1",

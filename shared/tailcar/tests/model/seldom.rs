@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::operations::{LIMITS, Operation, Step};
-use crate::real::RETENTION;
+use crate::real::{RETENTION, SAFE_DELAY};
 use crate::subject::Slot;
 
 /// A job that becomes DEAD and is redriven, while its first message is kept.
@@ -96,4 +96,31 @@ pub fn corrected() -> impl Strategy<Value = Vec<Operation>> {
         Operation::ClaimBatch(every_message()),
         Operation::Redrive { slot, dry_run: false },
     ])
+}
+
+/// A job is redriven after a conflict of its workflow, and again after another failure.
+pub fn conflicted() -> impl Strategy<Value = Vec<Operation>> {
+    select(vec![Slot::Plain, Slot::Frail]).prop_map(|slot| {
+        let mut operations = vec![Operation::Enqueue(slot)];
+        for end in [Operation::Conflict(0), Operation::Bury(0)] {
+            let redrive = Operation::Redrive { slot, dry_run: false };
+            operations.extend([Operation::Forge(slot, 0), Operation::ClaimLast, end, redrive]);
+        }
+        operations
+    })
+}
+
+/// A job loses its event, and its message reaches the dead-letter queue before the reconciler has noticed.
+pub fn eventless() -> impl Strategy<Value = Vec<Operation>> {
+    use Operation::{DeadLetter, DeleteEvents, Enqueue, Forge, Pass, Reconcile};
+    select(Slot::FREE.to_vec()).prop_map(|slot| {
+        vec![
+            Enqueue(slot),
+            Forge(slot, 0),
+            DeleteEvents(slot),
+            DeadLetter(every_message()),
+            Pass(SAFE_DELAY),
+            Reconcile,
+        ]
+    })
 }

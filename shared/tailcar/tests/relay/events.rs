@@ -16,7 +16,7 @@ use testkit::{QueueFault, Queues};
 
 use crate::fixtures::{BUDGET, execute, let_time_pass, number, settings, url};
 
-const ORDERED: &str = "bookings.fifo";
+pub const ORDERED: &str = "bookings.fifo";
 
 /// Publishes an event for each body; the first letter is its key.
 async fn tell(db: &PgPool, bodies: &[&str]) -> Vec<String> {
@@ -29,19 +29,19 @@ async fn tell(db: &PgPool, bodies: &[&str]) -> Vec<String> {
     ids
 }
 
-fn relay(db: &PgPool) -> Relay<Queues> {
+pub fn relay(db: &PgPool) -> Relay<Queues> {
     Relay::new(db.clone(), Queues::default(), settings(&[ORDERED]))
 }
 
-async fn drain(relay: &Relay<Queues>) -> LaneReport {
+pub async fn drain(relay: &Relay<Queues>) -> LaneReport {
     relay.run(BUDGET).await.unwrap().destinations.remove(ORDERED).unwrap()
 }
 
-fn taken(relay: &Relay<Queues>) -> Vec<BatchEntry> {
+pub fn taken(relay: &Relay<Queues>) -> Vec<BatchEntry> {
     relay.sender().taken(&url(ORDERED))
 }
 
-fn bodies(relay: &Relay<Queues>) -> Vec<String> {
+pub fn bodies(relay: &Relay<Queues>) -> Vec<String> {
     taken(relay).into_iter().map(|entry| entry.body).collect()
 }
 

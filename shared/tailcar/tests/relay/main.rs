@@ -9,5 +9,6 @@ mod draining;
 mod events;
 mod fixtures;
 mod lanes;
+mod repairs;
 mod sizes;
 mod trouble;

@@ -176,3 +176,9 @@ pub fn order(job_ids: &[&JobId]) -> Order {
         why: "the cause is fixed".into(),
     }
 }
+
+/// Replaces the schema with that of the first release.
+pub async fn first_release(db: &PgPool) {
+    testkit::pools::empty(db).await;
+    sqlx::migrate!("../../migrations").run_to(2, db).await.unwrap();
+}

@@ -3,6 +3,7 @@
 //! Each statement is tried on every state of a job. Time passes by moving timestamps back, never by sleeping.
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue stops here")]
 
+mod by_hand;
 mod dead_letter;
 mod fixtures;
 mod janitor;
@@ -10,3 +11,4 @@ mod operator;
 mod quarantine;
 mod reconcile;
 mod redrive;
+mod workflows;

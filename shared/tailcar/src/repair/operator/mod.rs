@@ -5,6 +5,7 @@
 
 pub mod dismiss;
 pub mod inspect;
+mod key_order;
 pub mod order;
 pub mod redrive;
 mod request;

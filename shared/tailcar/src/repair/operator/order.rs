@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 use serde_json::{Map, Value, json};
 use sqlx::{PgConnection, PgExecutor, PgPool};
 
+use super::key_order::add_predecessors;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
@@ -29,10 +30,10 @@ pub struct Order {
     pub why: String,
 }
 
-/// Which jobs an order is about.
+/// Which jobs an order is about. A redrive adds the earlier DEAD events of each FIFO key among them.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Selection {
-    /// Exactly these, at most [`JOBS_MAX`]. The report lists each of them.
+    /// These, at most [`JOBS_MAX`]. The report lists each of them.
     Ids(Vec<JobId>),
     /// DEAD jobs, neither dismissed nor STALE, that match every field of the filter.
     Filter {
@@ -107,22 +108,32 @@ impl Filter {
     }
 }
 
-/// Returns the ids that `selection` matches now, each once, and locks their jobs until the transaction ends.
-/// Also returns the ids of jobs that changed since they were previewed.
+/// The jobs to change, each once, and those that are left alone, as in [`OrderReport`].
+#[derive(Default)]
+struct Locked {
+    job_ids: Vec<String>,
+    changed: Vec<String>,
+    over_limit: Vec<String>,
+}
+
+/// Locks the jobs that `selection` matches now until the transaction ends.
 ///
 /// A separate statement changes the jobs. If one statement did both, PostgreSQL would check the constraints
 /// against the row from before the lock, and fail if the job was moved meanwhile.
-async fn lock(
-    tx: &mut PgConnection,
-    action: Action,
-    selection: &Selection,
-) -> Result<(Vec<String>, Vec<String>), Error> {
-    let (job_ids, previewed_at) = match selection {
+async fn lock(tx: &mut PgConnection, action: Action, selection: &Selection) -> Result<Locked, Error> {
+    let (mut job_ids, previewed_at) = match selection {
         Selection::Preview(action_id) => match previewed(&mut *tx, action, *action_id).await? {
             Some((job_ids, at)) => (job_ids, Some(at)),
-            None => return Ok((vec![], vec![])),
+            None => return Ok(Locked::default()),
         },
         selection => (selected(tx, selection).await?, None),
+    };
+    let over_limit = match (action, selection) {
+        (Action::Redrive, Selection::Ids(_)) => add_predecessors(tx, &mut job_ids, JOBS_MAX).await?,
+        (Action::Redrive, Selection::Filter { limit, .. }) => {
+            add_predecessors(tx, &mut job_ids, usize::try_from(*limit).unwrap_or(JOBS_MAX)).await?
+        }
+        _ => vec![],
     };
     let is_filtered = matches!(selection, Selection::Filter { .. });
     let locked = sqlx::query_scalar!(
@@ -145,11 +156,11 @@ async fn lock(
     .fault_point("order::lock")
     .await?;
     Ok(match selection {
-        Selection::Ids(_) => (job_ids, vec![]),
-        Selection::Filter { .. } => (locked, vec![]),
+        Selection::Ids(_) => Locked { job_ids, over_limit, ..Locked::default() },
+        Selection::Filter { .. } => Locked { job_ids: locked, ..Locked::default() },
         Selection::Preview(_) => {
             let changed = job_ids.into_iter().filter(|job_id| !locked.contains(job_id)).collect();
-            (locked, changed)
+            Locked { job_ids: locked, changed, ..Locked::default() }
         }
     })
 }
@@ -240,17 +251,19 @@ pub struct OrderReport<O> {
     pub outcomes: Vec<(String, O)>,
     /// Jobs that were left alone, since they changed after the preview.
     pub changed: Vec<String>,
+    /// Events that were named by id and stay DEAD, since earlier ones filled the order.
+    pub over_limit: Vec<String>,
 }
 
 impl<O: JobOutcome> OrderReport<O> {
     /// The jobs, grouped by outcome.
     pub fn to_json(&self) -> Value {
-        json!({ "action_id": self.action_id, "dry_run": self.dry_run, "result": by_group(&self.outcomes, &self.changed) })
+        json!({ "action_id": self.action_id, "dry_run": self.dry_run, "result": by_group(&self.outcomes, &self.changed, &self.over_limit) })
     }
 }
 
-/// Lists all groups, also those without jobs.
-fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String]) -> Value {
+/// Lists all groups, also those without jobs; only the rare `over_limit` is left out then.
+fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String], over_limit: &[String]) -> Value {
     let mut groups: Map<String, Value> =
         O::GROUPS.iter().map(|group| ((*group).to_owned(), json!([]))).collect();
     for (job_id, outcome) in outcomes {
@@ -258,6 +271,9 @@ fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String]) -> Valu
         groups.get_mut(group).and_then(Value::as_array_mut).expect("every group is there").push(entry);
     }
     groups.insert("changed".to_owned(), json!(changed));
+    if !over_limit.is_empty() {
+        groups.insert("over_limit".to_owned(), json!(over_limit));
+    }
     groups.into()
 }
 
@@ -270,10 +286,10 @@ pub(super) async fn carry_out<O: JobOutcome>(
 ) -> Result<OrderReport<O>, Error> {
     let mut tx = db.begin().await?;
     let done = async {
-        let (job_ids, changed) = lock(&mut tx, action, &order.selection).await?;
+        let Locked { job_ids, changed, over_limit } = lock(&mut tx, action, &order.selection).await?;
         let outcomes = change(&mut tx, &job_ids).await?;
-        let action_id = record(&mut tx, action, order, &by_group(&outcomes, &changed)).await?;
-        Ok(OrderReport { action_id, dry_run: order.dry_run, outcomes, changed })
+        let action_id = record(&mut tx, action, order, &by_group(&outcomes, &changed, &over_limit)).await?;
+        Ok(OrderReport { action_id, dry_run: order.dry_run, outcomes, changed, over_limit })
     };
     match done.await {
         Ok(report) => {

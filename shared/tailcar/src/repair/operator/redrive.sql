@@ -3,22 +3,38 @@
 -- The jobs are locked already. A job gets a new event; an event for others, whose job has the same id, is sent again.
 -- $1 job ids, $2 whether it is a dry run, $3 the version of the message, $4 seconds between two events.
 with picked as (
-    select job.job_id, job.job_type, job.status, job.dead_reason, job.finished_at,
+    select job.job_id, job.job_type, job.destination, job.status, job.dead_reason, job.finished_at,
            job.redrive_generation + 1 as generation,
            job.dead_reason = 'STALE'
                or coalesce(w.generation > job.window_generation, false)
-               as stale
+               as stale,
+           (select sequence from outbox_event where event_id = job.job_id and job.destination like '%.fifo') as sequence
       from job
       left join collection_window w using (dataset, window_start)
      where job.job_id = any($1)
+), queued as materialized (
+    -- An earlier slow redrive holds back this one's events of the same keys. If they became due meanwhile, they would
+    -- all be sent at once; so this one's turn begins when that one's ends.
+    select destination,
+           (select max(next_attempt_at) + make_interval(secs => $4::double precision)
+              from outbox_event event
+             where event.destination = picked.destination
+               and event.status = 'NEW'
+               and event.attempt_count = 0
+               and event.next_attempt_at > statement_timestamp()) as free_at
+      from picked
+     where sequence is not null
+       and $4::double precision > 0
+     group by destination
 ), due as (
     select job_id, generation,
            tailcar_event_id(job_type, job_id, generation) as event_id,
            -- Not now(), which is before the wait for the locks.
-           statement_timestamp()
+           coalesce(free_at, statement_timestamp())
                + make_interval(secs => $4::double precision
-                                       * (row_number() over (order by finished_at, job_id) - 1)) as sent_at
+                                       * (row_number() over (order by sequence, finished_at, job_id) - 1)) as sent_at
       from picked
+      left join queued using (destination)
      where status = 'DEAD'
        and not stale
 ), redriven as (
@@ -48,11 +64,7 @@ with picked as (
     insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
                               ordering_key, trace_header, next_attempt_at)
     select event_id, job_id, job_type, destination, redrive_generation,
-           '{"version":' || $3::bigint
-               || ',"event_id":' || to_json(event_id)
-               || ',"event_type":' || to_json(job_type)
-               || ',"job_id":' || to_json(job_id)
-               || ',"redrive_generation":' || redrive_generation || '}',
+           tailcar_message($3, job_type, job_id, redrive_generation),
            (select before.ordering_key
               from outbox_event before
              where before.event_id = tailcar_event_id(redriven.job_type, redriven.job_id, redriven.redrive_generation - 1)),
@@ -86,4 +98,4 @@ select asked.job_id as "job_id!", picked.status as "status?", picked.stale as "s
   from unnest($1) as asked (job_id)
   left join picked using (job_id)
   left join due using (job_id)
- order by picked.finished_at, asked.job_id
+ order by picked.sequence, picked.finished_at, asked.job_id

@@ -142,10 +142,10 @@ impl Real {
         Outcome::Paused { pauses }
     }
 
-    pub(super) async fn bury(&self, number: usize) -> Outcome {
+    pub(super) async fn bury(&self, number: usize, reason: &'static str) -> Outcome {
         let Some(claim) = self.claim(number) else { return Outcome::Nothing };
         ended(
-            give_back::bury(&self.db, claim, &DeadReason::Handler("UNREADABLE"), "why").await.unwrap()
+            give_back::bury(&self.db, claim, &DeadReason::Handler(reason), "why").await.unwrap()
                 == ClaimEnd::Dead,
         )
     }

@@ -91,7 +91,8 @@ impl Real {
             Operation::Defer(claim) => self.defer(*claim).await,
             Operation::Skip(claim) => self.skip(*claim).await,
             Operation::Pause(claim) => self.pause(*claim).await,
-            Operation::Bury(claim) => self.bury(*claim).await,
+            Operation::Bury(claim) => self.bury(*claim, "UNREADABLE").await,
+            Operation::Conflict(claim) => self.bury(*claim, "WORKFLOW_CONFLICT").await,
             Operation::DeadLetter(messages) => self.dead_letter(&world.distinct_messages(messages)).await,
             Operation::Duplicate(_) | Operation::Drop(_) | Operation::Forge(..) => Outcome::Nothing,
             Operation::Redrive { slot, dry_run } => self.redrive(*slot, *dry_run).await,
@@ -103,6 +104,10 @@ impl Real {
             Operation::Reconcile => self.reconcile().await,
             Operation::BuryStrays => self.bury_strays().await,
             Operation::Purge(limit) => self.purge(*limit).await,
+            Operation::DeleteJob(slot) => self.delete("delete from job where job_id = $1", *slot).await,
+            Operation::DeleteEvents(slot) => {
+                self.delete("delete from outbox_event where job_id = $1", *slot).await
+            }
             Operation::Pass(hours) => self.pass(*hours).await,
         }
     }

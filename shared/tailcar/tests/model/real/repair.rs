@@ -59,8 +59,12 @@ impl Real {
     pub(super) async fn reconcile(&self) -> Outcome {
         let pace =
             Pace { safe_delay: hours(SAFE_DELAY), longest_delay: hours(LONGEST_DELAY), ..Pace::default() };
-        let requeued = reconciler::requeue(&self.db, &pace, &Position::default()).await.unwrap().requeued;
-        let mut slots: Vec<_> = requeued.iter().map(|requeued| Slot::of(&requeued.job_id)).collect();
+        let (mut slots, mut next) = (Vec::new(), Some(Position::default()));
+        while let Some(position) = next {
+            let page = reconciler::requeue(&self.db, &pace, &position).await.unwrap();
+            slots.extend(page.requeued.iter().map(|requeued| Slot::of(&requeued.job_id)));
+            next = page.next;
+        }
         slots.sort();
         Outcome::Requeued(slots)
     }

@@ -1,13 +1,18 @@
-//! The janitor.
+//! The janitor, and people who delete rows.
 
 use tailcar::repair::janitor;
 
 use super::{RETENTION, Real};
 use crate::outcome::Outcome;
-use crate::subject::hours;
+use crate::subject::{Slot, hours};
 
 impl Real {
     pub(super) async fn purge(&self, limit: i64) -> Outcome {
         Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), limit).await.unwrap())
+    }
+
+    pub(super) async fn delete(&self, statement: &'static str, slot: Slot) -> Outcome {
+        sqlx::query(statement).bind(slot.job_id().as_str()).execute(&self.db).await.unwrap();
+        Outcome::Nothing
     }
 }

@@ -21,6 +21,7 @@ struct Job {
     requeue_count: i32,
     blocked_count: i32,
     deferred_count: i32,
+    workflow_generation: i32,
     finished: Option<i64>,
     dismissed: bool,
 }
@@ -50,7 +51,7 @@ impl Real {
     async fn jobs(&self) -> Rows {
         let jobs: Vec<Job> = sqlx::query_as(
             "select job_id, status, attempt_count, redrive_generation, dead_reason, claimed_by, requeue_count,
-                    blocked_count, deferred_count,
+                    blocked_count, deferred_count, workflow_generation,
                     round(extract(epoch from next_attempt_at - now()) / 3600)::bigint as due,
                     round(extract(epoch from lease_until - now()) / 3600)::bigint as lease,
                     round(extract(epoch from finished_at - now()) / 3600)::bigint as finished,
@@ -69,6 +70,7 @@ impl Real {
             status: JobStatus::parse(&job.status).unwrap(),
             attempts: job.attempt_count,
             generation: job.redrive_generation,
+            workflow: job.workflow_generation,
             reason: job.dead_reason,
             due: job.due,
             lease: job.lease,

@@ -22,6 +22,7 @@ impl Reference {
             status: JobStatus::Pending,
             attempts: 0,
             generation: 0,
+            workflow: 0,
             reason: None,
             due: self.now,
             lease: None,

@@ -36,6 +36,7 @@ pub struct Job {
     pub status: JobStatus,
     pub attempts: i32,
     pub generation: i32,
+    pub workflow: i32,
     pub reason: Option<String>,
     pub due: Instant,
     pub lease: Option<Instant>,
@@ -161,6 +162,7 @@ impl Reference {
             Operation::Skip(claim) => self.skip(*claim),
             Operation::Pause(claim) => self.pause(*claim),
             Operation::Bury(claim) => self.bury(*claim, "UNREADABLE"),
+            Operation::Conflict(claim) => self.bury(*claim, "WORKFLOW_CONFLICT"),
             Operation::DeadLetter(messages) => self.dead_letter(messages),
             Operation::Duplicate(message) => self.duplicate(*message),
             Operation::Drop(message) => self.drop_message(*message),
@@ -174,6 +176,8 @@ impl Reference {
             Operation::Reconcile => self.reconcile(),
             Operation::BuryStrays => self.bury_strays(),
             Operation::Purge(limit) => self.purge(*limit),
+            Operation::DeleteJob(slot) => self.delete_job(*slot),
+            Operation::DeleteEvents(slot) => self.delete_events(*slot),
             Operation::Pass(hours) => {
                 self.now.hour += hours;
                 Outcome::Nothing
@@ -228,7 +232,7 @@ impl Reference {
     pub fn check(&self) -> Result<(), String> {
         for (slot, job) in &self.jobs {
             let event = self.events.get(&(*slot, job.generation));
-            if !job.status.is_terminal() && event.is_none_or(|event| event.reason.is_some()) {
+            if !job.status.is_terminal() && event.is_some_and(|event| event.reason.is_some()) {
                 return Err(format!("nothing will ever wake {slot:?}"));
             }
         }

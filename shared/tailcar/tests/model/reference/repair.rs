@@ -54,6 +54,9 @@ impl Reference {
             _ if message.generation < job.generation => Decision::Superseded,
             _ if job.status.is_terminal() => Decision::Finished,
             _ if job.is_held(self.now) => Decision::Held,
+            _ if !self.events.contains_key(&(message.slot, job.generation)) => {
+                Decision::Unmatched(Mismatch::NoEvent)
+            }
             _ => Decision::Returned,
         }
     }
@@ -110,6 +113,9 @@ impl Reference {
         let now = self.now;
         let job = self.make(slot, Transition::Redrive);
         job.generation += 1;
+        if job.reason.as_deref() == Some("WORKFLOW_CONFLICT") {
+            job.workflow = job.generation;
+        }
         (job.attempts, job.blocked, job.deferred) = (0, 0, 0);
         job.reason = None;
         (job.due, job.enqueued) = (now, now);
@@ -139,20 +145,23 @@ impl Reference {
             let job = self.jobs.get_mut(slot).unwrap();
             job.status = job.status.after(Transition::Requeue).unwrap();
             (job.requeued, job.requeues) = (Some(self.now), job.requeues + 1);
-            let event = self.events.get_mut(&(*slot, job.generation)).unwrap();
-            *event = event.again(self.now);
+            self.events
+                .entry((*slot, job.generation))
+                .and_modify(|event| *event = event.again(self.now))
+                .or_insert(Event { send_round: job.requeues, ..Event::new(self.now) });
         }
         Outcome::Requeued(lost)
     }
 
-    /// Not finished, its event sent, and silent for longer than the delay, which doubles.
+    /// Not finished, its event sent or gone, and silent for longer than the delay, which doubles.
     fn is_lost(&self, slot: Slot) -> bool {
         let job = &self.jobs[&slot];
-        let published = self.events.get(&(slot, job.generation)).and_then(|event| event.published);
+        let event = self.events.get(&(slot, job.generation));
+        let published = event.and_then(|event| event.published);
         let patience = SAFE_DELAY.saturating_mul(1 << job.requeues.min(30)).min(LONGEST_DELAY);
         let last_sign = published.max(Some(job.due)).max(job.requeued).max(job.lease);
         !job.status.is_terminal()
-            && published.is_some()
+            && (published.is_some() || event.is_none())
             && last_sign.is_some_and(|instant| instant < self.now.plus(-patience))
     }
 }

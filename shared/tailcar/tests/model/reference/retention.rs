@@ -22,12 +22,22 @@ impl Reference {
         served.truncate(usize::try_from(limit).unwrap());
         let events = self.events.len();
         for slot in &served {
-            self.events.retain(|(of, _), _| of != slot);
-            let job = self.jobs.remove(slot).unwrap();
-            *self.earlier.entry(*slot).or_default() += i64::from(job.status == JobStatus::Succeeded);
+            self.delete_job(*slot);
         }
         let events = (events - self.events.len()) as u64;
         Outcome::Removed(Removed { jobs: served.len() as u64, events })
+    }
+
+    pub(super) fn delete_job(&mut self, slot: Slot) -> Outcome {
+        if let Some(job) = self.jobs.remove(&slot) {
+            *self.earlier.entry(slot).or_default() += i64::from(job.status == JobStatus::Succeeded);
+        }
+        self.delete_events(slot)
+    }
+
+    pub(super) fn delete_events(&mut self, slot: Slot) -> Outcome {
+        self.events.retain(|(of, _), _| *of != slot);
+        Outcome::Nothing
     }
 
     /// Nobody needs the job any more: it is done or accepted as dead, and that long enough ago.

@@ -29,6 +29,7 @@ impl Reference {
             status: job.status,
             attempts: job.attempts,
             generation: job.generation,
+            workflow: job.workflow,
             reason: job.reason.clone(),
             due: self.hours(job.due),
             lease: job.lease.map(|end| self.hours(end)),

@@ -1,0 +1,56 @@
+//! Keeps a redrive from overtaking: an event of a FIFO queue is redriven with the earlier DEAD events of its key.
+//!
+//! Receivers ignore an event that arrives after a later one of its key, so redriving only the later one would lose
+//! the others. Those that were dismissed are not wanted, and stay.
+
+use std::collections::HashSet;
+
+use sqlx::PgConnection;
+
+use crate::Error;
+use crate::fault::FaultPoint;
+
+/// Adds the earlier events to `job_ids`, which has at most `limit` ids, and keeps to that limit by leaving out the
+/// newest events. Returns those of the given ids that it left out.
+pub(super) async fn add_predecessors(
+    tx: &mut PgConnection,
+    job_ids: &mut Vec<String>,
+    limit: usize,
+) -> Result<Vec<String>, Error> {
+    let mut events = sqlx::query_scalar!(
+        r#"
+        -- key_order::add_predecessors
+        with dead as (
+            select event_id, destination, ordering_key, sequence, event_id in (select unnest($1::text[])) as is_selected
+              from outbox_event
+             where dead_reason is not null
+               and ordering_key is not null
+               and destination = any(array(select distinct destination
+                                             from job
+                                            where job_id = any($1) and destination like '%.fifo'))
+        ), needed as (
+            select event_id, is_selected, row_number() over (order by sequence) as position
+              from (select *, max(sequence) filter (where is_selected) over (partition by destination, ordering_key) as last
+                      from dead) as event
+             where is_selected
+                or sequence < last and (select dismissed_at is null from job where job_id = event_id)
+        )
+        select event_id as "event_id!"
+          from needed
+         where is_selected or position <= $2
+         order by position
+        "#,
+        &job_ids[..],
+        i64::try_from(limit).unwrap_or(i64::MAX),
+    )
+    .fetch_all(tx)
+    .fault_point("key_order::add_predecessors")
+    .await?;
+
+    let ordered: HashSet<_> = events.iter().collect();
+    let selected: HashSet<_> = job_ids.extract_if(.., |job_id| ordered.contains(job_id)).collect();
+    let room = limit.saturating_sub(job_ids.len()).min(events.len());
+    job_ids.extend(events.drain(..room));
+    events.retain(|event_id| selected.contains(event_id));
+    Ok(events)
+}
