@@ -36,7 +36,7 @@ async fn main() -> Result<(), Error> {
     let migration = Migration { database: Arc::new(database), logins, function_login, open_port };
     lambda_runtime::run(service_fn(|event: LambdaEvent<Value>| {
         let time_left = TimeLeft::of(&event.context, function_timeout);
-        handle::handle(&migration, event.payload, time_left)
+        Box::pin(handle::handle(&migration, event.payload, time_left))
     }))
     .await
 }
