@@ -11,16 +11,13 @@ use system_tests::market::Market;
 use system_tests::proxy::Proxy;
 use system_tests::sandbox::{Invoked, Sandbox, is_137};
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
-use system_tests::world::{FUNCTION_TIMEOUT, World, timeout_of};
+use system_tests::world::{World, timeout_of};
 use system_tests::{Result, invariants, subject};
 
 use super::case::{Case, Source};
 
 /// How long a thawed component may take to respond.
 const THAW_MAX: std::time::Duration = std::time::Duration::from_mins(1);
-
-/// Not enough to start a handler.
-const NO_TIME: std::time::Duration = std::time::Duration::from_millis(400);
 
 /// A fault.
 #[derive(Clone)]
@@ -119,6 +116,10 @@ impl<'a> Subjects<'a> {
         if self.case == Case::RelayPostponing {
             environment = environment.with("AWS_ENDPOINT_URL_SQS", self.queues.url());
         }
+        if self.case == Case::ConsumerOutOfTime {
+            // Not enough to start a handler. A deadline this short would end the process on a busy machine.
+            environment = environment.with("FUNCTION_TIMEOUT_SECONDS", "1");
+        }
         if self.case == Case::RelayLingering {
             // Long enough that the lease must be renewed.
             environment = environment.with("RELAY_LINGER_SECONDS", "5");
@@ -169,12 +170,6 @@ impl<'a> Subjects<'a> {
     ) -> Result<Option<Invoked>> {
         let destination = self.destination();
         match self.case.source() {
-            Source::Queue if self.case == Case::ConsumerOutOfTime => {
-                functions.mapping(destination).deadline = NO_TIME;
-                let ended = functions.mapping(destination).drain(sandbox).await;
-                functions.mapping(destination).deadline = FUNCTION_TIMEOUT;
-                ended
-            }
             Source::Queue => functions.mapping(destination).drain(sandbox).await,
             Source::DeadLetters => functions.dead_letter_mapping(destination).drain(sandbox).await,
             Source::Event => Ok(Some(sandbox.invoke(self.event(), timeout_of(self.case.component())).await)),
@@ -196,9 +191,7 @@ impl<'a> Subjects<'a> {
                 (mapping.event(&batch), Some(batch))
             }
         };
-        let deadline =
-            if self.case == Case::ConsumerOutOfTime { NO_TIME } else { timeout_of(self.case.component()) };
-        let answer = sandbox.begin(event, deadline);
+        let answer = sandbox.begin(event, timeout_of(self.case.component()));
         tokio::pin!(answer);
         tokio::select! {
             frozen = sandbox.frozen() => frozen?,
