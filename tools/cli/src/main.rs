@@ -142,7 +142,13 @@ async fn act(stack: &Stack, action: &str, done: &str, chosen: Chosen) -> Result<
     }
     let report = stack.act(&request).await?;
     print(&report, table::outcomes);
-    Ok(count(&report) == wanted)
+    let over_limit = preview["result"]["over_limit"].as_array().map_or(0, Vec::len);
+    if over_limit > 0 {
+        eprintln!(
+            "{over_limit} are still dead, because earlier events of their keys came first: run this again"
+        );
+    }
+    Ok(count(&report) == wanted && over_limit == 0)
 }
 
 fn print(value: &Value, table: impl Fn(&Value) -> String) {

@@ -2,8 +2,8 @@
 //!
 //! Nothing connects before the first statement, so an unreachable database fails the invocation and does not
 //! crash the sandbox. The server enforces the limits on statements, locks and idle transactions, also while
-//! this sandbox is frozen. We never cancel a statement from here: that would leave a broken connection in the
-//! pool. A read-only connection is never used a second time.
+//! this sandbox is frozen. Whoever stops waiting for a statement must close its connection, which would be
+//! broken for the next user. A read-only connection is never used a second time.
 
 use std::time::Duration;
 

@@ -27,10 +27,7 @@ impl Subjects<'_> {
                 self.run("update lane set failure_count = 1, retry_at = now(), last_error = 'on purpose'")
                     .await
             }
-            Case::ConsumerOutOfTime | Case::Starter => {
-                self.commit(&["succeed", "succeed"]).await?;
-                functions.relay().await.map(drop)
-            }
+            Case::ConsumerOutOfTime | Case::Starter => self.send(functions, &["succeed"; 2]).await,
             Case::Relay | Case::RelayLingering | Case::RelayInTrouble | Case::RelayPostponing => {
                 self.commit(&["succeed", "succeed"]).await
             }
@@ -62,17 +59,10 @@ impl Subjects<'_> {
                     "busy-once",
                     "follow-up",
                 ];
-                self.commit(&behaviours).await?;
-                functions.relay().await.map(drop)
+                self.send(functions, &behaviours).await
             }
-            Case::ConsumerSharing | Case::ConsumerExternal => {
-                self.commit(&["quick"; 3]).await?;
-                functions.relay().await.map(drop)
-            }
-            Case::ConsumerFallingBack => {
-                self.commit(&["apply-fails"; 2]).await?;
-                functions.relay().await.map(drop)
-            }
+            Case::ConsumerSharing | Case::ConsumerExternal => self.send(functions, &["quick"; 3]).await,
+            Case::ConsumerFallingBack => self.send(functions, &["apply-fails"; 2]).await,
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;
                 self.run("update job set attempt_count = 1, status = 'RETRY' where status = 'PENDING'")
@@ -161,5 +151,11 @@ impl Subjects<'_> {
         // Unreadable messages are never deleted; after many rounds they would fill a whole batch.
         dead_letters.purge().await?;
         dead_letters.send(&bodies).await
+    }
+
+    /// Commits jobs and has their messages sent.
+    async fn send(&self, functions: &mut Functions<'_>, behaviours: &[&str]) -> Result<()> {
+        self.commit(behaviours).await?;
+        functions.relay().await.map(drop)
     }
 }
