@@ -62,7 +62,7 @@ class Backlog:
     def _finished_events(self) -> None:
         self._limit_event_queues(SMALL_QUEUE_BYTES)
         self._publish("sent")
-        for name in ("dead", "dismissed", "redriven"):
+        for name in ("redriven", "dismissed", "dead"):  # a redrive takes along the earlier dead events of its key
             self._publish(name, padding=SMALL_QUEUE_BYTES)
         self.stack.do("relay")
         self._limit_event_queues(4 * SMALL_QUEUE_BYTES)
