@@ -72,6 +72,9 @@ impl Handler for Subject {
         if text(job, "behave") == "apply-fails" && job.attempt() == 1 {
             return Err(Failure::Transient("once".into()));
         }
+        if text(job, "behave") == "set-path" {
+            sqlx::query("set local search_path = elsewhere").execute(&mut *tx).await?;
+        }
         if text(job, "behave") == "follow-up" {
             let number = job.payload.get("number").and_then(Value::as_i64).unwrap_or_default();
             let name = format!("{}-follow-up", text(job, "name"));

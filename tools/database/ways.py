@@ -14,8 +14,8 @@ from . import certificates, pgbouncer, suite
 VERSIONS = ("14", "18")
 """The oldest and the newest that Tailcar supports."""
 
-# Migrators exclude each other with a session lock, so they never go through a pooler.
-NEEDS_A_SESSION = ["--skip", "migrations::"]
+# Migrators exclude each other with a session lock, so they never go through a pooler. Nor does a pooler keep what SET has set.
+NEEDS_A_SESSION = ["--skip", "migrations::", "--skip", "set_without_local"]
 TLS_TESTS = ["cargo", "test", "--test", "database", "--quiet", "--", "--ignored"]
 LOGINS = "host all postgres all password\nhostssl all all all scram-sha-256\n"
 

@@ -96,7 +96,7 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     /// Delivers the job's message once, even if it is not due or somebody still holds it. Returns the job's
-    /// state afterwards.
+    /// state afterwards. A pause of its destination still holds.
     pub async fn deliver(&self, job: &JobId) -> JobStatus {
         self.let_time_pass(job).await;
         self.consume(&[("message", self.body(job).await)]).await;
@@ -159,7 +159,7 @@ impl<H: Handler> HandlerKit<H> {
     pub async fn die_before_commit(&self, job: &JobId) {
         let claimed = self.claim(job).await;
         let prepared = self.handler().prepare(&claimed).await.unwrap();
-        let mut tx = self.db.begin().await.unwrap();
+        let mut tx = self.db.begin_with(self.handler().finish_mode().begin()).await.unwrap();
         self.handler().apply(&mut tx, &claimed, prepared).await.unwrap();
         tx.rollback().await.unwrap();
     }

@@ -6,9 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
-use sqlx::pool::PoolConnection;
-use sqlx::{PgPool, Postgres};
+use futures::channel::mpsc;
+use futures::future::{join, join_all};
+use futures::{FutureExt, Stream, StreamExt};
+use sqlx::PgPool;
 use tokio::time::timeout;
 use tracing::info;
 
@@ -17,6 +18,7 @@ use super::deadline::Deadline;
 use super::finish::{complete, complete_alone};
 use super::handler::Handler;
 use super::mode::Writes;
+use super::session::Session;
 use super::tally::Tally;
 use super::transaction::{Aborted, Transaction};
 
@@ -33,34 +35,55 @@ pub(super) struct Finisher<'a, H, R> {
 }
 
 impl<'d, H: Handler, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, H, R> {
-    pub(super) async fn finish(&self, mut jobs: Vec<Ready<'d, H>>) {
+    /// Finishes each group of jobs that became ready at the same time.
+    ///
+    /// Transactions run one after another, so that they do not wait for each other's locks. But one that takes
+    /// half of the time left is overtaken, or the jobs behind it would have been prepared in vain.
+    pub(super) async fn finish(&self, mut groups: impl Stream<Item = Vec<Ready<'d, H>>> + Unpin) {
+        let (overtake, overtaken) = mpsc::unbounded();
+        let in_turn = async move {
+            while let Some(jobs) = groups.next().await {
+                let mut session = None;
+                for ready in self.tally.timed(self.together(jobs)).await {
+                    let mut alone = Box::pin(self.tally.timed(self.alone(session.take(), ready)));
+                    match timeout(self.deadline.remaining() / 2, &mut alone).await {
+                        Ok(kept) => session = kept,
+                        Err(_) => drop(overtake.unbounded_send(alone)),
+                    }
+                }
+            }
+        };
+        join(in_turn, overtaken.for_each_concurrent(None, |slow| slow.map(drop))).await;
+    }
+
+    /// Finishes what the handler allows together; returns the jobs that need a transaction of their own.
+    async fn together(&self, mut jobs: Vec<Ready<'d, H>>) -> Vec<Ready<'d, H>> {
         // Earlier windows first: the work on a later one may build on them.
         jobs.sort_by(|one, other| one.job.window().cmp(&other.job.window()));
         match self.handler.finish_mode().writes {
-            Writes::Alone => self.one_by_one(jobs).await,
-            Writes::Shared => self.shared(jobs).await,
-            Writes::Nothing => self.in_one_statement(jobs).await,
+            Writes::Alone => {}
+            Writes::Shared => self.share(&mut jobs).await,
+            Writes::Nothing => self.in_one_statement(std::mem::take(&mut jobs)).await,
         }
+        jobs
     }
 
-    async fn one_by_one(&self, jobs: Vec<Ready<'d, H>>) {
-        let mut connection = None;
-        for ready in jobs {
-            let began = Instant::now();
-            let done = self.transact(&mut connection, std::slice::from_ref(&ready), Duration::MAX).await;
-            let outcome = done.map(drop).map_err(|aborted| match aborted {
-                Aborted::Undone(undone) => undone,
-                Aborted::EndedBy(_) => Undone::TransactionEnded,
-                Aborted::TimedOut => self.deadline.missed("apply", ready.prepared_in + began.elapsed()),
-            });
-            (self.report)(ready.attempt, outcome);
-        }
+    async fn alone(&self, mut session: Option<Session>, ready: Ready<'d, H>) -> Option<Session> {
+        let began = Instant::now();
+        let done = self.transact(&mut session, std::slice::from_ref(&ready), Duration::MAX).await;
+        let outcome = done.map(drop).map_err(|aborted| match aborted {
+            Aborted::Undone(undone) => undone,
+            Aborted::EndedBy(_) => Undone::TransactionEnded,
+            Aborted::TimedOut => self.deadline.missed("apply", ready.prepared_in + began.elapsed()),
+        });
+        (self.report)(ready.attempt, outcome);
+        session
     }
 
-    async fn shared(&self, mut jobs: Vec<Ready<'d, H>>) {
+    async fn share(&self, jobs: &mut Vec<Ready<'d, H>>) {
         // Only while there would be time to start over.
         while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
-            match self.transact(&mut None, &jobs, SHARED_TIME_MAX).await {
+            match self.transact(&mut None, jobs, SHARED_TIME_MAX).await {
                 Ok(done) => jobs.drain(..done).for_each(|ready| (self.report)(ready.attempt, Ok(()))),
                 // Its own rows may be committed, so it must not be applied again.
                 Err(Aborted::EndedBy(position)) => {
@@ -72,7 +95,6 @@ impl<'d, H: Handler, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, H, R> 
                 }
             }
         }
-        self.one_by_one(jobs).await;
     }
 
     async fn in_one_statement(&self, jobs: Vec<Ready<'d, H>>) {
@@ -89,36 +111,35 @@ impl<'d, H: Handler, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, H, R> 
         }
     }
 
-    /// Runs one transaction for at most `limit`. A connection that has committed is left in `kept` for the next,
-    /// which saves the pool's two round trips.
+    /// Runs one transaction for at most `limit`. A session that has committed is left in `kept` for the next,
+    /// which saves three round trips.
     async fn transact(
         &self,
-        kept: &mut Option<PoolConnection<Postgres>>,
+        kept: &mut Option<Session>,
         jobs: &[Ready<'d, H>],
         limit: Duration,
     ) -> Result<usize, Aborted> {
-        let mut connection = self.connection(kept.take()).await?;
+        let mut session = self.session(kept.take()).await?;
         let limit = limit.min(self.deadline.remaining());
-        let done = Transaction::of(self.handler, jobs).run(&mut connection, limit).await;
+        let done = Transaction::of(self.handler, jobs).run(&mut session, limit).await;
         match done {
-            Ok(_) => *kept = Some(connection),
-            Err(Aborted::TimedOut) => drop(connection.detach()),
+            Ok(_) => *kept = Some(session),
+            // Nobody knows what state these have left the connection in.
+            Err(Aborted::TimedOut | Aborted::EndedBy(_)) => drop(session.connection.detach()),
             Err(_) => {}
         }
         done
     }
 
-    async fn connection(
-        &self,
-        kept: Option<PoolConnection<Postgres>>,
-    ) -> Result<PoolConnection<Postgres>, Undone> {
+    async fn session(&self, kept: Option<Session>) -> Result<Session, Undone> {
         let too_late = || Undone::Blocked("no time was left to finish it".to_owned());
         match (self.deadline.remaining(), kept) {
             (Duration::ZERO, _) => Err(too_late()),
-            (_, Some(connection)) => Ok(connection),
-            (left, None) => {
-                timeout(left, self.db.acquire()).await.map_err(|_| too_late())?.map_err(Undone::blocked)
-            }
+            (_, Some(session)) => Ok(session),
+            (left, None) => timeout(left, Session::acquire(self.db))
+                .await
+                .map_err(|_| too_late())?
+                .map_err(Undone::blocked),
         }
     }
 

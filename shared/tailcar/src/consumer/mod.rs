@@ -31,6 +31,7 @@ mod job;
 mod mode;
 pub mod pause;
 pub(crate) mod queue;
+mod session;
 mod settings;
 mod tally;
 mod transaction;

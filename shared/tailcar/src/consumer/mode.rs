@@ -11,7 +11,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FinishMode {
     pub(super) writes: Writes,
-    pub(super) isolation: Option<Isolation>,
+    isolation: Option<Isolation>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +48,17 @@ impl FinishMode {
     pub const fn isolation(self, level: Isolation) -> Self {
         Self { isolation: Some(level), ..self }
     }
+
+    /// The statement that begins the transaction. Public for the test kit.
+    #[doc(hidden)]
+    pub fn begin(self) -> &'static str {
+        match self.isolation {
+            None => "begin",
+            Some(Isolation::ReadCommitted) => "begin isolation level read committed",
+            Some(Isolation::RepeatableRead) => "begin isolation level repeatable read",
+            Some(Isolation::Serializable) => "begin isolation level serializable",
+        }
+    }
 }
 
 /// An isolation level of PostgreSQL.
@@ -59,14 +70,4 @@ pub enum Isolation {
     RepeatableRead,
     /// The result is as if serializable transactions ran one after another.
     Serializable,
-}
-
-impl Isolation {
-    pub(super) fn begin(self) -> &'static str {
-        match self {
-            Self::ReadCommitted => "begin isolation level read committed",
-            Self::RepeatableRead => "begin isolation level repeatable read",
-            Self::Serializable => "begin isolation level serializable",
-        }
-    }
 }

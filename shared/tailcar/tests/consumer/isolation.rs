@@ -3,6 +3,7 @@
 use fastrand::Rng;
 use serde_json::Value;
 use sqlx::PgPool;
+use sqlx::postgres::PgPoolOptions;
 use tailcar::{FinishMode, Isolation};
 use testkit::HandlerKit;
 use testkit::number::whole;
@@ -60,6 +61,21 @@ async fn job_without_a_tenant_inherits_none(db: PgPool) {
     run(&db, OWN, &["set local app.tenant = 1", "insert into ledger.audit values (2)"]).await;
 
     assert_eq!(whole(&db, "select count(*) from ledger.audit where tenant is null").await, 1);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_without_local(db: PgPool) {
+    create_effects(&db).await;
+    execute(&db, "alter schema public rename to service").await;
+    let pool = PgPoolOptions::new().after_connect(|connection, _| {
+        Box::pin(async { sqlx::query("set search_path = service").execute(connection).await.map(drop) })
+    });
+    let pool = pool.connect_with((*db.connect_options()).clone()).await.unwrap();
+
+    let ends = run(&pool, OWN, &["set role pg_monitor", WRITE, "set search_path = nowhere", WRITE]).await;
+
+    assert_eq!(ends, ["SUCCEEDED 1"; 4]);
+    pool.close().await;
 }
 
 #[sqlx::test(migrations = "../../migrations")]

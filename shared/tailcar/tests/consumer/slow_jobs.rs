@@ -9,7 +9,7 @@ use crate::statements::{
     APPLY_HANGS, OWN, PREPARE_HANGS, SHARED, WRITE, create_effects, effects, run, run_within,
 };
 
-const SHORT: Duration = Duration::from_secs(4);
+const SHORT: Duration = Duration::from_secs(6);
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn prepare_that_hangs_loses_an_attempt_and_its_neighbours_are_done(db: PgPool) {
@@ -35,19 +35,19 @@ async fn statement_that_outlasts_the_function_costs_only_its_own_job_an_attempt(
 
 #[sqlx::test(migrations = "../../migrations")]
 async fn job_that_ran_out_of_time_behind_a_slow_neighbour_keeps_its_attempt(db: PgPool) {
-    let ends = run_within(&db, OWN, &["select pg_sleep(0.5)", APPLY_HANGS, "select"], SHORT).await;
+    let ends = run_within(&db, OWN, &["select pg_sleep(0.6)", APPLY_HANGS, "select"], SHORT).await;
 
-    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "RETRY 0"]);
+    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "SUCCEEDED 1"]);
 }
 
 #[sqlx::test(migrations = "../../migrations")]
-async fn job_that_hangs_in_a_shared_transaction_does_not_take_the_work_before_it_along(db: PgPool) {
+async fn job_that_hangs_in_a_shared_transaction_leaves_its_neighbours_to_finish(db: PgPool) {
     create_effects(&db).await;
 
-    let ends = run_within(&db, SHARED, &[WRITE, APPLY_HANGS, WRITE], Duration::from_secs(6)).await;
+    let ends = run_within(&db, SHARED, &[WRITE, APPLY_HANGS, WRITE], Duration::from_secs(8)).await;
 
-    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "RETRY 0"]);
-    assert_eq!(effects(&db).await, [1]);
+    assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "SUCCEEDED 1"]);
+    assert_eq!(effects(&db).await, [1, 1]);
 }
 
 #[sqlx::test(migrations = "../../migrations")]

@@ -50,6 +50,7 @@ impl Subjects<'_> {
             }
             Case::Consumer => {
                 let behaviours = [
+                    "set-path",
                     "succeed",
                     "fail-once",
                     "refuse",
