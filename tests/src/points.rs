@@ -101,10 +101,18 @@ mod tests {
     use super::*;
 
     /// Code whose calls need no fault point, with the reason.
-    const EXCUSED: [(&str, &str); 3] = [
+    const EXCUSED: [(&str, &str); 5] = [
         (
             "shared/tailcar/src/database/migrate.rs",
             "one transaction per migration, before any component starts",
+        ),
+        (
+            "shared/tailcar/src/database/session.rs",
+            "the migrator's lock and timeouts, which end with its connection",
+        ),
+        (
+            "shared/tailcar/src/database/permissions.rs",
+            "each run of the migrator adds whatever is still missing",
         ),
         ("functions/src/bin/migrator/custom_resource.rs", "CloudFormation has its own timeout"),
         ("shared/intraday/src/config/location.rs", "reads the configuration before the first invocation"),
