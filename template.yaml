@@ -589,6 +589,7 @@ Resources:
           Properties:
             Queue: !GetAtt ExplainQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of explain
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -681,6 +682,7 @@ Resources:
           Properties:
             Queue: !GetAtt NewsQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of news
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -769,6 +771,7 @@ Resources:
           Properties:
             Queue: !GetAtt PriceQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of price
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -1639,4 +1642,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: e6909743dda0f8eb
+# Digest: 907ac7516e939d18

@@ -579,6 +579,7 @@ Resources:
           Properties:
             Queue: !GetAtt DocumentsQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of documents
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -1190,4 +1191,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":20}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: 8b07181552d7a2f8
+# Digest: ab54574c9542373e

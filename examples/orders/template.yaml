@@ -555,6 +555,7 @@ Resources:
           Properties:
             Queue: !GetAtt ReceiptsQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of receipts
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -638,6 +639,7 @@ Resources:
           Properties:
             Queue: !GetAtt WebhooksQueue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of webhooks
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }
@@ -1188,4 +1190,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":20},"webhooks":{"max_receives":20}},"event_queues":[],"artifacts":false}
-# Digest: f919457a6c892249
+# Digest: 2197071626626c19

@@ -40,6 +40,7 @@
           Properties:
             Queue: !GetAtt {{ id }}Queue.Arn
             FunctionResponseTypes: [ReportBatchItemFailures]
+            # Above 10, add `MaximumBatchingWindowInSeconds: 1`; a lone job may then wait 20 s. `tailcar init` checks both.
             # >>> batches of {{ name }}
             BatchSize: 10
             ScalingConfig: { MaximumConcurrency: !Ref MaximumConcurrency }

@@ -2,16 +2,29 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use sqlx::{ConnectOptions, PgPool};
 
 /// The exit code, and all that the command printed.
 fn tailcar(url: &str, arguments: &str) -> (i32, String) {
+    tailcar_in(Path::new("."), url, arguments)
+}
+
+fn tailcar_in(folder: &Path, url: &str, arguments: &str) -> (i32, String) {
     assert!(std::env::var("AWS_ENDPOINT_URL").is_ok(), "run it with `make test`");
     let mut command = Command::new(env!("CARGO_BIN_EXE_tailcar"));
-    let output = command.args(arguments.split(' ')).env("DATABASE_URL", url).output().unwrap();
+    let output =
+        command.current_dir(folder).args(arguments.split(' ')).env("DATABASE_URL", url).output().unwrap();
     (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn folder(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    fs::create_dir_all(&folder).unwrap();
+    folder
 }
 
 #[track_caller]
@@ -108,4 +121,44 @@ fn database_that_cannot_be_used_is_named_without_its_password() {
 fn template_of_the_market_has_no_edit_that_generating_it_again_would_lose() {
     assert_says(tailcar("", "init --check --template ../../template.yaml"), 0, "up to date");
     assert_says(tailcar("", "init --template Cargo.toml --check"), 2, "nothing was written");
+}
+
+#[test]
+fn init_keeps_batches_and_times_that_fit_and_names_those_that_do_not() {
+    let folder = folder("batches");
+    let init = |edits: &[(&str, &str)]| {
+        let market = include_str!("../../../template.yaml").to_owned();
+        let edited = edits.iter().fold(market, |text, (from, to)| text.replacen(from, to, 1));
+        fs::write(folder.join("template.yaml"), &edited).unwrap();
+        let said = tailcar_in(&folder, "", "init");
+        assert_eq!(fs::read_to_string(folder.join("template.yaml")).unwrap(), edited);
+        said
+    };
+
+    for (size, window, visibility, code, words) in [
+        ("10000", "1", 270, 0, "up to date"),
+        ("10", "0", 56, 0, "up to date"),
+        ("100", "!Ref Window", 270, 0, "up to date"),
+        ("100", "214", 270, 0, "up to date"),
+        ("100", "215", 270, 2, "batches of explain: Visibility must be above 270"),
+        ("100", "1", 75, 2, "may wait 20 s"),
+        ("'11'", "0", 270, 2, "needs `MaximumBatchingWindowInSeconds: 1`"),
+        ("10001", "1", 270, 2, "from 1 to 10000"),
+        ("100", "301", 270, 2, "from 0 to 300"),
+    ] {
+        let batches = format!("BatchSize: {size}\n            MaximumBatchingWindowInSeconds: {window}");
+        let visibility = format!("Visibility: {visibility}");
+        assert_says(init(&[("BatchSize: 10", &batches), ("Visibility: 270", &visibility)]), code, words);
+    }
+    for (from, to, words) in [
+        ("BatchSize: 10", "BatchSize: 100", "needs `MaximumBatchingWindowInSeconds: 1`"),
+        ("BatchSize: 10", "BatchSize: 5\n            BatchSize: 10", "duplicated key"),
+        ("BatchSize: 10", "  BatchSize: 5", "invalid YAML near `BatchSize: 5`"),
+        ("ConsumerTimeout: 45", "ConsumerTimeout: 260", "times: Visibility must be above 270"),
+        ("ConsumerTimeout: 45", "ConsumerTimeout: 901", "from 3 to 900"),
+        ("ConsumerTimeout: 45", "ConsumerTimeout: 2m", "ConsumerTimeout must be a whole number"),
+        ("Visibility: 270", "Visibility: 301", "ReconcilerDelay must be at least 301"),
+    ] {
+        assert_says(init(&[(from, to)]), 2, words);
+    }
 }

@@ -1,6 +1,7 @@
 //! `tailcar init`: writes the SAM template of the pipeline in the current folder, or brings it up to date.
 
 mod cargo;
+mod check;
 mod render;
 mod template_file;
 
@@ -54,6 +55,8 @@ impl Init {
         }
         let is_current = old.is_some_and(|old| old == new);
         let shown = self.template.display();
+        check::check(&new.to_string(), description.needs.destinations.keys())
+            .map_err(|mistake| format!("{shown}: {mistake}; nothing was written"))?;
         if self.check {
             output::line(format_args!(
                 "{shown} is {}",
