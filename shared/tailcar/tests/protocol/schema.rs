@@ -135,14 +135,16 @@ async fn impossible_rows_are_refused_by_the_constraint_that_says_so(db: PgPool) 
     }
 }
 
-/// Every check constraint of the protocol's tables has a row above that violates it.
+/// Every check constraint of the protocol's tables, and every rule in their functions, has a row above that violates it.
 #[sqlx::test(migrations = "../../migrations")]
 async fn every_check_has_met_a_row_it_refuses(db: PgPool) {
     let checks: Vec<String> = sqlx::query_scalar(
-        "select conname::text from pg_constraint
-          where contype = 'c'
-            and conrelid = any('{job, outbox_event, collection_window, artifact, lane}'::regclass[])
-          order by conname",
+        r"select conname::text from pg_constraint
+           where contype = 'c' and conname not like '%_is_valid'
+             and conrelid = any('{job, outbox_event, collection_window, artifact, lane}'::regclass[])
+           union
+          select rule[1] from pg_proc, regexp_matches(prosrc, $$then '(\w+)'$$, 'g') as rule
+           where proname in ('tailcar_check_job', 'tailcar_check_event')",
     )
     .fetch_all(&db)
     .await
@@ -150,6 +152,7 @@ async fn every_check_has_met_a_row_it_refuses(db: PgPool) {
     let tried = [JOB, EVENT, WINDOW, ARTIFACT, LANE].concat();
     let untried: Vec<_> =
         checks.iter().filter(|check| tried.iter().all(|(_, constraint)| constraint != check)).collect();
+    assert!(checks.iter().any(|check| check == "job_id_is_hex"), "the functions' rules were not found");
     assert!(untried.is_empty(), "no row above violates {untried:?}");
 }
 
