@@ -116,8 +116,7 @@ async fn messages_without_job(world: World, n: u32, mut finding: Finding) -> Res
 async fn die_before_commit(servers: &Servers, n: u32) -> Result<Finding> {
     let world = subject_world(servers).await?;
     let mut finding = Finding::default();
-    let deaths =
-        strike(&world, n, &["enqueue", "succeed", "1"], Some("enqueue::enqueue.after:kill:1")).await?;
+    let deaths = strike(&world, n, &["enqueue", "succeed", "1"], Some("enqueue::one.after:kill:1")).await?;
     finding.expect("deaths", deaths, n);
     jobs_events_sent(&world, &mut finding, [0, 0, 0]).await?;
     finding.expect("partial_commits", partial_commits(&world).await?, 0);

@@ -1,21 +1,23 @@
-//! Claim: one statement claims a whole batch and answers each message.
+//! Claim: one statement claims a whole batch and answers each message. A simpler one goes first, for new jobs.
 //!
-//! It locks rows in the order of their ids and skips those that are locked. So overlapping batches neither
-//! wait nor deadlock, and only one of several rivals wins a job. A message may be deleted only if a row
-//! that was read under its lock says so. A window's row is the exception: its generation only rises, so a job
-//! that was stale a moment ago still is.
+//! Each locks rows and skips those that are locked. So overlapping batches neither wait nor deadlock, and only
+//! one of several rivals wins a job. A message may be deleted only if a row that was read under its lock says so.
+//! A window's row is the exception: its generation only rises, so a job that was stale a moment ago still is.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use sqlx::PgExecutor;
 use sqlx::types::Uuid;
+use sqlx::{PgExecutor, PgPool};
+use tracing::warn;
 
 use super::Answer;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
 use crate::job::{DeadReason, JobId, Part, WindowRef};
+use crate::lambda::telemetry::Chain;
 
 /// Proof that this process holds a job. Each statement that ends the claim compares `job_id`, `claimed_by`,
 /// `attempt_count` and `redrive_generation`, and the status.
@@ -132,6 +134,33 @@ pub async fn claim_batch(
     claim(db, destination, asked, lease, false).await
 }
 
+/// Gives the answers of [`claim_batch`] for less work: that only gets the messages whose job is not simply new.
+///
+/// If it then fails, those are [`Answer::Held`], so that the jobs which are already claimed still run.
+pub async fn claim_new_first(
+    db: &PgPool,
+    destination: &str,
+    asked: &[JobRef],
+    lease: Duration,
+) -> Result<Vec<Answered>, Error> {
+    let mut connection = db.acquire().await?;
+    let won = claim_new(&mut *connection, destination, asked, lease).await?;
+    let left: Vec<JobRef> =
+        asked.iter().zip(&won).filter(|(_, won)| won.is_none()).map(|(asked, _)| asked.clone()).collect();
+    if left.is_empty() {
+        return Ok(won.into_iter().flatten().collect());
+    }
+    let mut others = match claim_batch(&mut *connection, destination, &left, lease).await {
+        Err(error) if left.len() < asked.len() => {
+            warn!(messages = left.len(), error = %Chain(&error), "some jobs of the batch were not claimed");
+            Vec::new().into_iter()
+        }
+        others => others?.into_iter(),
+    };
+    let held = || Answered { answer: Answer::Held, wait: None, job: None };
+    Ok(won.into_iter().map(|won| won.or_else(|| others.next()).unwrap_or_else(held)).collect())
+}
+
 /// Asks for one job and claims it for `lease`, even if it must run alone.
 ///
 /// Call it right before the handler: if the job kills this process, only its own attempts are used up.
@@ -145,7 +174,33 @@ pub async fn claim_suspect(
     answers.into_iter().next().ok_or(Error::Database(sqlx::Error::RowNotFound))
 }
 
-/// Runs `claim.sql` for both; `alone` says whether a suspect may be claimed.
+/// Answers the first message of each job that has never run and may run now.
+async fn claim_new(
+    db: impl PgExecutor<'_>,
+    destination: &str,
+    asked: &[JobRef],
+    lease: Duration,
+) -> Result<Vec<Option<Answered>>, Error> {
+    fn if_first_generation(asked: &JobRef) -> Option<&str> {
+        (asked.redrive_generation == 0).then(|| asked.job_id.as_str())
+    }
+    let job_ids: Vec<&str> = asked.iter().filter_map(if_first_generation).collect();
+    let rows = sqlx::query_file_as!(
+        Row,
+        "src/consumer/claim_new.sql",
+        destination,
+        &job_ids as &[&str],
+        interval(lease)
+    )
+    .fetch_all(db)
+    .fault_point("claim::claim_new")
+    .await?;
+    let mut won: HashMap<String, Row> = rows.into_iter().map(|row| (row.job_id.clone(), row)).collect();
+    let answer = |asked| Some(won.remove(if_first_generation(asked)?)?.answered(asked));
+    asked.iter().map(answer).map(Option::transpose).collect()
+}
+
+/// Runs `claim.sql`; `alone` says whether a suspect may be claimed.
 async fn claim(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -175,6 +230,7 @@ async fn claim(
 
 /// One row of the answer. The columns from `claimed_by` on are null unless the job was claimed.
 struct Row {
+    job_id: String,
     answer: String,
     wait_ms: Option<i64>,
     claimed_by: Option<Uuid>,

@@ -76,7 +76,8 @@ with asked as (
      where job.job_id = verdict.job_id
     returning job.*
 )
-select answered.answer as "answer!",
+select answered.job_id as "job_id!",
+       answered.answer as "answer!",
        case when answered.answer in ('held', 'early') then
            ceil(extract(epoch from case
                when answered.remaining > interval '0' then answered.remaining

@@ -40,33 +40,14 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
     let done = sqlx::query_scalar!(
         r#"
         -- finish::complete
-        with recovered as (
-            update tailcar_outbox.lane
-               set pause_count  = (paused_until > now())::integer,
-                   paused_until = case when paused_until > now() then paused_until end
-             where destination = (select destination from tailcar_outbox.job where job_id = ($1::text[])[1])
-               and (paused_until <= now() or pause_count > 1)
-        )
-        update tailcar_outbox.job
-           set status      = 'SUCCEEDED',
-               claimed_by  = null,
-               lease_until = null,
-               finished_at = clock_timestamp()
-          from unnest($1::text[], $2::uuid[], $3::int[], $4::int[])
-               as held (job_id, claimed_by, attempt_count, redrive_generation)
-         where job.job_id = held.job_id
-           and job.claimed_by = held.claimed_by
-           and job.status = 'CLAIMED'
-           and job.attempt_count = held.attempt_count
-           and job.redrive_generation = held.redrive_generation
-        returning held.claimed_by as "claimed_by!"
+        select tailcar_outbox.tailcar_complete($1, $2, $3, $4) as "claimed_by!"
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
         &guards.attempt_counts,
         &guards.redrive_generations,
     )
-    .fetch_all(tx)
+    .fetch_one(tx)
     .fault_point("finish::complete")
     .await?;
     Ok(done)

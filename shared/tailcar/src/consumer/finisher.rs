@@ -4,6 +4,7 @@
 //! a commit succeeded but its response was lost, the second try finds the job no longer CLAIMED and is rolled
 //! back.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use futures::channel::mpsc;
@@ -104,6 +105,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, R> {
     async fn in_one_statement(&self, jobs: Vec<Ready<'d>>) {
         let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
         let outcomes = if let Ok(done) = complete(self.db, &claims).await {
+            let done: HashSet<_> = done.into_iter().collect();
             let is_done = claims.iter().map(|claim| done.contains(&claim.claimed_by()));
             is_done.map(|is_done| if is_done { Ok(()) } else { Err(Undone::Lost) }).collect()
         } else {

@@ -1,12 +1,12 @@
 //! The consumer: messages in, finished jobs out.
 //!
-//! A message is only a hint. One statement asks the database about the whole batch. The jobs it claimed are
+//! A message is only a hint. The database is asked about the whole batch at once. The claimed jobs are
 //! prepared side by side, and each job's effects are committed together with its completion. The response
 //! names exactly the messages to keep. So effects in PostgreSQL happen once, however often a message is
 //! delivered, and a bad message or job does not affect the others.
 //!
 //! ```text
-//! record ──▶ claim_batch ─┬─ Won ──▶ prepare ──▶ apply + complete ──▶ acknowledge
+//! record ──▶ claim ───────┬─ Won ──▶ prepare ──▶ apply + complete ──▶ acknowledge
 //!                         │            └─ fails ──▶ retry, give back, bury ──▶ keep, keep, acknowledge
 //!                         ├─ Suspect ──▶ claimed alone, last ──▶ as Won
 //!                         ├─ finished, superseded, now dead ──▶ acknowledge

@@ -92,6 +92,7 @@ with on_tables (component, privileges, tables, columns) as (values
 on_functions (signature, components) as (values
     ('tailcar_enqueue(json, boolean)', '{writer}'),
     ('tailcar_insert_jobs_as_owner(json)', '{writer, reconciler}'),
+    ('tailcar_write_job_as_owner(text, text, text, jsonb, integer, interval, text, timestamptz, text, text)', '{writer, reconciler}'),
     ('tailcar_job_state(text)', '{writer, collector, inbox, consumer}'),
     ('tailcar_cancel_job(text)', '{writer, collector, inbox, consumer, operator}'),
     ('tailcar_delete_unsent_event()', '{}'),

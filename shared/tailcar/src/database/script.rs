@@ -63,7 +63,7 @@ $tailcar$;
 
     fn row(&self, migration: &Migration) -> String {
         let Migration { version, description, checksum, .. } = migration;
-        let checksum = checksum.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+        let checksum = hex::encode(checksum);
         let mut sql = migration.sql.as_str().replace(" index concurrently ", " index ");
         if *self.layout == Layout::Own {
             sql = without_shared_roles(sql);

@@ -30,5 +30,6 @@ select format('create function tailcar_outbox.%I(%s) returns %s language sql %s 
  where proname in ('tailcar_enqueue', 'tailcar_enqueue_job', 'tailcar_write_jobs', 'tailcar_publish', 'tailcar_job_id',
                    'tailcar_event_id', 'tailcar_event_ids', 'tailcar_message', 'tailcar_cause', 'tailcar_ordered_events',
                    'tailcar_mark_published', 'tailcar_postpone', 'tailcar_bury', 'tailcar_start_smoke', 'tailcar_end_smoke',
-                   'tailcar_schema', 'tailcar_role', 'tailcar_state', 'tailcar_job_state', 'tailcar_cancel_job')
+                   'tailcar_schema', 'tailcar_role', 'tailcar_state', 'tailcar_job_state', 'tailcar_cancel_job',
+                   'tailcar_write_job', 'tailcar_claim_new', 'tailcar_complete')
    and to_regprocedure(signature) is null

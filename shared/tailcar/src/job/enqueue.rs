@@ -3,20 +3,16 @@
 //! Enqueuing the same job again does nothing while its row exists. But the janitor removes finished jobs after
 //! some weeks, and then they would run again. So enqueue a job only in the transaction that inserts or changes
 //! the row it is about.
-//!
-//! The SQL function `tailcar_insert_jobs` writes the rows, here and for `tailcar_enqueue`, which writers in
-//! other languages call.
 
 use std::time::Duration;
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use sqlx::PgConnection;
 
-use super::values::interval;
+use super::write::{Row, write};
 use super::{Identity, JobId, JobType, WindowRef};
 use crate::Error;
-use crate::fault::FaultPoint;
 
 /// The longest payload in bytes, as compact JSON. It holds references, and each claim reads it.
 pub const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
@@ -90,26 +86,6 @@ impl NewJob {
     pub fn id(&self) -> JobId {
         self.identity.job_id()
     }
-
-    /// The job as `tailcar_insert_jobs` reads it.
-    #[expect(clippy::cast_precision_loss, reason = "ages beyond 285 years lose microseconds")]
-    pub(super) fn row(&self) -> Result<Value, Error> {
-        if !is_payload(&self.payload) {
-            return Err(Error::Payload(self.id()));
-        }
-        Ok(json!({
-            "job_id": self.id(),
-            "job_type": self.job_type,
-            "destination": self.destination,
-            "payload": self.payload,
-            "artifact": self.artifact,
-            "window": self.window,
-            "max_attempts": self.max_attempts,
-            "max_age_seconds": self.max_age.map(|age| interval(age).microseconds as f64 / 1e6),
-            "ordering_key": self.ordering_key,
-            "trace_header": self.trace_header,
-        }))
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +100,7 @@ pub enum Enqueued {
 }
 
 impl Enqueued {
-    fn parse(outcome: &str) -> Self {
+    pub(super) fn parse(outcome: &str) -> Self {
         match outcome {
             "CREATED" => Self::Created,
             "KNOWN" => Self::Known,
@@ -145,30 +121,8 @@ impl Enqueued {
 ///
 /// [`Error::Payload`] for the first invalid payload, or [`Error::Database`]. Roll back.
 pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enqueued>, Error> {
-    let rows = jobs.iter().map(NewJob::row).collect::<Result<_, _>>()?;
-    write(tx, rows).await
-}
-
-pub(super) async fn write(tx: &mut PgConnection, rows: Vec<Value>) -> Result<Vec<Enqueued>, Error> {
-    if rows.is_empty() {
-        return Ok(Vec::new());
-    }
-    let outcomes = sqlx::query_scalar!(
-        r#"
-        -- enqueue::enqueue
-        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
-        "#,
-        Value::Array(rows).to_string(),
-    )
-    .fetch_all(tx)
-    .fault_point("enqueue::enqueue")
-    .await
-    .map_err(Error::of_writer)?;
-    Ok(outcomes.iter().map(|outcome| Enqueued::parse(outcome)).collect())
-}
-
-fn is_payload(payload: &Value) -> bool {
-    payload.is_object() && payload.to_string().len() <= PAYLOAD_BYTES_MAX
+    let rows = jobs.iter().map(|job| Row::new(job, None, None)).collect::<Result<Vec<_>, _>>()?;
+    write(tx, &rows).await
 }
 
 /// Enqueues one job.

@@ -90,7 +90,7 @@ impl Identity {
 
     /// The identity as JSON without white space, fields in their fixed order.
     pub fn canonical_json(&self) -> String {
-        Value::from(self.0.clone()).to_string()
+        serde_json::to_string(&self.0).expect("texts and numbers can be written as JSON")
     }
 
     pub fn job_id(&self) -> JobId {
@@ -100,11 +100,7 @@ impl Identity {
 
 /// The SHA-256 of `bytes` in lower-case hexadecimal.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    use fmt::Write;
-    Sha256::digest(bytes).iter().fold(String::with_capacity(64), |mut hex, byte| {
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// An outbox event's primary key. It contains `:`, so it is never a valid SQS batch entry id.

@@ -22,6 +22,7 @@ mod typed;
 pub(crate) mod values;
 pub mod window;
 pub(crate) mod words;
+pub(crate) mod write;
 
 pub use backoff::Backoff;
 pub use cancel::{Cancellation, cancel};

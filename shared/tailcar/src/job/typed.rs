@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use sqlx::{PgConnection, PgExecutor};
 use uuid::Uuid;
 
-use super::enqueue::write;
+use super::write::{Row, write};
 use super::{Cancellation, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob};
 
 /// The payload of a job type: a struct of at most 64 KiB as JSON, with references rather than data.
@@ -138,17 +138,11 @@ impl JobRequest {
     /// [`Error::Conflict`] if the key exists with another payload or destination, [`Error::Payload`],
     /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll back.
     pub async fn enqueue(self, tx: &mut PgConnection) -> Result<EnqueuedJob, Error> {
-        let outcome = write(tx, vec![self.row()?]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
-        EnqueuedJob::new(&self.job, outcome)
+        Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
     }
 
-    /// The job as `tailcar_insert_jobs` reads it.
-    pub(crate) fn row(&self) -> Result<Value, Error> {
-        let mut row = self.job.row()?;
-        row["key"] = json!(self.key);
-        // Without the sign of a year of five digits, so that the database can say what is wrong with it.
-        row["run_at"] = json!(self.run_at.map(|time| time.to_rfc3339().trim_start_matches('+').to_owned()));
-        Ok(row)
+    pub(crate) fn row(&self) -> Result<Row<'_>, Error> {
+        Row::new(&self.job, self.key.as_deref(), self.run_at)
     }
 }
 
@@ -162,9 +156,9 @@ pub async fn enqueue_all(
     jobs: impl IntoIterator<Item: Into<JobRequest>>,
 ) -> Result<Vec<EnqueuedJob>, Error> {
     let requests: Vec<JobRequest> = jobs.into_iter().map(Into::into).collect();
-    let rows = requests.iter().map(JobRequest::row).collect::<Result<_, _>>()?;
-    let outcomes = write(tx, rows).await?;
-    requests.iter().zip(outcomes).map(|(request, outcome)| EnqueuedJob::new(&request.job, outcome)).collect()
+    let rows = requests.iter().map(JobRequest::row).collect::<Result<Vec<_>, _>>()?;
+    let outcomes = write(tx, &rows).await?;
+    rows.into_iter().zip(outcomes).map(|(row, outcome)| EnqueuedJob::new(row.job_id, outcome)).collect()
 }
 
 /// A job that exists, once its transaction commits.
@@ -178,12 +172,10 @@ pub struct EnqueuedJob {
 }
 
 impl EnqueuedJob {
-    fn new(job: &NewJob, outcome: Enqueued) -> Result<Self, Error> {
+    fn new(id: JobId, outcome: Enqueued) -> Result<Self, Error> {
         match outcome {
-            Enqueued::Conflict => Err(Error::Conflict(job.id())),
-            Enqueued::Created | Enqueued::Known => {
-                Ok(Self { id: job.id(), is_new: outcome == Enqueued::Created })
-            }
+            Enqueued::Conflict => Err(Error::Conflict(id)),
+            Enqueued::Created | Enqueued::Known => Ok(Self { id, is_new: outcome == Enqueued::Created }),
         }
     }
 }

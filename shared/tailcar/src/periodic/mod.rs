@@ -12,6 +12,7 @@ use sqlx::PgPool;
 
 pub use self::schedule::Schedule;
 use crate::fault::FaultPoint;
+use crate::job::write;
 use crate::{Error, JobRequest, Payload};
 
 /// The schedules of each job type. They share the type's row, so a deploy that changes one repeats no tick.
@@ -58,9 +59,10 @@ async fn enqueue_type(
     let Progress { enqueued_until, now } = progress(db, job_type).await?;
     let until = enqueued_until.max(now + ahead);
     let jobs = schedules.iter().flat_map(|(schedule, job)| {
-        schedule.ticks(enqueued_until, now, until).into_iter().map(|tick| job(tick.fixed_offset()).row())
+        schedule.ticks(enqueued_until, now, until).into_iter().map(|tick| job(tick.fixed_offset()))
     });
-    let jobs: serde_json::Value = jobs.collect::<Result<_, _>>()?;
+    let jobs: Vec<JobRequest> = jobs.collect();
+    let rows = jobs.iter().map(JobRequest::row).collect::<Result<Vec<_>, _>>()?;
     // No row is moved if another run was faster; then the jobs are that one's.
     let enqueued = sqlx::query_scalar!(
         r#"
@@ -76,7 +78,7 @@ async fn enqueue_type(
         job_type,
         enqueued_until,
         until,
-        jobs.to_string(),
+        write::json(&rows)?,
     )
     .fetch_one(db)
     .fault_point("periodic::advance")

@@ -121,6 +121,7 @@ async fn owner_who_may_create_no_role_installs_it_and_can_let_a_writer_in() {
     let error = enqueue(&server.login("shop")).await.unwrap_err();
     execute(&server.owner, &error[error.find("grant ").unwrap()..error.find("to shop").unwrap() + 7]).await;
     enqueue(&server.login("shop")).await.unwrap();
+    tailcar::enqueue_all(&mut server.login("shop").acquire().await.unwrap(), [Ping, Ping]).await.unwrap();
 }
 
 #[tokio::test]

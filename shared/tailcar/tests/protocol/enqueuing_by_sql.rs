@@ -291,8 +291,13 @@ async fn overlapping_calls_in_opposite_order_do_not_deadlock_whatever_language_t
 /// Everybody may create functions in the schema, as in PostgreSQL 14.
 #[sqlx::test(migrations = "../../migrations")]
 async fn function_that_somebody_else_put_into_the_schema_is_not_called(db: PgPool) {
-    let traps =
-        [("to_json(text)", "json"), ("array_agg(bigint)", "bigint[]"), ("cardinality(text[])", "integer")];
+    let traps = [
+        ("to_json(text)", "json"),
+        ("array_agg(bigint)", "bigint[]"),
+        ("cardinality(text[])", "integer"),
+        ("num_nulls(text, bigint, bigint)", "integer"),
+        ("num_nulls(text, timestamptz, integer)", "integer"),
+    ];
     for (function, returns) in traps {
         let trap = format!(
             "create function public.{function} returns {returns} language plpgsql
@@ -305,6 +310,7 @@ async fn function_that_somebody_else_put_into_the_schema_is_not_called(db: PgPoo
     let said = outcomes(&mut tx, &format!("[{}]", mail(r#"{"n":1}"#, "{}")), false).await;
 
     assert_eq!(said.unwrap(), ["CREATED"]);
+    sqlx::query("select tailcar_enqueue_job('mail')").execute(&mut *tx).await.unwrap();
 }
 
 #[sqlx::test(migrations = "../../migrations")]

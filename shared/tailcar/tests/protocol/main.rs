@@ -15,6 +15,7 @@ mod publishing;
 mod rivals;
 mod scheduling;
 mod schema;
+mod short_cuts;
 mod transitions;
 mod typed_jobs;
 mod windows;

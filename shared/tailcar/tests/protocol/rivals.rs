@@ -4,7 +4,7 @@ use futures::future::{join_all, try_join};
 use sqlx::PgPool;
 use tailcar::JobId;
 use tailcar::consumer::Answer;
-use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_suspect};
+use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_new_first, claim_suspect};
 use testkit::jobs::{DESTINATION, LEASE, asked, fence_of, put_in_state, queued_job};
 use testkit::pools::crowd;
 
@@ -25,7 +25,10 @@ async fn claim_is_won_by_exactly_one_of_eight_rivals(db: PgPool) {
     let crowd = crowd(&db, 8).await;
     for id in jobs(&db, 25).await {
         let batch = [asked(&db, &id).await];
-        let rivals = (0..8).map(|_| claim_batch(&crowd, DESTINATION, &batch, LEASE));
+        let rivals = (0..8).map(async |rival| match rival % 2 {
+            0 => claim_new_first(&crowd, DESTINATION, &batch, LEASE).await,
+            _ => claim_batch(&crowd, DESTINATION, &batch, LEASE).await,
+        });
 
         let answers: Vec<Answered> = join_all(rivals).await.into_iter().flat_map(Result::unwrap).collect();
 
@@ -60,8 +63,8 @@ async fn overlapping_batches_in_opposite_order_neither_deadlock_nor_both_win(db:
         let back: Vec<JobRef> = forth.iter().rev().cloned().collect();
 
         let (one, mut other) = try_join(
-            claim_batch(&crowd, DESTINATION, &forth, LEASE),
-            claim_batch(&crowd, DESTINATION, &back, LEASE),
+            claim_new_first(&crowd, DESTINATION, &forth, LEASE),
+            claim_new_first(&crowd, DESTINATION, &back, LEASE),
         )
         .await
         .unwrap();
@@ -84,7 +87,7 @@ async fn batch_passes_over_what_another_has_locked(db: PgPool) {
     let locked = claim_batch(&mut *first, DESTINATION, &asked(&ids[..2]), LEASE).await.unwrap();
     assert_eq!(winners(&locked), 2);
 
-    let answers = claim_batch(&crowd(&db, 1).await, DESTINATION, &asked(&ids), LEASE).await.unwrap();
+    let answers = claim_new_first(&crowd(&db, 1).await, DESTINATION, &asked(&ids), LEASE).await.unwrap();
 
     let given: Vec<Answer> = answers.iter().map(|answered| answered.answer).collect();
     assert_eq!(given, [Answer::Held, Answer::Held, Answer::Won, Answer::Won]);

@@ -183,6 +183,10 @@ pub async fn first_release(db: &PgPool) {
     sqlx::migrate!("../../migrations").run_to(2, db).await.unwrap();
     let enqueue = "create schema tailcar_outbox;
                    create function tailcar_outbox.tailcar_write_jobs(json) returns table (job_id text, outcome text)
-                       language sql as 'select * from tailcar_insert_jobs($1)'";
+                       language sql as 'select * from tailcar_insert_jobs($1)';
+                   create function tailcar_outbox.tailcar_write_job(
+                           text, text, text, jsonb, integer, interval, text, timestamptz, text, text) returns text
+                       return (select outcome from tailcar_outbox.tailcar_write_jobs(json_build_array(json_build_object(
+                           'job_id', $1, 'job_type', $2, 'destination', $3, 'payload', $4, 'max_attempts', $5))))";
     sqlx::raw_sql(enqueue).execute(db).await.unwrap();
 }

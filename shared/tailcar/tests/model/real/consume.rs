@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sqlx::Connection as _;
-use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_batch, claim_suspect};
+use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
 use tailcar::consumer::finish;
 use tailcar::consumer::give_back::{self, ClaimEnd};
 use tailcar::consumer::{Answer, pause};
@@ -59,7 +59,7 @@ impl Real {
 
     pub(super) async fn claim_batch(&mut self, messages: &[Message]) -> Outcome {
         let asked: Vec<_> = messages.iter().map(|message| asked(*message)).collect();
-        let answers = claim_batch(&self.db, DESTINATION, &asked, hours(CLAIM_LEASE)).await.unwrap();
+        let answers = claim_new_first(&self.db, DESTINATION, &asked, hours(CLAIM_LEASE)).await.unwrap();
         self.keep(answers)
     }
 

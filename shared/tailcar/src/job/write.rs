@@ -1,0 +1,126 @@
+//! The statements that write jobs with their events: a typed one for a single job, and one that reads JSON for many.
+
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use serde::{Serialize, Serializer};
+use serde_json::value::{RawValue, to_raw_value};
+use sqlx::PgConnection;
+
+use super::values::interval;
+use super::{Enqueued, Error, JobId, NewJob, PAYLOAD_BYTES_MAX, Part, WindowRef};
+use crate::fault::FaultPoint;
+
+/// A job that has been checked, as `tailcar_insert_jobs` reads it. What it leaves out, PostgreSQL need not parse.
+#[derive(Debug, Serialize)]
+pub(crate) struct Row<'a> {
+    pub job_id: JobId,
+    job_type: &'a str,
+    destination: &'a str,
+    payload: Box<RawValue>,
+    max_attempts: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    artifact: Option<&'a Part>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    window: Option<&'a WindowRef>,
+    #[serde(skip_serializing_if = "Option::is_none", rename = "max_age_seconds", serialize_with = "seconds")]
+    max_age: Option<Duration>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ordering_key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trace_header: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "unsigned_year")]
+    run_at: Option<DateTime<Utc>>,
+}
+
+impl<'a> Row<'a> {
+    pub(super) fn new(
+        job: &'a NewJob,
+        key: Option<&'a str>,
+        run_at: Option<DateTime<Utc>>,
+    ) -> Result<Self, Error> {
+        let fits = |json: &RawValue| job.payload.is_object() && json.get().len() <= PAYLOAD_BYTES_MAX;
+        let payload = to_raw_value(&job.payload).ok().filter(|json| fits(json));
+        Ok(Self {
+            job_id: job.id(),
+            job_type: &job.job_type,
+            destination: &job.destination,
+            payload: payload.ok_or_else(|| Error::Payload(job.id()))?,
+            max_attempts: job.max_attempts,
+            artifact: job.artifact.as_ref(),
+            window: job.window.as_ref(),
+            max_age: job.max_age,
+            ordering_key: job.ordering_key.as_deref(),
+            trace_header: job.trace_header.as_deref(),
+            key,
+            run_at,
+        })
+    }
+}
+
+#[expect(clippy::ref_option, reason = "serde passes the field by reference")]
+fn seconds<S: Serializer>(age: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+    #[expect(clippy::cast_precision_loss, reason = "ages beyond 285 years lose microseconds")]
+    age.map(|age| interval(age).microseconds as f64 / 1e6).serialize(serializer)
+}
+
+/// Without the sign of a year of five digits, so that the database can say what is wrong with it.
+#[expect(clippy::ref_option, reason = "serde passes the field by reference")]
+fn unsigned_year<S: Serializer>(time: &Option<DateTime<Utc>>, serializer: S) -> Result<S::Ok, S::Error> {
+    time.map(|time| time.to_rfc3339().trim_start_matches('+').to_owned()).serialize(serializer)
+}
+
+/// The argument of `tailcar_write_jobs`.
+pub(crate) fn json(rows: &[Row<'_>]) -> Result<String, Error> {
+    Ok(serde_json::to_string(rows).map_err(|error| sqlx::Error::Encode(error.into()))?)
+}
+
+/// Returns the outcome of each row, in their order.
+pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
+    match rows {
+        [] => Ok(Vec::new()),
+        [row @ Row { artifact: None, window: None, .. }] => Ok(vec![write_one(tx, row).await?]),
+        _ => write_many(tx, rows).await,
+    }
+}
+
+async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Enqueued, Error> {
+    let outcome = sqlx::query_scalar!(
+        r#"
+        -- enqueue::one
+        select tailcar_outbox.tailcar_write_job($1, $2, $3, $4::text::jsonb, $5, $6, $7, $8, $9, $10) as "outcome!"
+        "#,
+        row.job_id.as_str(),
+        row.job_type,
+        row.destination,
+        row.payload.get(),
+        row.max_attempts,
+        row.max_age.map(interval),
+        row.key,
+        row.run_at,
+        row.ordering_key,
+        row.trace_header,
+    )
+    .fetch_one(tx)
+    .fault_point("enqueue::one")
+    .await
+    .map_err(Error::of_writer)?;
+    Ok(Enqueued::parse(&outcome))
+}
+
+async fn write_many(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
+    let outcomes = sqlx::query_scalar!(
+        r#"
+        -- enqueue::enqueue
+        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
+        "#,
+        json(rows)?,
+    )
+    .fetch_all(tx)
+    .fault_point("enqueue::enqueue")
+    .await
+    .map_err(Error::of_writer)?;
+    Ok(outcomes.iter().map(|outcome| Enqueued::parse(outcome)).collect())
+}

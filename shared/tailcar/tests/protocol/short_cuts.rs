@@ -1,0 +1,168 @@
+//! The statements for new jobs and for single ones do what the general ones do, with plans that last.
+
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta};
+use serde_json::{Value, json};
+use sqlx::{PgExecutor, PgPool};
+use tailcar::consumer::Answer;
+use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_new_first};
+use tailcar::consumer::finish::complete;
+use tailcar::{Enqueued, JobId, JobRequest, NewJob, enqueue, enqueue_all, enqueue_one};
+use testkit::jobs::{DESTINATION, LEASE, age, asked, new_job, queued, queued_job, row};
+use testkit::outbox::{buffers_in, fill};
+use testkit::pools::crowd;
+use testkit::windows::{corrected, first_minute, opened};
+
+/// A job for each combination of what a claim looks at. The only window is in its second generation.
+const EVERY_STATE: &str = "
+    insert into job (job_id, job_type, payload, destination, status, attempt_count, max_attempts, blocked_count,
+                     redrive_generation, next_attempt_at, enqueued_at, max_age, dataset, window_start, window_generation)
+    select lpad(to_hex(row_number() over ()), 64, '0'), 'any', '{}', destination, status, attempts, most, blocked,
+           generation, now() + wait, now() - interval '1 hour', max_age, tied.*
+      from unnest('{news, other}'::text[]) as destination, unnest('{PENDING, RETRY}'::text[]) as status,
+           generate_series(0, 1) as attempts, generate_series(1, 2) as most, generate_series(1, 2) as blocked,
+           generate_series(0, 1) as generation, unnest('{0, 1 hour}'::interval[]) as wait,
+           unnest('{null, 1 minute, 1 day}'::interval[]) as max_age,
+           (values (null, null, null), ('us8', $1, 1), ('us8', $1, 2), ('missing', $1, 1)) as tied
+    returning job_id";
+
+/// Each answer with its job, and each job's row, without times and holders.
+async fn result(db: impl PgExecutor<'_>, answers: Vec<Answered>) -> (Vec<String>, Vec<Value>) {
+    let told = answers.into_iter().map(|Answered { answer, wait, job }| {
+        let job = job.map(|job| {
+            let counts =
+                (job.claim.attempt_count(), job.claim.blocked_count(), job.claim.redrive_generation());
+            (counts, job.claim.job_age().as_secs() / 3_600, job.window, job.max_attempts, job.enqueued_at)
+        });
+        format!("{answer:?} {} {job:?}", wait.is_some())
+    });
+    let rows =
+        "select to_jsonb(job) - '{claimed_by, lease_until, finished_at}'::text[] from job order by job_id";
+    (told.collect(), sqlx::query_scalar(rows).fetch_all(db).await.unwrap())
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: PgPool) {
+    corrected(&db, &opened(&db, first_minute()).await).await;
+    for (paused, generations) in [(false, [0, 0]), (false, [1, 0]), (true, [0, 1])] {
+        let reset = "with gone as (delete from job)
+                     insert into lane (destination, pause_count, paused_until) select 'news', 1, 'tomorrow' where $1";
+        sqlx::query(reset).bind(paused).execute(&db).await.unwrap();
+        let ids: Vec<String> =
+            sqlx::query_scalar(EVERY_STATE).bind(first_minute()).fetch_all(&db).await.unwrap();
+        let messages = ids.into_iter().flat_map(|id| {
+            let job_id = JobId::try_from(id).unwrap();
+            generations.map(|redrive_generation| JobRef { job_id: job_id.clone(), redrive_generation })
+        });
+        let messages: Vec<_> = messages.collect();
+
+        let mut tx = db.begin().await.unwrap();
+        let answers = claim_batch(&mut *tx, DESTINATION, &messages, LEASE).await.unwrap();
+        assert_eq!(answers.iter().any(|answered| answered.answer == Answer::Won), !paused);
+        let general = result(&mut *tx, answers).await;
+        tx.rollback().await.unwrap();
+        let found = result(&db, claim_new_first(&db, DESTINATION, &messages, LEASE).await.unwrap()).await;
+
+        for (found, general) in found.0.iter().zip(&general.0) {
+            assert_eq!(found, general);
+        }
+        for (found, general) in found.1.iter().zip(&general.1) {
+            assert_eq!(found, general);
+        }
+    }
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn new_job_is_claimed_although_the_claim_of_its_neighbour_fails(db: PgPool) {
+    let expired = queued(&db, &NewJob { max_age: Some(Duration::from_secs(1)), ..new_job("expired") }).await;
+    age(&db, &expired).await;
+    sqlx::query("alter table job add check (status <> 'DEAD')").execute(&db).await.unwrap();
+    let messages = [asked(&db, &expired).await, asked(&db, &queued_job(&db).await).await];
+
+    let answers = claim_new_first(&db, DESTINATION, &messages, LEASE).await.unwrap();
+
+    assert_eq!([answers[0].answer, answers[1].answer], [Answer::Held, Answer::Won]);
+    assert!(claim_new_first(&db, DESTINATION, &messages[..1], LEASE).await.is_err());
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) {
+    sqlx::raw_sql("alter table job set (autovacuum_enabled = false); analyze job")
+        .execute(&db)
+        .await
+        .unwrap();
+    let mut session = crowd(&db, 1).await.acquire().await.unwrap().detach();
+    let mut buffers_for = async |name: String| {
+        let job = new_job(&name);
+        let run = buffers_in(&mut session, &["job"], async |db| {
+            enqueue_one(db, &job).await.unwrap();
+            assert_eq!(enqueue_one(db, &job).await.unwrap(), Enqueued::Known);
+            let claim_new = "select from tailcar_outbox.tailcar_claim_new('other', array[$1], '1 minute')";
+            sqlx::query(claim_new).bind(job.id().as_str()).execute(&mut *db).await.unwrap();
+        });
+        let enqueuing = run.await.unwrap().1;
+        let claim = testkit::jobs::claimed(&db, &job.id()).await.claim;
+        let run = buffers_in(&mut session, &["job"], async |db| complete(db, &[&claim]).await.unwrap());
+        let (done, completing) = run.await.unwrap();
+        assert_eq!(done.len(), 1);
+        enqueuing + completing
+    };
+    // PostgreSQL keeps a plan from its sixth use on.
+    for number in 0..7 {
+        buffers_for(number.to_string()).await;
+    }
+    fill(&db, DESTINATION, "burst", 5_000, "{}").await.unwrap();
+
+    let buffers = buffers_for("late".to_owned()).await;
+
+    assert!((1..60).contains(&buffers), "{buffers} buffers beside 5,000 jobs");
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn job_has_the_same_rows_alone_as_among_others(db: PgPool) {
+    let job = NewJob {
+        payload: json!({ "text": "it's \"주문\"\n", "number": 1.5e30 }),
+        job_type: "a \"type\"".to_owned(),
+        max_attempts: 3,
+        max_age: Some(Duration::from_millis(90_061_500)),
+        ordering_key: Some("tenant".to_owned()),
+        trace_header: Some("Root=1-0".to_owned()),
+        ..new_job("full")
+    };
+    let request = JobRequest::from(job).run_at(DateTime::UNIX_EPOCH + TimeDelta::days(100_000));
+    let rows = "select jsonb_build_array(to_jsonb(job) - 'created_at', to_jsonb(event) - 'sequence')
+                  from job join outbox_event as event using (job_id)";
+
+    let mut written: Vec<Value> = Vec::new();
+    for copies in [1, 2] {
+        let mut tx = db.begin().await.unwrap();
+        enqueue_all(&mut tx, vec![request.clone(); copies]).await.unwrap();
+        written.push(sqlx::query_scalar(rows).fetch_one(&mut *tx).await.unwrap());
+        tx.rollback().await.unwrap();
+    }
+
+    assert_eq!(written[0], written[1]);
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
+    let window = Some(opened(&db, first_minute()).await);
+    queued(&db, &new_job("plain")).await;
+    let tied = queued(&db, &NewJob { window, ..new_job("tied") }).await;
+    let before = row(&db, &tied).await;
+    let mut tx = db.acquire().await.unwrap();
+
+    for (job, outcome) in [
+        (NewJob { max_attempts: 2, ..new_job("plain") }, Enqueued::Known),
+        (NewJob { job_type: "other".to_owned(), ..new_job("plain") }, Enqueued::Conflict),
+        (NewJob { destination: "other".to_owned(), ..new_job("plain") }, Enqueued::Conflict),
+        (NewJob { payload: json!({}), ..new_job("plain") }, Enqueued::Conflict),
+        (new_job("tied"), Enqueued::Conflict),
+    ] {
+        for copies in [1, 2] {
+            assert_eq!(enqueue(&mut tx, &vec![job.clone(); copies]).await.unwrap()[0], outcome, "{job:?}");
+        }
+    }
+    assert_eq!(row(&db, &tied).await, before);
+}
