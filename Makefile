@@ -138,8 +138,16 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 .PHONY: bench
-bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=20000, ROUNDS=5, HISTORY=10000000)
-	python3 -m tools.bench
+bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=20000, ROUNDS=5, HISTORY=10000000, ONLY="words"; Linux)
+	python3 -m tools.bench $(ONLY)
+
+# What the goals at the end of the report compare.
+BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-rust/$(queue) enqueue-sql/$(queue) row-own/$(queue)) \
+	$(foreach queue,tailcar graphile,enqueue-bulk/$(queue) finish-100/$(queue) finish-1000/$(queue))
+
+.PHONY: bench-short
+bench-short: ## Measure only what the speed goals compare, in about three minutes once built (ONLY="words" for others)
+	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 .PHONY: bench-build
 bench-build: ## Only compile that benchmark

@@ -8,4 +8,4 @@ if __name__ == "__main__":
     tools.enter("tools.bench", sys.argv[1:])
     from . import run  # imported late: its packages exist only in the environment
 
-    sys.exit(run.run())
+    sys.exit(run.run(sys.argv[1:]))

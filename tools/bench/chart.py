@@ -1,39 +1,52 @@
-"""Draws the rates of all queues as bars, for docs/performance.md."""
+"""Draws the rates of all queues as bars, one panel for each kind of work, for docs/performance.md."""
 
 from statistics import median
 
-from .report import WORK, plain
+from .report import best
 
-WIDTH, ROW, LEFT, TOP = 960, 26, 170, 62
-PANEL = (WIDTH - LEFT) // len(WORK)
-BAR = PANEL - 80
-"""The longest bar; its number stands behind it."""
+PANELS = {
+    "enqueue-rust/": "enqueue one by one from Rust",
+    "enqueue-sql/": "enqueue one by one from SQL",
+    "enqueue-bulk/": "enqueue in bulk",
+    "finish-1/": "take and finish, 1 at a time",
+    "finish-10/": "take and finish, 10 at a time",
+    "finish-100/": "take and finish, 100 at a time",
+    "finish-1000/": "take and finish, 1,000 at a time",
+    "finish-": "take and finish, each at its best",
+    "row-own/": "write a row in each job's transaction",
+}
+QUEUES = ["Tailcar", "pgmq", "graphile_worker", "awa"]
+
+WIDTH, COLUMNS, TOP, ROW, LABEL = 960, 3, 44, 24, 120
+PANEL_WIDTH, PANEL_HEIGHT = WIDTH // COLUMNS, ROW * (len(QUEUES) + 1) + 16
+BAR = PANEL_WIDTH - LABEL - 80
+"""The longest bar of a panel; its number stands behind it."""
 
 COLOURS = "rect {{ fill: {} }} text {{ fill: {} }} .bar {{ fill: {} }} .ours {{ fill: {} }}"
 LIGHT = COLOURS.format("#fff", "#1f2328", "#b8c4d0", "#2f6fb5")
 DARK = COLOURS.format("#0d1117", "#f0f6fc", "#3d4854", "#5a9be0")
-STYLE = f"text {{ font: 14px sans-serif }} {LIGHT} @media (prefers-color-scheme: dark) {{ {DARK} }}"
+STYLE = f"text {{ font: 14px sans-serif }} .title {{ font-weight: bold }} {LIGHT} @media (prefers-color-scheme: dark) {{ {DARK} }}"
 
 
 def draw(values):
-    entrants = plain(values)
-    height = TOP + ROW * len(entrants) + 10
-    shapes = [_text(10, 26, "Jobs enqueued one by one, enqueued in bulk, taken and finished: each a second, more is better")]
-    shapes += [_text(10, _y(row) + 14, entrant) for row, entrant in enumerate(entrants)]
-    for panel, work in enumerate(WORK):
-        rates = [median(values[entrant, work, "rate"]) for entrant in entrants]
-        x = LEFT + PANEL * panel
-        shapes.append(_text(x, TOP - 10, work))
-        for row, (entrant, rate) in enumerate(zip(entrants, rates, strict=True)):
-            length, kind = max(1, round(BAR * rate / max(rates))), "ours" if entrant.startswith("Tailcar") else "bar"
-            shapes.append(f'<rect x="{x}" y="{_y(row)}" width="{length}" height="18" class="{kind}"/>')
-            shapes.append(_text(x + length + 6, _y(row) + 14, f"{rate:,.0f}"))
+    height = TOP + PANEL_HEIGHT * len(PANELS) // COLUMNS
+    shapes = [_text(10, 26, "Jobs a second, more is better. Each panel has its own scale.")]
+    for place, (work, title) in enumerate(PANELS.items()):
+        row, column = divmod(place, COLUMNS)
+        rates = {queue: median(values[name, "rate"]) for queue in QUEUES if (name := best(values, work, queue))}
+        shapes += _panel(10 + PANEL_WIDTH * column, TOP + PANEL_HEIGHT * row, title, rates)
     head = f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}">'
     return "\n".join([head, f"<style>{STYLE}</style>", f'<rect width="{WIDTH}" height="{height}" rx="8"/>', *shapes, "</svg>\n"])
 
 
-def _y(row):
-    return TOP + ROW * row
+def _panel(x, top, title, rates):
+    yield f'<text x="{x}" y="{top + 14}" class="title">{title}</text>'
+    for row, (queue, rate) in enumerate(rates.items(), start=1):
+        y, length = top + ROW * row, max(1, round(BAR * rate / max(rates.values())))
+        kind = "ours" if queue == "Tailcar" else "bar"
+        yield _text(x, y + 14, queue)
+        yield f'<rect x="{x + LABEL}" y="{y}" width="{length}" height="18" class="{kind}"/>'
+        yield _text(x + LABEL + length + 6, y + 14, f"{rate:,.0f}")
 
 
 def _text(x, y, content):

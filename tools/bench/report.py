@@ -1,77 +1,67 @@
-"""Writes what was measured as tables: medians of all rounds, and medians of the ratios within a round."""
+"""Writes what was measured as tables: medians of all rounds, and medians of the ratios within a round.
+
+`values` has a list of rounds for each measurement and unit. A measurement is named `work/queue` or `work/queue/condition`.
+"""
 
 from statistics import median
 
-WORK = ["one by one", "in bulk", "take and finish"]
-LANES = ["relay", "relay, 10 ms a call", "the same, ordered", "commit to done"]
-CONDITIONS = ("beside finished jobs", "one destination down", "old snapshot")
-CEILING = 64 * 10 / 0.010
-"""Events a second that a queue allows with 64 calls in flight, ten events in each and 10 ms for each."""
+COSTS = {
+    "rate": "jobs a second",
+    "database CPU": "database CPU, µs a job",
+    "client CPU": "client CPU, µs a job",
+    "WAL": "bytes of WAL a job",
+    "round trips": "round trips a job",
+}
 
 GOALS = [
-    ("take and finish / graphile_worker", 0.7, ("Tailcar, no rows, 100", "take and finish"), ("graphile_worker", "take and finish")),
-    ("in bulk / graphile_worker", 0.8, ("Tailcar", "in bulk"), ("graphile_worker", "in bulk")),
-    ("one by one / pgmq", 1, ("Tailcar", "one by one"), ("pgmq, 10 at a time", "one by one")),
-    ("relay / pgmq, reading and archiving 10 at a time", 8, ("Tailcar", "relay"), ("pgmq, 10 at a time", "take and finish")),
-    ("the same, 500 at a time", None, ("Tailcar", "relay"), ("pgmq, 500 at a time", "take and finish")),
+    ("take and finish, no rows written, each at its best batch size", "finish-", "graphile_worker", "rate", 1.0),
+    ("a row written in each job's own transaction", "row-own", "pgmq", "rate", 1.0),
+    ("enqueue one by one from Rust", "enqueue-rust", "pgmq", "rate", 0.85),
+    ("the same from SQL, by database CPU", "enqueue-sql", "pgmq", "database CPU", 0.8),
+    ("enqueue in bulk", "enqueue-bulk", "graphile_worker", "rate", 1.0),
 ]
+"""The title, how the name of the work begins, the peer, the unit, and the share of the peer's speed that Tailcar should reach."""
 
 
 def write(values):
-    middle = {key: median(some) for key, some in values.items()}
+    names = [name for name, unit in values if unit == "rate"]
+    _table(["measurement", *COSTS.values()], [[name, *(_number(values[name, unit]) for unit in COSTS)] for name in names])
 
-    _table(["jobs a second", *WORK, "bytes of WAL a job, in bulk + finish", "round trips to finish a job"])
-    for entrant in plain(values):
-        wal = " + ".join(_number(middle[entrant, work, "WAL"]) for work in WORK[1:])
-        trips = _number(middle[entrant, WORK[2], "round trips"])
-        _row(entrant, *(_number(middle[entrant, work, "rate"]) for work in WORK), wal, trips)
+    timed = [name for name in names if (name, "p50") in values]
+    waits = [[name, *(f"{median(values[name, share]):.1f}" for share in ("p50", "p99"))] for name in timed]
+    _table(["commit to done", "p50, ms", "p99, ms"], waits)
 
-    _table(["Tailcar", *LANES, "p50, ms", "p99, ms"])
-    for entrant in entrants(values):
-        if (entrant, LANES[0], "rate") in values:
-            waits = (f"{middle[entrant, LANES[-1], share]:.1f}" for share in ("p50", "p99"))
-            _row(entrant, *(_number(middle[entrant, work, "rate"]) for work in LANES), *waits)
+    pairs = [(name, plain) for name in names if (plain := name.rpartition("/")[0]) in names]
+    _table(["condition", "share of the rate without it"], [[name, _ratio(values, name, plain, "rate")] for name, plain in pairs])
 
-    _table(["share of the rate without the condition", *WORK, *LANES])
-    for entrant in entrants(values):
-        if entrant not in plain(values):
-            without = entrant.rpartition(", ")[0]
-            works = [work for work in WORK + LANES if (entrant, work, "rate") in values]
-            _row(entrant, *(_ratio(values, (entrant, work), (without, work)) for work in works))
-
-    _table(["goal", "at least", "median (lowest to highest)"])
-    for name, least, one, other in GOALS:
-        _row(name, least or "", _ratio(values, one, other))
-    _row("relay, share of what 10 ms a call allow", 0.85, _spread(rate / CEILING for rate in values["Tailcar", LANES[1], "rate"]))
+    goals = []
+    for title, work, peer, unit, least in GOALS:
+        if (ours := best(values, work, "Tailcar")) and (theirs := best(values, work, peer)):
+            ratios = (_ratio(values, ours, theirs, by) for by in (unit, "database CPU"))
+            goals.append([title, f"{ours} : {theirs}", least, *ratios])
+    _table(["goal", "compares", "at least", "median (lowest to highest)", "by database CPU"], goals)
 
 
-def entrants(values):
-    return [entrant for entrant, work, unit in values if (work, unit) == (WORK[0], "rate")]
+def best(values, work, queue):
+    """The fastest of a queue's measurements whose names begin with `work`, or None."""
+    names = [name for name, unit in values if unit == "rate" and name.startswith(work) and name.endswith(f"/{queue}")]
+    return max(names, key=lambda name: median(values[name, "rate"]), default=None)
 
 
-def plain(values):
-    """The entrants without a special condition."""
-    return [entrant for entrant in entrants(values) if not entrant.endswith(CONDITIONS)]
-
-
-def _ratio(values, one, other):
-    return _spread(a / b for a, b in zip(values[(*one, "rate")], values[(*other, "rate")], strict=True))
-
-
-def _spread(ratios):
-    ratios = sorted(ratios)
+def _ratio(values, one, other, unit):
+    """Above 1 if `one` is better."""
+    pairs = zip(values[one, unit], values[other, unit], strict=True)
+    ratios = sorted(a / b if unit == "rate" else b / a for a, b in pairs)
     return f"{median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
 
 
-def _number(value):
+def _number(rounds):
+    value = median(rounds)
     return f"{value:,.0f}" if value >= 10 else f"{value:.2f}"
 
 
-def _table(head):
-    print()
-    _row(*head)
-    _row(*("---" for _ in head))
-
-
-def _row(*cells):
-    print("|", " | ".join(map(str, cells)), "|")
+def _table(head, rows):
+    if rows:
+        print()
+        for cells in [head, ["---"] * len(head), *rows]:
+            print("|", " | ".join(map(str, cells)), "|")

@@ -18,6 +18,7 @@ SETTINGS = {
     "fsync": "on",
     "full_page_writes": "on",
     "synchronous_commit": "on",
+    "max_connections": 500,  # each measurement of a group keeps its own
     "shared_buffers": "1GB",
     # No checkpoint, which would make whole pages part of the next measurement's WAL; vacuums only between measurements.
     "max_wal_size": "32GB",
@@ -26,24 +27,26 @@ SETTINGS = {
 }
 
 
-def run():
+def run(words):
+    """Takes the measurements whose names contain one of `words`. Without words it takes all, and draws the chart."""
     with step("Compiling the queues") as compiling:
         run_logged(["cargo", "build", *PACKAGE], HOME / "logs/bench.log", compiling, cwd=PROJECT, env={**os.environ, **CARGO_COUNTS})
     postgres.SETTINGS.update(SETTINGS)
     with servers.temporary(["postgres"]) as (now, _):
         environment = {**os.environ, "DATABASE_URL": postgres.url(now["postgres"], "postgres")}
-        measured = subprocess.run([PROGRAM], env=environment, stdout=subprocess.PIPE, text=True, check=False)
+        measured = subprocess.run([PROGRAM, *words], env=environment, stdout=subprocess.PIPE, text=True, check=False)
     if measured.returncode == 0:
         values = rounds(measured.stdout)
         report.write(values)
-        (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
+        if not words:
+            (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
     return measured.returncode
 
 
 def rounds(output):
-    """The values of all rounds but the first, by entrant, work and unit."""
+    """The values of all rounds but the first, by measurement and unit."""
     values = defaultdict(list)
     for line in output.splitlines():
-        entrant, work, unit, value = json.loads(line)
-        values[entrant, work, unit].append(value)
+        name, unit, value = json.loads(line)
+        values[name, unit].append(value)
     return {key: some[1:] or some for key, some in values.items()}

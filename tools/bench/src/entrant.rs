@@ -1,119 +1,114 @@
-//! A queue with its own database, and one round: jobs one by one, jobs in bulk, then all of them are done.
+//! What each queue has to offer, and a queue that is installed in a database.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use sqlx::postgres::PgPoolOptions;
-use sqlx::{AssertSqlSafe, PgPool};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 
-use crate::job::Small;
-use crate::meter::{Meter, server};
+use crate::job::{CREATE_EFFECTS, Small};
+use crate::meter::Meter;
 
-/// Jobs in one call in bulk.
-const CALL: usize = 1_000;
 /// Writers, readers or invocations at the same time.
-const SIDE_BY_SIDE: usize = 8;
+pub const SIDE_BY_SIDE: usize = 8;
+/// One for each of those, and some for a listener, a relay or a snapshot.
+pub const CONNECTIONS: u32 = 12;
 
 pub trait Queue: Send + Sync + 'static {
+    const NAME: &'static str;
     /// Counts the jobs that are waiting or have failed.
     const OPEN: &'static str;
 
-    /// Creates its tables.
+    /// Creates its tables. `db` is the pool of a service that uses the queue.
     async fn new(db: PgPool) -> Self;
 
-    /// Commits one job.
+    /// Commits one job, in a statement of its own.
     fn send(&self, job: Small) -> impl Future<Output = ()> + Send;
 
     /// Commits many jobs in one call.
     async fn send_all(&self, jobs: Vec<Small>);
 
-    /// Does the `jobs` jobs that are open, and measures it.
-    async fn finish(self: &Arc<Self>, meter: &Meter, jobs: usize);
+    /// Does the `jobs` jobs that are open with a handler that writes nothing, and measures it. Eight consumers each
+    /// take `batch` jobs in one statement.
+    async fn finish(self: &Arc<Self>, meter: &Meter, batch: usize, jobs: usize);
+}
 
-    /// Measures what others do not have.
-    async fn more(self: &Arc<Self>, _: &Meter, _jobs: usize) {}
+/// A queue that can commit a handler's rows together with the end of its job.
+pub trait Transactional: Queue {
+    /// Like [`Queue::finish`], but the handler writes a row.
+    async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize);
+}
+
+#[derive(Clone, Copy)]
+pub enum Transaction {
+    /// One for each job.
+    Own,
+    /// One for each batch.
+    Shared,
 }
 
 pub struct Entrant<Q> {
     pub db: PgPool,
-    queue: Arc<Q>,
-    meter: Meter,
-    is_under_snapshot: bool,
+    pub queue: Arc<Q>,
+    pub meter: Meter,
+    /// Jobs in each round.
+    pub jobs: usize,
 }
 
 impl<Q: Queue> Entrant<Q> {
-    pub async fn new(name: &'static str) -> Self {
-        let (admin, database) = (server("postgres"), name.replace(|c: char| !c.is_alphanumeric(), "_"));
-        let admin = PgPoolOptions::new().max_connections(1).connect_with(admin).await.unwrap();
-        sqlx::query(AssertSqlSafe(format!("create database \"{database}\""))).execute(&admin).await.unwrap();
-        let db = PgPoolOptions::new().max_connections(20).connect_with(server(&database)).await.unwrap();
+    pub async fn new(name: &str, database: &str, jobs: usize) -> Self {
+        let db = warm(PgPoolOptions::new(), server(database)).await;
+        sqlx::query(CREATE_EFFECTS).execute(&db).await.unwrap();
         let queue = Arc::new(Q::new(db.clone()).await);
-        Self { db, queue, meter: Meter { name, admin }, is_under_snapshot: false }
+        Self { meter: Meter::new(name, db.clone()), db, queue, jobs }
     }
 
-    /// Each round will run beside a transaction that began before it, like that of a backup or a long report.
-    /// While it is open, PostgreSQL removes no old row versions.
-    pub fn under_snapshot(self) -> Self {
-        Self { is_under_snapshot: true, ..self }
+    /// Autovacuum is off, so that it runs in nobody's measurement.
+    pub async fn vacuum(&self) {
+        sqlx::query("vacuum analyze").execute(&self.db).await.unwrap();
     }
 
-    pub async fn round(&self, jobs: usize) {
-        eprint!("  {}:", self.meter.name);
-        self.execute("vacuum analyze").await;
-        let mut snapshot = self.db.begin_with("begin isolation level repeatable read").await.unwrap();
-        if self.is_under_snapshot {
-            sqlx::query("select count(*) from pg_class").execute(&mut *snapshot).await.unwrap();
-        }
-
-        let each = jobs / 8 / SIDE_BY_SIDE;
-        let writers = side_by_side(&self.queue, |queue| async move {
-            for _ in 0..each {
-                queue.send(Small::new()).await;
-            }
-        });
-        self.meter.measure("one by one", SIDE_BY_SIDE * each, writers).await;
-        self.meter.measure("in bulk", jobs, in_bulk(&*self.queue, jobs)).await;
-        self.execute("vacuum analyze").await;
-        let all = SIDE_BY_SIDE * each + jobs;
-        assert_eq!(self.open().await, all as i64, "jobs that were enqueued");
-        self.queue.finish(&self.meter, all).await;
-        self.all_are_done().await;
-        self.queue.more(&self.meter, jobs).await;
-        self.all_are_done().await;
-        snapshot.rollback().await.unwrap();
-        eprintln!();
-    }
-
-    async fn execute(&self, sql: &'static str) {
-        sqlx::query(sql).execute(&self.db).await.unwrap();
-    }
-
-    async fn open(&self) -> i64 {
-        sqlx::query_scalar(Q::OPEN).fetch_one(&self.db).await.unwrap()
+    pub async fn count(&self, sql: &'static str) -> usize {
+        sqlx::query_scalar::<_, i64>(sql).fetch_one(&self.db).await.unwrap() as usize
     }
 
     /// Some queues write a little later that a job is done.
-    async fn all_are_done(&self) {
+    pub async fn all_are_done(&self) {
         let began = Instant::now();
-        while self.open().await > 0 {
+        while self.count(Q::OPEN).await > 0 {
             assert!(began.elapsed() < Duration::from_secs(30), "jobs were not done");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 }
 
-/// Commits `jobs` jobs, a thousand in each call.
-pub async fn in_bulk(queue: &impl Queue, jobs: usize) {
-    for first in (0..jobs).step_by(CALL) {
-        queue.send_all((first..jobs.min(first + CALL)).map(|_| Small::new()).collect()).await;
+/// Opens all connections now and keeps them, so that no measurement pays for a new one.
+pub async fn warm(pool: PgPoolOptions, server: PgConnectOptions) -> PgPool {
+    let pool = pool.min_connections(CONNECTIONS).max_connections(CONNECTIONS);
+    pool.idle_timeout(None).max_lifetime(None).connect_with(server).await.unwrap()
+}
+
+/// Returns `false` if it exists already.
+pub async fn create_database(name: &str) -> bool {
+    const DUPLICATE_DATABASE: &str = "42P04";
+    let mut admin = PgConnection::connect_with(&server("postgres")).await.unwrap();
+    match sqlx::query(AssertSqlSafe(format!("create database \"{name}\""))).execute(&mut admin).await {
+        Ok(_) => true,
+        Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(DUPLICATE_DATABASE) => false,
+        Err(error) => panic!("{name} was not created: {error}"),
     }
 }
 
-/// Runs `work` eight times at once.
-pub async fn side_by_side<Q, F>(queue: &Arc<Q>, work: impl Fn(Arc<Q>) -> F)
+fn server(database: &str) -> PgConnectOptions {
+    let url = std::env::var("DATABASE_URL").expect("`make bench` sets DATABASE_URL");
+    url.parse::<PgConnectOptions>().expect("DATABASE_URL is a URL").database(database)
+}
+
+/// Runs `work` eight times at once. It gets the numbers 0 to 7.
+pub async fn side_by_side<F>(work: impl Fn(usize) -> F)
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    try_join_all((0..SIDE_BY_SIDE).map(|_| tokio::spawn(work(queue.clone())))).await.unwrap();
+    try_join_all((0..SIDE_BY_SIDE).map(|number| tokio::spawn(work(number)))).await.unwrap();
 }

@@ -1,14 +1,19 @@
 //! Measures Tailcar and other job queues in turn, on the PostgreSQL server of `DATABASE_URL`.
 //!
-//! Every entrant has its own database and gets the same jobs. A job that is missing or fails ends the run.
+//! Arguments select the measurements whose names contain one of them. A job that is missing or fails ends the run.
 //! Prints each value as a line of JSON; `make bench` makes tables of them. `JOBS`, `ROUNDS` and `HISTORY`
 //! change the sizes.
 
+mod cpu;
 mod entrant;
 mod history;
 mod job;
+mod measurement;
 mod memory;
 mod meter;
+mod plan;
+mod relay;
+mod work;
 mod queues {
     pub mod awa;
     pub mod graphile;
@@ -16,48 +21,31 @@ mod queues {
     pub mod tailcar;
 }
 
-use self::entrant::Entrant;
-use self::queues::awa::Awa;
-use self::queues::graphile::Graphile;
-use self::queues::pgmq::Pgmq;
-use self::queues::tailcar::{External, Own, Shared, Tailcar};
-
 #[tokio::main]
 async fn main() {
-    let (jobs, rounds, history) = (size("JOBS", 20_000), size("ROUNDS", 5), size("HISTORY", 10_000_000));
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let rounds = size("ROUNDS", 5);
+    let mut groups = plan::groups(size("JOBS", 20_000), size("HISTORY", 10_000_000));
 
-    let tailcar = Entrant::<Tailcar<Own, 10>>::new("Tailcar").await;
-    let shared = Entrant::<Tailcar<Shared, 10>>::new("Tailcar, shared").await;
-    let external = Entrant::<Tailcar<External, 10>>::new("Tailcar, no rows").await;
-    let external_100 = Entrant::<Tailcar<External, 100>>::new("Tailcar, no rows, 100").await;
-    let graphile = Entrant::<Graphile>::new("graphile_worker").await;
-    let pgmq = Entrant::<Pgmq<10>>::new("pgmq, 10 at a time").await;
-    let pgmq_500 = Entrant::<Pgmq<500>>::new("pgmq, 500 at a time").await;
-    let awa = Entrant::<Awa>::new("awa").await;
+    let matches_nothing = |word: &&String| !groups.iter().flatten().any(|one| one.matches(word));
+    if let Some(word) = words.iter().find(matches_nothing) {
+        eprintln!("`{word}` selects none of these measurements:");
+        groups.iter().flatten().for_each(|one| eprintln!("  {}", one.name()));
+        std::process::exit(2);
+    }
+    for group in &mut groups {
+        group.retain(|one| words.is_empty() || words.iter().any(|word| one.matches(word)));
+    }
 
-    let old = Entrant::<Tailcar<Own, 10>>::new("Tailcar, beside finished jobs").await;
-    history::write(&old.db, history).await;
-    let down = Entrant::<Tailcar<Own, 10>>::new("Tailcar, one destination down").await;
-    testkit::outbox::fill(&down.db, "down", "", 100_000, "{}").await.unwrap();
-    let held = Entrant::<Tailcar<Own, 10>>::new("Tailcar, old snapshot").await.under_snapshot();
-    let graphile_held = Entrant::<Graphile>::new("graphile_worker, old snapshot").await.under_snapshot();
-    let pgmq_held = Entrant::<Pgmq<10>>::new("pgmq, 10 at a time, old snapshot").await.under_snapshot();
-
-    for round in 0..=rounds {
-        eprintln!("round {round} of {rounds}{}", if round == 0 { ", which does not count" } else { "" });
-        tailcar.round(jobs).await;
-        shared.round(jobs).await;
-        external.round(jobs).await;
-        external_100.round(jobs).await;
-        graphile.round(jobs).await;
-        pgmq.round(jobs).await;
-        pgmq_500.round(jobs).await;
-        awa.round(jobs / 4).await;
-        old.round(jobs).await;
-        down.round(jobs).await;
-        held.round(jobs).await;
-        graphile_held.round(jobs).await;
-        pgmq_held.round(jobs).await;
+    for mut group in groups.into_iter().filter(|group| !group.is_empty()) {
+        for round in 0..=rounds {
+            eprintln!("round {round} of {rounds}{}", if round == 0 { ", which only warms up" } else { "" });
+            for measurement in &mut group {
+                measurement.round().await;
+            }
+            // So that a machine that gets faster or slower favours nobody.
+            group.reverse();
+        }
     }
 }
 

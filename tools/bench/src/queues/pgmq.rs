@@ -1,51 +1,80 @@
-//! pgmq: messages are read and archived, `BATCH` at a time. There are no handlers and no attempts.
+//! pgmq: messages are read and then archived, since Tailcar keeps its jobs too. There are no handlers and no attempts.
 
 use std::sync::Arc;
 
-use pgmq::PGMQueueExt;
+use pgmq::{Message, PGMQueueExt};
 use serde_json::Value;
-use sqlx::PgPool;
+use sqlx::{Connection, PgConnection, PgPool};
 
-use crate::entrant::{Queue, side_by_side};
+use crate::entrant::{Queue, Transaction, Transactional, side_by_side};
 use crate::job::Small;
 use crate::meter::Meter;
 
-const NAME: &str = "small";
+pub const SEND: &str = "select pgmq.send('small', $1::jsonb)";
+const QUEUE: &str = "small";
 
-pub struct Pgmq<const BATCH: i32>(PGMQueueExt);
+pub struct Pgmq(PGMQueueExt);
 
-impl<const BATCH: i32> Pgmq<BATCH> {
-    async fn read_and_archive(self: Arc<Self>) {
+impl Pgmq {
+    /// Reads until the queue is empty. Each batch uses one connection, which saves the pool's pings.
+    async fn consume(self: Arc<Self>, batch: usize, transaction: Option<Transaction>) {
         loop {
-            let messages = self.0.read_batch::<Value, Value>(NAME, 60, BATCH).await.unwrap();
-            if messages.is_empty() {
-                return;
+            let db = &mut *self.0.connection.acquire().await.unwrap();
+            let messages = self.0.read_batch_with_cxn(QUEUE, 60, batch as i32, &mut *db).await.unwrap();
+            match transaction {
+                _ if messages.is_empty() => return,
+                None => self.archive(db, &messages).await,
+                Some(Transaction::Shared) => self.write_rows(db, &messages).await,
+                Some(Transaction::Own) => {
+                    for message in messages.chunks(1) {
+                        self.write_rows(db, message).await;
+                    }
+                }
             }
-            let ids: Vec<_> = messages.iter().map(|message| message.msg_id).collect();
-            assert_eq!(self.0.archive_batch(NAME, &ids).await.unwrap().len(), ids.len());
         }
+    }
+
+    async fn write_rows(&self, db: &mut PgConnection, messages: &[Message<Small, Value>]) {
+        let mut tx = db.begin().await.unwrap();
+        for message in messages {
+            message.message.write_row(&mut tx).await.unwrap();
+        }
+        self.archive(&mut tx, messages).await;
+        tx.commit().await.unwrap();
+    }
+
+    async fn archive(&self, db: &mut PgConnection, messages: &[Message<Small, Value>]) {
+        let ids: Vec<_> = messages.iter().map(|message| message.msg_id).collect();
+        assert_eq!(self.0.archive_batch_with_cxn(QUEUE, &ids, db).await.unwrap().len(), ids.len());
     }
 }
 
-impl<const BATCH: i32> Queue for Pgmq<BATCH> {
+impl Queue for Pgmq {
+    const NAME: &'static str = "pgmq";
     const OPEN: &'static str = "select count(*) from pgmq.q_small";
 
     async fn new(db: PgPool) -> Self {
         let queue = PGMQueueExt::new_with_pool(db).await;
         queue.install_sql_from_embedded().await.unwrap();
-        queue.create(NAME).await.unwrap();
+        queue.create(QUEUE).await.unwrap();
         Self(queue)
     }
 
     async fn send(&self, job: Small) {
-        self.0.send(NAME, &job).await.unwrap();
+        self.0.send(QUEUE, &job).await.unwrap();
     }
 
     async fn send_all(&self, jobs: Vec<Small>) {
-        self.0.send_batch(NAME, &jobs).await.unwrap();
+        self.0.send_batch(QUEUE, &jobs).await.unwrap();
     }
 
-    async fn finish(self: &Arc<Self>, meter: &Meter, jobs: usize) {
-        meter.measure("take and finish", jobs, side_by_side(self, Self::read_and_archive)).await;
+    async fn finish(self: &Arc<Self>, meter: &Meter, batch: usize, jobs: usize) {
+        meter.measure(jobs, side_by_side(|_| self.clone().consume(batch, None))).await;
+    }
+}
+
+impl Transactional for Pgmq {
+    async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize) {
+        meter.measure(jobs, side_by_side(|_| self.clone().consume(batch, Some(transaction)))).await;
     }
 }

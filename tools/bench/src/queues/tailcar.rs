@@ -1,213 +1,147 @@
-//! Tailcar with its own pool, relay and consumers. Only SQS is replaced.
+//! Tailcar as a new user installs it, with its relay and consumers. Only SQS is replaced.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::future::join3;
-use serde_json::{Value, json};
+use serde_json::json;
 use sqlx::{PgConnection, PgPool};
 use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::relay::{Relay, Settings};
-use tailcar::{ExternalHandler, Failure, FinishMode, Handler, Job, JobType, NewJob, enqueue, enqueue_one};
-use testkit::{Inbox, inbox, outbox};
+use tailcar::{Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, enqueue_all, external_fn};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-use crate::entrant::{Queue, in_bulk, side_by_side};
+use crate::entrant::{CONNECTIONS, Queue, Transaction, Transactional, side_by_side, warm};
 use crate::job::{DONE, Small, done};
-use crate::memory::{self, DOWN, MemoryQueue, Messages};
+use crate::memory::{self, DOWN, MemoryQueue, Messages, NoRetries};
 use crate::meter::Meter;
 
+pub const SEND: &str = "select tailcar_outbox.tailcar_enqueue_job('small', $1::jsonb, key => $2)";
+/// The time that an invocation has.
+pub const LONG: Duration = Duration::from_mins(10);
 /// Calls of the relay in flight, over all lanes.
 const IN_FLIGHT: usize = 64;
-const SMALL: JobType = JobType::new("small");
-/// Only for the relay.
-const LANES: [&str; 3] = ["explain", "news", "price"];
-const ORDERED: [&str; 3] = ["explain.fifo", "news.fifo", "price.fifo"];
-const LONG: Duration = Duration::from_mins(10);
 
-/// Tailcar whose functions get up to `BATCH` messages at once.
-pub struct Tailcar<H, const BATCH: usize> {
-    db: PgPool,
-    engine: Engine<H, Inbox>,
+pub struct Tailcar {
+    service: PgPool,
+    /// The pool that Tailcar's functions create, with its checks and limits.
+    functions: PgPool,
 }
 
-/// Does nothing, and says that it writes no rows.
-#[derive(Default)]
-pub struct External;
-
-impl ExternalHandler for External {
-    type Payload = Value;
-
-    fn job_type(&self) -> JobType {
-        SMALL
-    }
-
-    async fn run(&self, _: &Job<Value>) -> Result<(), Failure> {
-        Ok(())
-    }
+impl Payload for Small {
+    const TYPE: JobType = JobType::new("small");
 }
 
-/// Does nothing, in a transaction.
-#[derive(Default)]
-pub struct InTransaction<const SHARED: bool>;
-pub type Own = InTransaction<false>;
-pub type Shared = InTransaction<true>;
+async fn do_nothing(_: &Job<Small>) -> Result<(), Failure> {
+    Ok(())
+}
 
-impl<const SHARED: bool> Handler for InTransaction<SHARED> {
-    type Payload = Value;
+struct WriteRow(Transaction);
+
+impl Handler for WriteRow {
+    type Payload = Small;
     type Prepared = ();
 
     fn job_type(&self) -> JobType {
-        SMALL
+        Small::TYPE
     }
 
     fn finish_mode(&self) -> FinishMode {
-        if SHARED { FinishMode::shared_transaction() } else { FinishMode::own_transaction() }
+        match self.0 {
+            Transaction::Own => FinishMode::own_transaction(),
+            Transaction::Shared => FinishMode::shared_transaction(),
+        }
     }
 
-    async fn prepare(&self, _: &Job<Value>) -> Result<(), Failure> {
+    async fn prepare(&self, _: &Job<Small>) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn apply(&self, _: &mut PgConnection, _: &Job<Value>, (): ()) -> Result<(), Failure> {
-        Ok(())
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<Small>, (): ()) -> Result<(), Failure> {
+        Ok(job.payload.write_row(tx).await?)
     }
 }
 
-impl<H: Handler + Default + 'static, const BATCH: usize> Tailcar<H, BATCH> {
-    /// Its relay always knows a queue that is down. Only some entrants have events for it.
-    fn relay(&self, lanes: &[&str], linger: Duration, queue: MemoryQueue) -> Relay<MemoryQueue> {
+impl Tailcar {
+    /// Its relay always knows a queue that is down. Only some measurements have events for it.
+    pub fn relay(&self, lanes: &[&str], linger: Duration, queue: MemoryQueue) -> Relay<MemoryQueue> {
         let queues = lanes.iter().chain([&DOWN]).map(|&lane| (lane.to_owned(), lane.to_owned())).collect();
         let in_flight = IN_FLIGHT.div_ceil(lanes.len());
-        Relay::new(self.db.clone(), queue, Settings { linger, in_flight, ..Settings::new(queues) })
+        Relay::new(self.functions.clone(), queue, Settings { linger, in_flight, ..Settings::new(queues) })
     }
 
-    /// Invocations side by side, each on its own thread, until the relay has ended.
-    async fn consume(self: &Arc<Self>, messages: Messages) {
-        let invocations = |tailcar: Arc<Self>| {
-            let (messages, runtime) = (messages.clone(), Handle::current());
-            let work = move || runtime.block_on(async { while tailcar.invoke(&messages).await > 0 {} });
-            async { spawn_blocking(work).await.unwrap() }
-        };
-        side_by_side(self, invocations).await;
-    }
-
-    async fn invoke(&self, messages: &Messages) -> usize {
-        let mut bodies = Vec::new();
-        let count = messages.lock().await.recv_many(&mut bodies, BATCH).await;
-        if count > 0 {
-            let event = inbox::event(&bodies.into_iter().map(|body| ("message", body)).collect::<Vec<_>>());
-            let response = self.engine.consume(event, TimeLeft::lasting(LONG)).await.unwrap();
-            assert_eq!(response, json!({"batchItemFailures": []}));
-            DONE.add_permits(count);
+    /// Runs consumers until the relay has ended. Without a transaction, the handler writes nothing.
+    pub async fn consume(&self, messages: Messages, batch: usize, transaction: Option<Transaction>) {
+        match transaction {
+            None => self.invoke(external_fn(do_nothing), messages, batch).await,
+            Some(transaction) => self.invoke(WriteRow(transaction), messages, batch).await,
         }
-        count
     }
 
-    /// Sends `events` events of three lanes. Those of FIFO queues have a thousand keys.
-    async fn drain(&self, meter: &Meter, what: &str, lanes: [&str; 3], events: usize, latency: Duration) {
-        let each = events / lanes.len();
-        let (label, body) = (Small::new().item_id, "x".repeat(240));
-        for lane in lanes {
-            let count = i64::try_from(each).unwrap();
-            if lane.ends_with(".fifo") {
-                let publish = "select tailcar_publish($1, $2, null, (number % 1000)::text) from generate_series(1, $3) as number";
-                sqlx::query(publish).bind(lane).bind(&body).bind(count).execute(&self.db).await.unwrap();
-            } else {
-                outbox::fill(&self.db, lane, &label, count, &body).await.unwrap();
-            }
-        }
-        sqlx::query("vacuum analyze outbox_event").execute(&self.db).await.unwrap();
-        let (queue, _messages) = memory::queue(latency);
-        let relay = self.relay(&lanes, Duration::ZERO, queue);
-        let run = async {
-            let report = relay.run(LONG).await.unwrap();
-            let published: u64 = report.destinations.values().map(|lane| lane.published).sum();
-            assert_eq!(published, (lanes.len() * each) as u64);
-        };
-        meter.measure(what, lanes.len() * each, run).await;
-    }
-
-    /// Writer, relay and consumers at the same time: many jobs at once, then one after another.
-    async fn path(self: &Arc<Self>, meter: &Meter, jobs: usize) {
-        let (queue, messages) = memory::queue(Duration::ZERO);
-        let relay = self.relay(&[SMALL.destination], Duration::from_secs(1), queue);
-        let is_over = &AtomicBool::new(false);
-        // One invocation after the other, as the schedule starts them.
-        let relays = async move {
-            while !is_over.load(Ordering::Relaxed) {
-                relay.run(LONG).await.unwrap();
-            }
-        };
-        let writer = async {
-            let all = async {
-                in_bulk(&**self, jobs).await;
-                done(jobs).await;
+    /// Invocations side by side. Their futures are not `Send`, so each has its own thread.
+    async fn invoke(&self, handler: impl Handler + 'static, messages: Messages, batch: usize) {
+        let engine = Arc::new(Engine::new(self.functions.clone(), NoRetries, handler, Limits::default()));
+        let consumer = |_| {
+            let (engine, messages, runtime) = (engine.clone(), messages.clone(), Handle::current());
+            let invocations = async move || {
+                while let Some((event, count)) = memory::receive(&messages, batch).await {
+                    let response = engine.consume(event, TimeLeft::lasting(LONG)).await.unwrap();
+                    assert_eq!(response, json!({"batchItemFailures": []}));
+                    DONE.add_permits(count);
+                }
             };
-            meter.measure("commit to done", jobs, all).await;
-            let mut waits = Vec::new();
-            for _ in 0..100 {
-                self.send(Small::new()).await;
-                let committed = Instant::now();
-                done(1).await;
-                waits.push(committed.elapsed().as_secs_f64() * 1_000.0);
-            }
-            waits.sort_by(f64::total_cmp);
-            meter.note("commit to done", "p50", waits[49]);
-            meter.note("commit to done", "p99", waits[98]);
-            is_over.store(true, Ordering::Relaxed);
+            async { spawn_blocking(move || runtime.block_on(invocations())).await.unwrap() }
         };
-        join3(relays, self.consume(messages), writer).await;
+        side_by_side(consumer).await;
+    }
+
+    /// The relay runs first and is not measured here.
+    async fn measure(&self, meter: &Meter, batch: usize, transaction: Option<Transaction>, jobs: usize) {
+        let (queue, messages) = memory::queue(Duration::ZERO);
+        self.relay(&[Small::TYPE.destination], Duration::ZERO, queue).run(LONG).await.unwrap();
+        let work = async {
+            self.consume(messages, batch, transaction).await;
+            done(jobs).await;
+        };
+        meter.measure(jobs, work).await;
     }
 }
 
-impl From<Small> for NewJob {
-    fn from(job: Small) -> Self {
-        let identity = SMALL.identity().text("item_id", &job.item_id);
-        Self::new(&SMALL, identity, serde_json::to_value(job).unwrap())
-    }
+fn keyed(job: Small) -> JobRequest {
+    let key = job.item_id.clone();
+    job.key(key)
 }
 
-impl<H: Handler + Default + 'static, const BATCH: usize> Queue for Tailcar<H, BATCH> {
+impl Queue for Tailcar {
+    const NAME: &'static str = "Tailcar";
     const OPEN: &'static str = "
-        select (select count(*) from job where destination = 'small' and finished_at is null)
-             + (select count(*) from job where dead_reason is not null)";
+        select (select count(*) from tailcar_outbox.job where destination = 'small' and finished_at is null)
+             + (select count(*) from tailcar_outbox.job where dead_reason is not null)";
 
-    async fn new(db: PgPool) -> Self {
-        tailcar::database::migrate::migrate(&db).await.unwrap();
-        let options = tailcar::database::pool::with_limits((*db.connect_options()).clone());
-        let db = tailcar::database::pool::lazy(options, 20);
-        let engine = Engine::new(db.clone(), Inbox::default(), H::default(), Limits::default());
-        Self { db, engine }
+    async fn new(service: PgPool) -> Self {
+        tailcar::migrate(&service).await.unwrap();
+        let server = pool::with_limits((*service.connect_options()).clone());
+        let options = pool::lazy(server.clone(), CONNECTIONS).options().clone();
+        Self { service, functions: warm(options, server).await }
     }
 
     async fn send(&self, job: Small) {
-        // One statement, which commits by itself, like those of the others.
-        enqueue_one(&mut *self.db.acquire().await.unwrap(), &job.into()).await.unwrap();
+        keyed(job).enqueue(&mut self.service.acquire().await.unwrap()).await.unwrap();
     }
 
     async fn send_all(&self, jobs: Vec<Small>) {
-        let jobs: Vec<NewJob> = jobs.into_iter().map(NewJob::from).collect();
-        let mut tx = self.db.begin().await.unwrap();
-        enqueue(&mut tx, &jobs).await.unwrap();
-        tx.commit().await.unwrap();
+        enqueue_all(&mut self.service.acquire().await.unwrap(), jobs.into_iter().map(keyed)).await.unwrap();
     }
 
-    async fn finish(self: &Arc<Self>, meter: &Meter, jobs: usize) {
-        let (queue, messages) = memory::queue(Duration::ZERO);
-        self.relay(&[SMALL.destination], Duration::ZERO, queue).run(LONG).await.unwrap();
-        meter.measure("take and finish", jobs, self.consume(messages)).await;
-        done(jobs).await;
+    async fn finish(self: &Arc<Self>, meter: &Meter, batch: usize, jobs: usize) {
+        self.measure(meter, batch, None, jobs).await;
     }
+}
 
-    async fn more(self: &Arc<Self>, meter: &Meter, jobs: usize) {
-        let call = Duration::from_millis(10);
-        self.drain(meter, "relay", LANES, 3 * jobs, Duration::ZERO).await;
-        self.drain(meter, "relay, 10 ms a call", LANES, 3 * jobs, call).await;
-        self.drain(meter, "the same, ordered", ORDERED, 3 * jobs, call).await;
-        self.path(meter, jobs).await;
+impl Transactional for Tailcar {
+    async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize) {
+        self.measure(meter, batch, Some(transaction), jobs).await;
     }
 }

@@ -1,0 +1,122 @@
+//! All measurements. Those of a group take turns within each round, so that they meet the same machine.
+//!
+//! Slow work gets a fraction of the jobs, so that each measurement lasts about as long.
+
+use std::time::Duration;
+
+use crate::entrant::Transaction::{self, Own, Shared};
+use crate::entrant::{Entrant, Queue, Transactional};
+use crate::measurement::Condition::{self, Down, History, Plain, Snapshot};
+use crate::measurement::Measurement;
+use crate::queues::awa::{self, Awa};
+use crate::queues::graphile::{self, Graphile};
+use crate::queues::pgmq::{self, Pgmq};
+use crate::queues::tailcar::{self, Tailcar};
+use crate::relay::{self, LANES, Lanes, ORDERED};
+use crate::work::{self, enqueue_from_rust, enqueue_in_bulk};
+
+/// What a deployed consumer gets by default.
+const BATCH: usize = 10;
+/// How long a call of SQS is assumed to take.
+const SQS: Duration = Duration::from_millis(10);
+const PLAIN: &[Condition] = &[Plain];
+/// The conditions that apply to other queues too.
+const COMMON: &[Condition] = &[Plain, Snapshot];
+
+pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
+    let all = &[Plain, History(history), Down, Snapshot];
+    let groups = [
+        vec![
+            under("enqueue-rust", all, jobs / 8, enqueue_from_rust::<Tailcar>),
+            under("enqueue-rust", COMMON, jobs / 8, enqueue_from_rust::<Pgmq>),
+            under("enqueue-rust", COMMON, jobs / 8, enqueue_from_rust::<Graphile>),
+            under("enqueue-rust", PLAIN, jobs / 32, enqueue_from_rust::<Awa>),
+        ],
+        vec![
+            from_sql::<Tailcar>(jobs / 8, tailcar::SEND),
+            from_sql::<Pgmq>(jobs / 8, pgmq::SEND),
+            from_sql::<Graphile>(jobs / 8, graphile::SEND),
+        ],
+        vec![
+            under("enqueue-bulk", all, jobs, enqueue_in_bulk::<Tailcar>),
+            under("enqueue-bulk", COMMON, jobs, enqueue_in_bulk::<Pgmq>),
+            under("enqueue-bulk", COMMON, jobs, enqueue_in_bulk::<Graphile>),
+            under("enqueue-bulk", PLAIN, jobs / 4, enqueue_in_bulk::<Awa>),
+        ],
+        vec![
+            finish::<Tailcar>(1, PLAIN, jobs / 16),
+            finish::<Pgmq>(1, PLAIN, jobs / 16),
+            finish::<Graphile>(1, PLAIN, jobs / 16),
+        ],
+        vec![
+            finish::<Tailcar>(BATCH, all, jobs / 4),
+            finish::<Pgmq>(BATCH, COMMON, jobs / 4),
+            finish::<Graphile>(BATCH, COMMON, jobs / 4),
+        ],
+        // One group, because each queue's best setting is compared with the others'.
+        vec![
+            finish::<Tailcar>(100, PLAIN, jobs),
+            finish::<Pgmq>(100, PLAIN, jobs),
+            finish::<Graphile>(100, PLAIN, jobs),
+            finish::<Tailcar>(1_000, PLAIN, jobs),
+            finish::<Pgmq>(1_000, PLAIN, jobs),
+            finish::<Graphile>(1_000, PLAIN, jobs),
+            under("finish-recommended", PLAIN, jobs, graphile::finish_as_recommended),
+            under("finish-recommended", PLAIN, jobs / 4, awa::finish_as_recommended),
+        ],
+        vec![rows::<Tailcar>("row-own", jobs / 8, Own), rows::<Pgmq>("row-own", jobs / 8, Own)],
+        vec![rows::<Tailcar>("row-shared", jobs / 4, Shared), rows::<Pgmq>("row-shared", jobs / 4, Shared)],
+        vec![drain("relay-instant", all, 3 * jobs, LANES, Duration::ZERO)],
+        vec![drain("relay-10ms", all, 3 * jobs, LANES, SQS)],
+        vec![drain("relay-fifo", all, 3 * jobs, ORDERED, SQS)],
+        vec![
+            path("path-own", all, jobs / 8, BATCH, Some(Own)),
+            path("path-shared", PLAIN, jobs / 4, BATCH, Some(Shared)),
+            path("path-10", PLAIN, jobs / 4, BATCH, None),
+            path("path-100", PLAIN, jobs / 2, 100, None),
+        ],
+    ];
+    groups.map(|group| group.into_iter().flatten().collect()).into()
+}
+
+fn under<Q: Queue>(
+    what: &str,
+    conditions: &[Condition],
+    jobs: usize,
+    work: impl AsyncFn(&Entrant<Q>) + Copy + 'static,
+) -> Vec<Measurement> {
+    conditions.iter().map(|&condition| Measurement::new(what, condition, jobs, work)).collect()
+}
+
+fn from_sql<Q: Queue>(jobs: usize, sql: &'static str) -> Vec<Measurement> {
+    under::<Q>("enqueue-sql", PLAIN, jobs, async move |entrant| work::enqueue_from_sql(entrant, sql).await)
+}
+
+fn finish<Q: Queue>(batch: usize, conditions: &[Condition], jobs: usize) -> Vec<Measurement> {
+    let what = format!("finish-{batch}");
+    under::<Q>(&what, conditions, jobs, async move |entrant| work::finish(entrant, batch).await)
+}
+
+fn rows<Q: Transactional>(what: &str, jobs: usize, transaction: Transaction) -> Vec<Measurement> {
+    under::<Q>(what, PLAIN, jobs, async move |entrant| work::write_rows(entrant, BATCH, transaction).await)
+}
+
+fn drain(
+    what: &str,
+    conditions: &[Condition],
+    jobs: usize,
+    lanes: Lanes,
+    call: Duration,
+) -> Vec<Measurement> {
+    under(what, conditions, jobs, async move |entrant| relay::drain(entrant, lanes, call).await)
+}
+
+fn path(
+    what: &str,
+    conditions: &[Condition],
+    jobs: usize,
+    batch: usize,
+    transaction: Option<Transaction>,
+) -> Vec<Measurement> {
+    under(what, conditions, jobs, async move |entrant| relay::path(entrant, batch, transaction).await)
+}
