@@ -4,6 +4,7 @@
 
 mod bench;
 mod coverage;
+mod failures;
 mod news;
 mod provider;
 mod ranges;

@@ -1,18 +1,11 @@
 //! Items of every feed format, and each kind of item or document that cannot be used.
 
+mod configured;
+
 use super::*;
-use crate::config::{Config, location::BUNDLED};
 
 fn parse_text(text: &str) -> ParsedFeed {
     parse(text.as_bytes(), &Origin::new("news", "feed.xml"), Tz::UTC)
-}
-
-/// Reads a document of the source that has `entries`.
-fn read_with(entries: &str, bytes: &[u8]) -> ParsedFeed {
-    let place = if entries.contains("url =") { "" } else { "folder = 'x'" };
-    let text = BUNDLED.replace("folder = \"input/news\"", &format!("{place}\n{entries}"));
-    let dataset = Config::load(&text).unwrap().datasets.remove(0);
-    read(bytes, &Origin::new("s", "a"), &dataset.news[0], dataset.zone)
 }
 
 fn rss(items: &str) -> ParsedFeed {
@@ -284,50 +277,9 @@ fn text_is_markup_only_where_its_format_says_so() {
     assert_eq!(item.items[0].text, "x");
 }
 
-#[test]
-fn items_of_one_page_are_told_apart_by_their_guids_if_the_source_says_so() {
-    let item =
-        |n: u32| format!("<item><title>{n}</title><link>https://e.org/live</link><guid>{n}</guid></item>");
-    let feed = format!("<rss><channel>{}{}</channel></rss>", item(1), item(2));
-    let items = |guid_is_identity| {
-        read_with(&format!("guid_is_identity = {guid_is_identity}"), feed.as_bytes()).items.len()
-    };
-    assert_eq!((items(false), items(true)), (1, 2));
-}
-
-#[test]
-fn place_without_any_link_is_named_but_one_without_a_summary_is_not() {
-    let read = |fields: &str| {
-        let declared = format!("folder = 'x'\nrows = '$[*]'\nfields = {{ {fields} }}");
-        let text = BUNDLED.replace("folder = \"input/news\"", &declared);
-        let dataset = Config::load(&text).unwrap().datasets.remove(0);
-        let answer = b"[{\"title\": \"A\", \"published\": \"2018-04-04T13:30:00Z\"}]";
-        let feed = super::read(answer, &Origin::new("s", "a"), &dataset.news[0], dataset.zone);
-        (feed.items.len(), feed.errors.kept.iter().map(ToString::to_string).collect::<Vec<_>>())
-    };
-    let expected = "s/a: link: no row has \"href\"; rows have \"title, published\"";
-    assert_eq!(read("link = 'href'"), (0, vec![expected.to_owned()]));
-    assert_eq!(read("summary = 'text'"), (1, Vec::new()));
-}
-
 fn shown(item: &FeedItem) -> String {
     let published = item.published_at.map(crate::instant::text).unwrap_or_default();
     format!("{published} {} {}", item.title, item.link.as_ref().map_or("", Url::as_str))
-}
-
-#[test]
-fn encoding_zone_and_time_of_the_source_hold_for_feeds_and_are_asked_for() {
-    let feed = "<rss><item><title>한빛전자 실적 발표</title><pubDate>03.04.2018 23:01</pubDate></item></rss>";
-    let bytes = encoding_rs::EUC_KR.encode(feed).0;
-
-    let declared = read_with("encoding = 'euc-kr'\nzone = 'Asia/Seoul'\ntime = '%d.%m.%Y %H:%M'", &bytes);
-    let undeclared = messages(&read_with("", &bytes));
-
-    assert_eq!(
-        (shown(&declared.items[0]).as_str(), declared.errors.total),
-        ("2018-04-03T14:01:00Z 한빛전자 실적 발표 ", 0)
-    );
-    assert!(undeclared[0].contains("time = ") && undeclared[1].contains("`encoding`"), "{undeclared:?}");
 }
 
 #[test]
@@ -360,18 +312,6 @@ fn completed_link_leaves_the_identity_as_it_was() {
 }
 
 #[test]
-fn relative_link_takes_only_the_site_from_the_sources_address_or_is_reported() {
-    let feed = b"<rss><item><title>A</title><link>n/1</link><guid isPermaLink='false'>https://e.org/7</guid></item></rss>";
-    assert_eq!(
-        shown(&read_with("url = 'https://me:secret@e.org/token/rss?key=1'", feed).items[0]),
-        " A https://e.org/n/1"
-    );
-    let stored = read_with("", feed);
-    assert_eq!(stored.items[0].link, None);
-    assert!(messages(&stored)[1].contains("link: \"n/1\" is not a complete web address"));
-}
-
-#[test]
 fn text_that_was_encoded_twice_is_repaired_under_the_same_identity() {
     let item = &rss("<item><title>BÃ¶rse</title><description>Itâ€™s up</description></item>").items[0];
     assert_eq!((item.title.as_str(), item.text.as_str()), ("Börse", "It’s up"));
@@ -391,42 +331,6 @@ fn many_unclosed_items_cost_no_closed_one() {
     let pairs: Vec<_> =
         (0..200).map(|n| format!("<item><title>open</title><item><title>{n}</title></item>")).collect();
     assert_eq!(rss(&pairs.concat()).items.len(), 200);
-}
-
-#[test]
-fn row_of_news_keeps_its_quotes_line_breaks_and_fields() {
-    for text in [
-        "Export\nHeadline,summary,link,published\nFirst\n\"A \"\"B\"\"\",\"one\r\ntwo\",https://e.org/1,2018-04-04T14:00:00Z",
-        r#"[{"headline":"First"},{"headline":"A \"B\"","summary":"one\ntwo","link":"https://e.org/1","published":1522850400}]"#,
-    ] {
-        let items = read_with("fields = { title = 'headline' }", text.as_bytes()).items;
-        assert_eq!(
-            items.iter().map(shown).collect::<Vec<_>>(),
-            [" First ", "2018-04-04T14:00:00Z A \"B\" https://e.org/1"]
-        );
-        assert_eq!(items[1].text, "one\ntwo");
-    }
-}
-
-#[test]
-fn tickers_of_a_provider_are_read_in_the_dataset_s_spelling() {
-    let categories = "<rss><item><title>A</title><category>AI</category><category type='symbol'>AAPL</category>\
-                      <category scheme='https://e.org/tickers' term='BRK-B'/></item></rss>";
-    for (entries, text) in [
-        (
-            "preset = 'alpaca'",
-            r#"{"news": [{"headline": "A", "url": "https://e.org", "symbols": ["AAPL", "BRK-B"]}]}"#,
-        ),
-        ("rows = '$[*]'", r#"[{"title": "A", "tickers": ["AAPL", null, {}, "AAPL", "BRK-B"]}]"#),
-        ("rows = '$[*]'", r#"[{"title": "A", "relatedTickers": ["AAPL", "BRK-B"]}]"#),
-        ("fields = { symbols = 'related' }", "title,related\nA,\"$AAPL, BRK-B\"\n"),
-        ("", categories),
-    ] {
-        let source = format!(
-            "url = 'https://e.org/{{page}}'\nnext_page = '$.next'\nsymbols = {{ 'BRK.B' = 'BRK-B' }}\n{entries}"
-        );
-        assert_eq!(read_with(&source, text.as_bytes()).items[0].symbols, ["AAPL", "BRK.B"], "{text}");
-    }
 }
 
 #[test]
