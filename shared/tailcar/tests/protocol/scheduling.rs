@@ -135,6 +135,20 @@ async fn job_is_cancelled_exactly_if_it_is_unfinished_and_then_needs_nobody(db: 
 }
 
 #[sqlx::test(migrations = "../../migrations")]
+async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgPool) {
+    let mut connection = db.acquire().await.unwrap();
+    let id = Reminder.key("a").tenant("acme").enqueue(&mut connection).await.unwrap().id;
+    for _ in 0..2 {
+        cancel(&mut connection, &id).await.unwrap();
+        redrive(&db, &id).await;
+
+        let due = outbox::read_due(&db, DESTINATION, Cursor::START, BOUNDS).await.unwrap();
+        let tenants: Vec<_> = due.events.iter().map(|event| event.ordering_key.as_deref()).collect();
+        assert_eq!(tenants, [Some("acme")]);
+    }
+}
+
+#[sqlx::test(migrations = "../../migrations")]
 async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: PgPool) {
     remind(&db, "kept", tomorrow()).await;
     let mut tx = db.begin().await.unwrap();

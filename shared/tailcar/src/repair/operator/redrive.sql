@@ -61,15 +61,17 @@ with picked as (
      where job.job_id = due.job_id
        and not $2
     returning job.job_id, job.job_type, job.destination, job.redrive_generation, job.trace_header,
-              due.event_id, job.enqueued_at as sent_at, job.next_attempt_at
+              job.kept_ordering_key, due.event_id, job.enqueued_at as sent_at, job.next_attempt_at
 ), woken as (
     insert into tailcar_outbox.outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
                               ordering_key, trace_header, created_at, next_attempt_at)
     select event_id, job_id, job_type, destination, redrive_generation,
            tailcar_outbox.tailcar_message($3, job_type, job_id, redrive_generation),
-           (select before.ordering_key
-              from tailcar_outbox.outbox_event before
-             where before.event_id = tailcar_outbox.tailcar_event_id(redriven.job_type, redriven.job_id, redriven.redrive_generation - 1)),
+           coalesce((select before.ordering_key
+                       from tailcar_outbox.outbox_event before
+                      where before.event_id
+                            = tailcar_outbox.tailcar_event_id(redriven.job_type, redriven.job_id, redriven.redrive_generation - 1)),
+                    kept_ordering_key),
            trace_header,
            next_attempt_at,
            sent_at
