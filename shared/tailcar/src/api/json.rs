@@ -44,10 +44,12 @@ async fn actions_json(State(db): State<PgPool>) -> Result<Json<Vec<Action>>, Pro
     Ok(Json(pipeline::actions(&db).await?))
 }
 
-/// Jobs by state, destination, key or id
+/// Jobs by state, destination, type, key or id
 #[utoipa::path(get, path = "/v1/pipeline/jobs", params(Filter), responses((status = 200, body = JobList), (status = 400)))]
 async fn jobs_json(State(db): State<PgPool>, filter: Filter) -> Result<Json<JobList>, Problem> {
-    Ok(Json(JobList::read(&db, &filter, &Counts::read(&db).await?).await?))
+    // Only a list by state goes through the destinations, and the command searches for each job that it is given.
+    let counts = if filter.search.is_some() { Counts::default() } else { Counts::read(&db).await? };
+    Ok(Json(JobList::read(&db, &filter, &counts).await?))
 }
 
 /// Messages that belong to no known job

@@ -97,7 +97,7 @@ impl Pipeline {
         let new = gauges::new_events(db).await?;
         let lanes = gauges::lanes(db).await?;
         let causes = causes(db).await?;
-        let scheduled = state::scheduled(db).await?;
+        let scheduled = gauges::scheduled(db).await?;
         let read_at = now(db).await?;
         let minutes = throughput::since(db, read_at - RECENT).await?;
         let recent = || minutes.iter().filter(|minute| minute.start >= read_at - RECENT);

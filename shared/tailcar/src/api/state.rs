@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlx::{PgExecutor, PgPool};
+use sqlx::PgPool;
 
 use crate::Error;
-use crate::fault::FaultPoint;
 use crate::job::JobState;
 use crate::job::values::unsigned;
 use crate::monitor::gauges::{self, COUNT_MAX, Dead};
@@ -30,6 +29,7 @@ pub fn is_history(state: JobState) -> bool {
 }
 
 /// Jobs by destination and state, without the history.
+#[derive(Default)]
 pub struct Counts(Vec<(String, JobState, u64)>);
 
 impl Counts {
@@ -45,8 +45,8 @@ impl Counts {
         let mut counts: Vec<_> = due.collect();
         let dead = gauges::dead(db).await?.into_iter().filter(Dead::needs_somebody);
         counts.extend(dead.map(|jobs| (jobs.destination, JobState::Dead, jobs.count)));
-        counts
-            .extend(scheduled(db).await?.into_iter().map(|(name, count)| (name, JobState::Scheduled, count)));
+        let scheduled = gauges::scheduled(db).await?.into_iter();
+        counts.extend(scheduled.map(|(name, count)| (name, JobState::Scheduled, count)));
         Ok(Self(counts))
     }
 
@@ -74,32 +74,4 @@ impl Counts {
 /// Whether a destination's count means "this many or more".
 pub fn is_capped(count: u64) -> bool {
     count >= unsigned(COUNT_MAX)
-}
-
-/// The jobs that are not due yet, up to [`COUNT_MAX`] for each destination.
-pub async fn scheduled(db: impl PgExecutor<'_>) -> Result<BTreeMap<String, u64>, Error> {
-    let rows = sqlx::query!(
-        r#"
-        -- pipeline::scheduled
-        with recursive place (destination) as (
-            select min(destination) from tailcar_outbox.job where finished_at is null
-            union all
-            select (select min(destination) from tailcar_outbox.job where finished_at is null and destination > place.destination)
-              from place
-             where place.destination is not null
-        )
-        select destination as "destination!", count(*) as "count!"
-          from place
-         cross join lateral (select from tailcar_outbox.job
-                              where finished_at is null and destination = place.destination and enqueued_at > now()
-                              order by enqueued_at
-                              limit $1) as next
-         group by destination
-        "#,
-        COUNT_MAX,
-    )
-    .fetch_all(db)
-    .fault_point("pipeline::scheduled")
-    .await?;
-    Ok(rows.into_iter().map(|row| (row.destination, unsigned(row.count))).collect())
 }

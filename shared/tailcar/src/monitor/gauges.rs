@@ -5,6 +5,7 @@
 //! The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too;
 //! where there is no row, the caller reports zero.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -76,9 +77,22 @@ pub struct LaneHealth {
 ///
 /// A type is missing if its destination has [`COUNT_MAX`] older jobs of other types.
 pub async fn unfinished(db: impl PgExecutor<'_>) -> Result<Vec<Unfinished>, Error> {
+    first_unfinished(db, true).await
+}
+
+/// How many jobs of each destination are not due yet.
+pub(crate) async fn scheduled(db: impl PgExecutor<'_>) -> Result<BTreeMap<String, u64>, Error> {
+    let mut counts = BTreeMap::new();
+    for jobs in first_unfinished(db, false).await? {
+        *counts.entry(jobs.destination).or_default() += jobs.count;
+    }
+    Ok(counts)
+}
+
+async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<Unfinished>, Error> {
     let rows = sqlx::query!(
         r#"
-        -- gauges::unfinished
+        -- gauges::first_unfinished
         with recursive place (destination) as (
             select min(destination) from tailcar_outbox.job where finished_at is null
             union all
@@ -86,23 +100,25 @@ pub async fn unfinished(db: impl PgExecutor<'_>) -> Result<Vec<Unfinished>, Erro
               from place
              where place.destination is not null
         )
-        select place.destination as "destination!", job_type, status, count(*) as "count!",
+        select place.destination as "destination!", job_type as "job_type!", status as "status!", count(*) as "count!",
                (extract(epoch from now() - min(enqueued_at)) * 1000)::bigint as "oldest_ms!"
           from place
-         cross join lateral (select job_type, status, enqueued_at
-                               from tailcar_outbox.job
-                              where finished_at is null
-                                and destination = place.destination
-                                and enqueued_at <= now()
-                              order by enqueued_at
-                              limit $1) as oldest
+         -- Two branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
+         cross join lateral ((select job_type, status, enqueued_at from tailcar_outbox.job
+                               where $2 and finished_at is null and destination = place.destination and enqueued_at <= now()
+                               order by enqueued_at limit $1)
+                             union all
+                             (select job_type, status, enqueued_at from tailcar_outbox.job
+                               where not $2 and finished_at is null and destination = place.destination and enqueued_at > now()
+                               order by enqueued_at limit $1)) as oldest
          group by place.destination, job_type, status
          order by place.destination, job_type, status
         "#,
         COUNT_MAX,
+        are_due,
     )
     .fetch_all(db)
-    .fault_point("gauges::unfinished")
+    .fault_point("gauges::first_unfinished")
     .await?;
     let unfinished = rows.into_iter().map(|row| Unfinished {
         destination: row.destination,
