@@ -19,7 +19,7 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>) {
         read_each(std::slice::from_ref(source), fetched, &mut trial.errors, |_, document, origin| {
             found.add(parse(&document.bytes, origin, dataset, &source.shape, |_| true), origin);
         });
-    trial.has_failed = !is_read || found.incomplete;
+    trial.has_failed |= !is_read || found.incomplete;
     trial.errors.append(found.errors);
     check_labels(trial, &found.bars);
     let bars = storable(trial, found.bars);

@@ -2,6 +2,7 @@
 
 mod bars;
 mod news;
+mod paging;
 
 use std::fmt;
 use std::ops::Range;
@@ -108,6 +109,7 @@ impl<'d> Trial<'d> {
             errors: InputErrors::default(),
             has_failed: false,
         };
+        paging::examine(&mut trial, &fetched);
         match kind {
             FileKind::Bars => bars::examine(&mut trial, fetched),
             FileKind::News => news::examine(&mut trial, fetched, now),

@@ -23,7 +23,7 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
             errors.append(feed.errors);
         },
     );
-    trial.has_failed = !is_read;
+    trial.has_failed |= !is_read;
     trial.errors.append(errors);
 
     let mut seen = HashSet::new();

@@ -30,7 +30,11 @@ async fn of_file(symbol: &str, times: &[&str]) -> (bool, String) {
 }
 
 async fn of_provider(times: &[&str], entries: &str) -> (bool, String) {
-    let (listener, body) = (TcpListener::bind("127.0.0.1:0").unwrap(), csv("AAPL", times));
+    of_response(csv("AAPL", times), entries).await
+}
+
+async fn of_response(body: String, entries: &str) -> (bool, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let entries = format!("url = 'http://{}/?from={{from}}'\n{entries}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
@@ -76,6 +80,26 @@ async fn old_bars_fail_a_provider_but_not_a_folder() {
 async fn bars_that_begin_a_minute_late_suggest_labels_at_the_end() {
     for (first, suggests) in [("04 09:30", false), ("04 09:31", true), ("04 09:32", false)] {
         assert_eq!(of_file("AAPL", &[first]).await.1.contains("time_label = \"end\""), suggests, "{first}");
+    }
+}
+
+#[tokio::test]
+async fn next_page_that_misses_the_providers_token_fails_and_names_it() {
+    let missed = "next_page finds no token or URL, but the response has $['meta']['nextPageToken']";
+    for (path, meta, verdict, remark) in [
+        ("$.meta.nextPagToken", r#"{"nextPageToken": "abc"}"#, false, Some(missed)),
+        ("$.nextPageToken", r#"{"nextPageToken": null}"#, false, Some(missed)),
+        ("$.meta", r#"{"nextPageToken": "abc"}"#, false, Some(missed)),
+        ("$.meta.nextPageToken", r#"{"nextPageToken": null}"#, true, None),
+        ("$.meta.next", r#"{"next_open": "09:30"}"#, true, Some("unless all rows fit on one page")),
+    ] {
+        let bar = r#"{"symbol": "AAPL", "t": "2018-04-04 10:30", "o": 1, "h": 1, "l": 1, "c": 1, "v": 1}"#;
+        let entries = format!("rows = '$.bars[*]'\nnext_page = '{path}'");
+
+        let outcome = of_response(format!(r#"{{"bars": [{bar}], "meta": {meta}}}"#), &entries).await;
+
+        assert_eq!(outcome.1.contains("next_page"), remark.is_some(), "{path}: {}", outcome.1);
+        assert_says(outcome, verdict, &["bars: 1 rows", remark.unwrap_or_default()]);
     }
 }
 
