@@ -8,4 +8,5 @@ mod failures;
 mod news;
 mod provider;
 mod ranges;
+mod silence;
 mod windows;

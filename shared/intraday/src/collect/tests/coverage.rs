@@ -13,7 +13,7 @@ const SESSION: i32 = 25;
 /// Longer than the look-back, so that the oldest gaps leave it.
 const TROUBLE_ENDS: i32 = 75;
 
-async fn clear(db: &PgPool) {
+pub(super) async fn clear(db: &PgPool) {
     let tables =
         "truncate collection_window, bar_coverage, source_status, job, outbox_event, artifact cascade";
     sqlx::query(tables).execute(db).await.unwrap();
@@ -24,14 +24,14 @@ async fn clear(db: &PgPool) {
 async fn every_bar_arrives_with_its_last_values_and_no_gap_is_ever_called_complete(db: PgPool) {
     for seed in 0..std::env::var("COVERAGE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
         let mut random = Rng::with_seed(seed);
-        let symbols = random.usize(3..24);
+        let (symbols, delay) = (random.usize(3..24), random.choice([0, 0, 7]).unwrap());
         let mut pick = |name, values: &[u32]| format!("{name} = {}\n", random.choice(values).unwrap());
         let entries = [
             pick("symbols_per_request", &[1, 4, 50]),
             pick("requests_per_minute", &[2, 7, 1000]),
             pick("minutes_per_request", &[10, 1000, 1000]),
             pick("interval_minutes", &[1, 1, 2]),
-            pick("delay_minutes", &[0, 0, 7]),
+            format!("delay_minutes = {delay}\n"),
             pick("max_bytes", &[40_000, 1_000_000]),
             // One at a time, so that a seed always gives the same run.
             pick("concurrency", &[1]),
@@ -40,8 +40,9 @@ async fn every_bar_arrives_with_its_last_values_and_no_gap_is_ever_called_comple
         let (market, case) =
             (Market::new(&db, symbols, SESSION, &entries), format!("seed {seed}\n{entries}"));
         market.provider().closes.retain(|(_, minute), _| *minute == SESSION - 1 || random.u8(..5) > 0);
+        // A symbol that is later still counts as not traded: see `silence`.
         market.provider().lags =
-            (0..symbols).map(|number| (symbol(number), random.i32(-4..5).max(0))).collect();
+            (0..symbols).map(|number| (symbol(number), random.i32(-4..=delay + 5).max(0))).collect();
 
         for now in 1..TROUBLE_ENDS {
             disturb(&mut market.provider(), &mut random, symbols, now);
@@ -205,17 +206,6 @@ async fn schedule_returns_to_its_own_postponed_windows_but_not_to_those_of_a_bac
 }
 
 #[sqlx::test(migrations = "../../migrations")]
-async fn silence_of_a_symbol_and_of_the_closing_minute_becomes_nothing_traded(db: PgPool) {
-    let market = Market::new(&db, 2, 4, "");
-    market.provider().closes.retain(|(name, minute), _| *name == symbol(0) && *minute < 3);
-    for (now, before_close, with_close) in [(4, false, false), (30, true, false), (63, true, true)] {
-        assert!(!market.run(now).await.bars_incomplete);
-        let told = (market.is_complete(None, 0, 3).await, market.is_complete(None, 0, 4).await);
-        assert_eq!(told, (before_close, with_close), "at {now}");
-    }
-}
-
-#[sqlx::test(migrations = "../../migrations")]
 async fn minutes_that_a_file_has_dropped_before_they_were_read_stay_gaps(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
@@ -372,28 +362,4 @@ async fn only_a_range_uses_the_address_for_history(db: PgPool) {
     market.bench.range("13:30:00", "13:54:00", true).await;
 
     market.assert_all_stored("backfill").await;
-}
-
-#[sqlx::test(migrations = "../../migrations")]
-async fn bars_of_a_symbol_that_lags_by_up_to_a_day_are_collected(db: PgPool) {
-    for entries in ["", "symbols_per_request = 10"] {
-        let market = Market::new(&db, 5, 10, entries);
-        market.provider().lags =
-            [(1, 15), (2, 75), (3, 300), (4, 1_439)].map(|(number, lag)| (symbol(number), lag)).into();
-        for now in (8..1_540).step_by(37) {
-            market.run(now).await;
-        }
-        market.assert_all_stored(entries).await;
-        clear(&db).await;
-    }
-}
-
-#[sqlx::test(migrations = "../../migrations")]
-async fn silent_symbol_does_not_make_its_batch_reach_back(db: PgPool) {
-    let market = Market::new(&db, 2, 200, "symbols_per_request = 10");
-    market.provider().closes.retain(|(name, _), _| *name == symbol(0));
-    for now in [60, 120, 180, 181] {
-        market.run(now).await;
-    }
-    assert!(market.provider().bytes < 65 * "1522848600,S0000,1,999,1,100,1\n".len());
 }
