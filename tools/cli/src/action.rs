@@ -75,13 +75,20 @@ impl DeadJobs {
     async fn select(&self, target: &Target) -> Result<Value, Error> {
         match &self.jobs[..] {
             [] => Ok(self.scope.with("reason", self.reason.as_deref())),
-            // A cause has to work where jobs cannot be searched: on an older stack, or without permission to read.
-            [cause] if jobs::candidates(target, cause).await.unwrap_or_default().is_empty() => {
-                Ok(self.scope.with("cause", Some(cause)))
-            }
+            [name] => match jobs::candidates(target, name).await {
+                Ok(ids) if !ids.is_empty() => Ok(json!({ "job_ids": [jobs::only(name, &ids)?] })),
+                Err(error) if !looks_like_cause(name) => Err(error),
+                // A cause has to work where jobs cannot be searched: on an older stack, or without permission to read.
+                _ => Ok(self.scope.with("cause", Some(name))),
+            },
             names => by_name(target, names).await,
         }
     }
+}
+
+/// A cause is a hash of 64 bits in hex, without leading zeros. One in 65,536 is as short as the ids in our tables.
+fn looks_like_cause(name: &str) -> bool {
+    (table::ID_SHOWN + 1..=16).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 #[derive(Args)]

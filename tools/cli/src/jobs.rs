@@ -44,7 +44,11 @@ impl Search {
 
 /// The id of the one job that `name` stands for: its id, the start of that, or its whole key.
 pub async fn resolve(target: &Target, name: &str) -> Result<String, Error> {
-    match &candidates(target, name).await?[..] {
+    only(name, &candidates(target, name).await?)
+}
+
+pub fn only(name: &str, candidates: &[String]) -> Result<String, Error> {
+    match candidates {
         [id] => Ok(id.clone()),
         [] => Err(format!("no job has the id or key {name:?}").into()),
         _ => Err(format!("{name:?} names several jobs; `tailcar jobs {name:?}` lists their ids").into()),

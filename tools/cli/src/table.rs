@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use terminal_size::terminal_size;
 
 /// Enough of an id to name its job in a command.
-const ID_SHOWN: usize = 12;
+pub const ID_SHOWN: usize = 12;
 /// No column is squeezed below this, so that reasons and times stay whole and sentences readable.
 const COLUMN_MIN: u16 = 24;
 const PADDING: u16 = 2;

@@ -96,6 +96,23 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
     }
 }
 
+#[sqlx::test(migrations = false)]
+async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: PgPool) {
+    testkit::pools::empty(&db).await;
+    tailcar::migrate(&db).await.unwrap();
+    let job = testkit::jobs::queued_job(&db).await;
+    let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()
+               returning tailcar_outbox.tailcar_cause(destination, dead_reason, last_error)";
+    let cause: String = sqlx::query_scalar(die).fetch_one(&db).await.unwrap();
+    sqlx::query("alter table tailcar_outbox.job drop column job_key").execute(&db).await.unwrap();
+    let url = db.connect_options().to_url_lossy().to_string();
+
+    for name in ["user:17", "17", &job.as_str()[..12]] {
+        assert_says(tailcar(&url, &format!("redrive {name} --why fixed --yes")), 2, "503");
+    }
+    assert_says(tailcar(&url, &format!("redrive {cause} --why fixed --yes")), 0, job.as_str());
+}
+
 #[test]
 fn reader_that_has_left_is_no_error() {
     assert_says(tailcar("", "completions bash"), 0, "run-now");
