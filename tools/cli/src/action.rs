@@ -150,14 +150,14 @@ struct Consent {
 }
 
 impl Consent {
-    fn is_given(&self, preview: &Value) -> Result<bool, Error> {
+    fn is_given(&self, preview: &str) -> Result<bool, Error> {
         if self.yes {
             return Ok(true);
         }
         if !stdin().is_terminal() {
             return Err("there is no terminal on which to ask you: add --yes".into());
         }
-        eprint!("This would be the result:\n{}\nGo ahead? [y/N] ", table::outcomes(preview));
+        eprint!("{preview}\nGo ahead? [y/N] ");
         let mut answer = String::new();
         stdin().read_line(&mut answer)?;
         Ok(matches!(answer.trim(), "y" | "yes"))
@@ -188,7 +188,7 @@ impl Order {
             format.print(&preview, table::outcomes)?;
             return Ok(false);
         }
-        if !consent.is_given(&preview)? {
+        if !consent.is_given(&table::preview(&preview, wanted))? {
             return Ok(false);
         }
         let request = json!({ "action": action, "preview": preview["action_id"], "why": consent.why, "rate_per_second": rate });

@@ -22,6 +22,9 @@ pub struct Search {
     /// Only jobs of this destination.
     #[arg(long)]
     destination: Option<String>,
+    /// Only jobs of this type.
+    #[arg(long = "type")]
+    job_type: Option<String>,
     /// The most jobs to list.
     #[arg(long)]
     limit: Option<u32>,
@@ -34,6 +37,7 @@ impl Search {
             ("search", self.search),
             ("state", self.state),
             ("destination", self.destination),
+            ("job_type", self.job_type),
             ("limit", limit),
         ];
         let given = pairs.into_iter().filter_map(|(name, value)| Some((name, value?)));

@@ -12,6 +12,7 @@ const COLUMN_MIN: u16 = 24;
 const PADDING: u16 = 2;
 /// The outcomes of jobs that an action has changed.
 const DONE: [&str; 4] = ["redriven", "dismissed", "cancelled", "woken"];
+const JOB_COLUMNS: [&str; 6] = ["job_id", "job_type", "key", "state", "at", "error"];
 
 /// Text from outside without the control characters that a terminal would obey.
 pub fn plain(text: &str) -> String {
@@ -40,7 +41,7 @@ pub fn causes(causes: &Value) -> String {
 }
 
 pub fn jobs(found: &Value) -> String {
-    let jobs = table(&found["jobs"], &["job_id", "job_type", "key", "state", "at", "error"], "No such jobs.");
+    let jobs = table(&found["jobs"], &JOB_COLUMNS, "No such jobs.");
     if found["more"] == true || found["partial"] == true {
         format!("{jobs}\nThere may be more: narrow the search, or raise --limit.")
     } else {
@@ -74,6 +75,17 @@ pub fn quarantine(found: &Value) -> String {
 pub fn actions(actions: &Value) -> String {
     let done = items(actions).iter().filter(|action| action["dry_run"] == false).cloned().collect();
     table(&done, &["acted_at", "result", "destination", "job_ids", "who", "why"], "No actions yet.")
+}
+
+/// The first of the `wanted` jobs that an action would change, which a stack of 0.1.0 does not describe, and its outcomes.
+pub fn preview(report: &Value, wanted: usize) -> String {
+    let jobs = table(&report["jobs"], &JOB_COLUMNS, "");
+    let jobs = match items(&report["jobs"]).len() {
+        0 => jobs,
+        shown if shown < wanted => format!("{jobs}\nand {} more\n\n", wanted - shown),
+        _ => format!("{jobs}\n\n"),
+    };
+    format!("{jobs}This would be the result:\n{}", outcomes(report))
 }
 
 /// How many jobs were changed, and which were left alone.
@@ -162,6 +174,17 @@ fn record(row: &Value, fields: &[&str], width: u16) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn preview_shows_the_jobs_that_are_described_and_counts_the_others() {
+        let mut report = json!({ "result": { "cancelled": ["a1", "b2", "c3"] } });
+        assert_eq!(preview(&report, 3), "This would be the result:\n3 cancelled");
+
+        report["jobs"] = json!([{ "job_id": "a1", "key": "user:17" }]);
+        let shown = preview(&report, 3);
+
+        assert!(["user:17", "and 2 more", "3 cancelled"].iter().all(|part| shown.contains(part)), "{shown}");
+    }
 
     #[test]
     fn table_fits_any_terminal_without_breaking_a_reason_or_passing_on_an_escape() {

@@ -81,6 +81,8 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
         ("run-now --destination mail --why urgent --yes", 1, "Nothing to run now"),
         ("run-now --state scheduled --type mail --why urgent --yes", 0, "woken"),
         ("jobs --state queued", 0, "a&b#10"),
+        ("jobs both --type fax", 0, r#""job_type": "fax""#),
+        ("jobs a&b --type fax", 0, r#""jobs": []"#),
         ("redrive a&b#1 --why wanted --yes", 0, "redriven"),
         ("show a&b#1", 0, "scheduled"),
         ("pause male --why outage", 2, "no relay knows"),

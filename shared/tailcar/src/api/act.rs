@@ -14,6 +14,7 @@ use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::jobs::JobList;
 use super::pages::action;
 use super::{Problem, router};
 use crate::lambda::settings::environment;
@@ -21,6 +22,9 @@ use crate::lambda::telemetry::{Chain, failed};
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::{self, Error};
 use crate::serve::{Failed, events, start};
+
+/// How many of its jobs a preview in JSON describes: about one screen of a terminal.
+const DESCRIBED_MAX: usize = 20;
 
 /// Who signed the request: an ARN.
 #[derive(Clone, Debug)]
@@ -60,7 +64,17 @@ async fn act_json(
     Extension(caller): Extension<Caller>,
     Json(request): Json<Value>,
 ) -> Result<Json<Value>, Problem> {
-    Ok(Json(act(&db, caller, request).await?))
+    let (done, _) = action::outcome(request["action"].as_str().unwrap_or_default());
+    let mut report = act(&db, caller, request).await?;
+    if report["dry_run"] == true {
+        let mut first = action::ids(&report["result"][done]);
+        first.truncate(DESCRIBED_MAX);
+        // The preview is complete without them, so a failure here must not prevent a repair.
+        if let Ok(list) = JobList::of_ids(&db, &first).await {
+            report["jobs"] = json!(list.jobs);
+        }
+    }
+    Ok(Json(report))
 }
 
 /// Carries out the preview that `request` (docs/operating.md) names, or else makes one. Records the caller.
@@ -115,7 +129,7 @@ impl Fields {
         } else if self.get("cause").or(self.get("state")).is_some() {
             request["filter"] = json!({});
             request["limit"] = json!(JOBS_MAX);
-            for name in ["cause", "destination", "state"] {
+            for name in ["cause", "destination", "job_type", "state"] {
                 // The filter of an action on dead jobs has no state.
                 let is_implied =
                     |value| matches!((action, name, value), ("redrive" | "dismiss", "state", "dead"));

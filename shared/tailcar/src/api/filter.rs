@@ -23,6 +23,8 @@ pub struct Filter {
     pub state: Option<JobState>,
     #[serde(deserialize_with = "unless_blank")]
     pub destination: Option<String>,
+    #[serde(deserialize_with = "unless_blank")]
+    pub job_type: Option<String>,
     /// The beginning of a key, or at least four characters of the beginning of an id.
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
@@ -44,6 +46,7 @@ impl Filter {
         let query = Serializer::new(String::new())
             .extend_pairs(self.state.map(|state| ("state", state.as_str())))
             .extend_pairs(self.destination.iter().map(|name| ("destination", name)))
+            .extend_pairs(self.job_type.iter().map(|name| ("job_type", name)))
             .extend_pairs(self.search.iter().map(|text| ("search", text)))
             .extend_pairs(self.limit.map(|limit| ("limit", limit.to_string())))
             .finish();
@@ -60,8 +63,16 @@ impl<S: Sync> FromRequestParts<S> for Filter {
         if !(1..=LIMIT_MAX).contains(&filter.limit()) {
             return Err(Problem::bad_request(format!("limit must be from 1 to {LIMIT_MAX}")));
         }
-        if filter.search.iter().chain(&filter.destination).any(|text| text.contains('\0')) {
-            return Err(Problem::bad_request("search and destination cannot contain a NUL character"));
+        if filter
+            .search
+            .iter()
+            .chain(&filter.destination)
+            .chain(&filter.job_type)
+            .any(|text| text.contains('\0'))
+        {
+            return Err(Problem::bad_request(
+                "search, destination and job_type cannot contain a NUL character",
+            ));
         }
         Ok(filter)
     }

@@ -124,6 +124,7 @@ impl JobList {
             filter.destination,
             i64::from(SCAN_MAX),
             i64::from(filter.limit()) + 1,
+            filter.job_type,
         )
         .fetch_all(db)
         .fault_point("pipeline::jobs")

@@ -1,12 +1,14 @@
 //! Lists of jobs, by state and by search.
 
-use axum::http::StatusCode;
+use axum::body::Body;
+use axum::http::{Request, StatusCode, header};
+use serde_json::json;
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::fill;
 
-use super::{dead, execute, get, read, rows_read};
+use super::{act, answer, dead, execute, get, read, rows_read};
 
 async fn listed(db: &PgPool, query: &str, field: &str) -> Vec<String> {
     let list = read(db, &format!("/v1/pipeline/jobs?{query}")).await;
@@ -53,12 +55,59 @@ async fn search_takes_its_text_literally_as_the_beginning_of_a_key_or_id(db: PgP
 }
 
 #[sqlx::test(migrations = "../../migrations")]
+async fn type_narrows_the_list_its_links_and_the_action_on_all_that_match(db: PgPool) {
+    execute(
+        &db,
+        "select tailcar_enqueue_job(name, destination => 'news') from unnest('{mail,fax}'::text[]) as name",
+    )
+    .await;
+
+    assert_eq!(listed(&db, "job_type=fax", "job_type").await, ["fax"]);
+    let (_, page) = get(&db, "/pipeline/jobs?state=queued&job_type=fax").await;
+    assert!(page.contains("?state=dead&amp;job_type=fax"), "{page}");
+    let (_, buttons) = page.split_once("All that match").unwrap();
+    assert!(buttons.contains(r#"name="job_type" value="fax""#), "{page}");
+    let post =
+        Request::post("/pipeline/actions").header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+    let (_, preview) =
+        answer(&db, post.body(Body::from("action=cancel&state=queued&job_type=fax")).unwrap()).await;
+    assert!(preview.contains("Cancel 1 job?"), "{preview}");
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn preview_describes_the_first_jobs_that_it_would_change(db: PgPool) {
+    let id = dead(&db, "away").await;
+    fill(&db, "news", "backlog", 30, "{}").await.unwrap();
+
+    let (_, redrive) =
+        act(&db, &json!({ "action": "redrive", "job_ids": [id, queued_job(&db).await] })).await;
+    let (_, cancel) = act(&db, &json!({ "action": "cancel", "filter": { "state": "queued" } })).await;
+
+    assert_eq!(redrive["jobs"], read(&db, "/v1/pipeline/jobs?state=dead").await["jobs"]);
+    let count = |jobs: &serde_json::Value| jobs.as_array().unwrap().len();
+    assert_eq!((count(&cancel["jobs"]), count(&cancel["result"]["cancelled"])), (20, 31));
+}
+
+#[sqlx::test(migrations = "../../migrations")]
+async fn search_for_a_whole_key_reads_no_backlog(db: PgPool) {
+    fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
+    execute(&db, "select tailcar_enqueue_job('news', key => 'user:1')").await;
+    execute(&db, "vacuum analyze job").await;
+
+    let rows =
+        rows_read(&db, async |db| assert_eq!(listed(db, "search=user:1", "key").await, ["user:1"])).await;
+
+    assert!(rows < 100, "{rows} rows");
+}
+
+#[sqlx::test(migrations = "../../migrations")]
 async fn wrong_filter_is_refused_with_its_reason(db: PgPool) {
     for (query, reason) in [
         ("state=done", "succeeded"),
         ("limit=0", "1 to 1000"),
         ("limit=1001", "1 to 1000"),
         ("search=%00", "NUL"),
+        ("job_type=%00", "NUL"),
         ("status=dead", "unknown field"),
     ] {
         let (status, text) = get(&db, &format!("/v1/pipeline/jobs?{query}")).await;

@@ -27,14 +27,19 @@ pub fn of_destination(name: &str, report: &Value) -> Result<Markup, Problem> {
     Ok(page(&title, &result(tone, &title, &note)))
 }
 
-/// The page for the operator's `report` on jobs.
-pub async fn of_jobs(db: &PgPool, action: &str, report: &Value) -> Markup {
-    let (done, effect) = match action {
+/// The outcome of the jobs that `action` changes, and what it means.
+pub fn outcome(action: &str) -> (&'static str, &'static str) {
+    match action {
         "redrive" => ("redriven", "A redriven job runs again, with all its attempts."),
         "dismiss" => ("dismissed", "A dismissed job stays dead and fires no alarm."),
         "cancel" => ("cancelled", "A cancelled job does not start, and a running one commits nothing."),
         _ => ("woken", "A job that is woken runs without waiting for its time."),
-    };
+    }
+}
+
+/// The page for the operator's `report` on jobs.
+pub async fn of_jobs(db: &PgPool, action: &str, report: &Value) -> Markup {
+    let (done, effect) = outcome(action);
     let affected = ids(&report["result"][done]);
     let jobs = plural(affected.len(), "job");
     let command =
@@ -72,7 +77,7 @@ fn result(tone: &str, title: &str, note: &Markup) -> Markup {
     }
 }
 
-fn ids(group: &Value) -> Vec<&str> {
+pub fn ids(group: &Value) -> Vec<&str> {
     group.as_array().into_iter().flatten().filter_map(|job| job.as_str().or(job["job_id"].as_str())).collect()
 }
 

@@ -34,13 +34,14 @@ pub async fn show(State(db): State<PgPool>, filter: Filter) -> Result<Markup, Pr
 }
 
 fn tabs(filter: &Filter, counts: &Counts) -> Markup {
+    let is_counted = filter.search.is_none() && filter.job_type.is_none();
     html! {
         nav aria-label="States" {
             @for state in [None].into_iter().chain(BY_URGENCY.map(Some)) {
                 @let link = Filter { state, limit: None, ..filter.clone() }.link();
                 a href=(link) aria-current=[(state == filter.state).then_some("true")] {
                     (label(state.map_or("all", JobState::as_str)))
-                    @if let Some(state) = state.filter(|state| !is_history(*state) && filter.search.is_none()) {
+                    @if let Some(state) = state.filter(|state| !is_history(*state) && is_counted) {
                         @let (jobs, is_capped) = counts.of(state, filter.destination.as_deref());
                         " " span.badge.bad[state == JobState::Dead && jobs > 0] { (at_least(jobs, is_capped)) }
                     }
@@ -55,6 +56,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
         form #filter .row action="/pipeline/jobs" {
             @if let Some(state) = filter.state { input type="hidden" name="state" value=(state.as_str()); }
             input type="search" name="search" value=[&filter.search] aria-label="Key or id" placeholder="Key or id begins with";
+            input name="job_type" value=[&filter.job_type] aria-label="Type" placeholder="Type";
             select name="destination" aria-label="Destination" {
                 option value="" { "All destinations" }
                 @for name in destinations {
@@ -76,7 +78,11 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
         (scope, list.jobs.iter().map(|job| ("job_id", job.job_id.as_str())).collect())
     } else {
         let destination = filter.destination.as_deref().map(|name| ("destination", name));
-        ("All that match:", destination.into_iter().chain([("state", state.as_str())]).collect())
+        let job_type = filter.job_type.as_deref().map(|name| ("job_type", name));
+        (
+            "All that match:",
+            destination.into_iter().chain(job_type).chain([("state", state.as_str())]).collect(),
+        )
     };
     html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
 }
@@ -85,6 +91,7 @@ fn nothing_found(filter: &Filter) -> Markup {
     html! {
         p.empty {
             "Found no " @if let Some(state) = filter.state { (state.as_str()) " " } "jobs"
+            @if let Some(name) = &filter.job_type { " of the type " (name) }
             @if let Some(name) = &filter.destination { " in " (name) }
             @if let Some(text) = &filter.search { " whose key or id begins with " code { (text) } }
             "."
