@@ -7,7 +7,7 @@ use serde_json_path::JsonPath;
 
 use super::Trial;
 use crate::config::Location;
-use crate::input::records::{json, text};
+use crate::input::records;
 use crate::input::sources::Fetched;
 
 /// What follows "next" in the usual names of such a field.
@@ -18,9 +18,8 @@ pub(super) fn examine(trial: &mut Trial, fetched: &[Fetched]) {
     let Location::Http(request) = &source.location else { return };
     let Some(path) = &request.next_page else { return };
     let documents = fetched.iter().flat_map(|fetched| &fetched.documents);
-    let mut documents = documents
-        .filter_map(|document| json::parse(&text::decode(&document.bytes, source.shape.encoding)).ok())
-        .peekable();
+    let mut documents =
+        documents.filter_map(|document| records::document(&document.bytes, &source.shape)).peekable();
     if documents.peek().is_none() {
         return;
     }

@@ -8,6 +8,8 @@ pub mod json;
 
 use std::fmt;
 
+use serde_json::Value;
+
 pub use super::text;
 pub use crate::config::{Shape, shape};
 
@@ -111,6 +113,12 @@ pub fn read(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Result<u64, St
         Some(doubt) => format!("{error}; the file {doubt}"),
         None => error,
     })
+}
+
+/// A JSON document as a whole, for what stands beside its rows; `None` if `bytes` are none.
+pub fn document(bytes: &[u8], shape: &Shape) -> Option<Value> {
+    let text = text::decode(bytes, shape.encoding);
+    json::parse(&text).ok().or_else(|| json::parse(&json::uncommented(&text)?).ok())
 }
 
 #[cfg(test)]

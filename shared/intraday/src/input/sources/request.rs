@@ -13,7 +13,7 @@ use crate::config::calendar::WINDOW;
 pub use crate::config::request::{Key, Request};
 use crate::config::request::{NoValue, filled};
 use crate::config::{Dataset, InputSource};
-use crate::input::records::{Shape, json, text};
+use crate::input::records::{self, Shape};
 
 /// One question to a provider, which may be answered in several pages.
 #[derive(Clone, Debug)]
@@ -62,8 +62,7 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
 
 pub(super) fn is_throttled(request: &Request, response: &[u8], shape: &Shape) -> bool {
     request.throttled.as_ref().is_some_and(|path| {
-        json::parse(&text::decode(response, shape.encoding))
-            .is_ok_and(|document| !path.query(&document).is_empty())
+        records::document(response, shape).is_some_and(|document| !path.query(&document).is_empty())
     })
 }
 
@@ -99,7 +98,7 @@ pub(super) fn page_after(request: &Request, answer: &[u8], number: usize, shape:
     if request.next_page.is_none() && !request.url.contains("{page}") {
         return None;
     }
-    let document = json::parse(&text::decode(answer, shape.encoding)).ok()?;
+    let document = records::document(answer, shape)?;
     let Some(path) = &request.next_page else {
         let rows = shape.rows.as_ref()?.query(&document);
         return (!rows.is_empty()).then(|| (number + 1).to_string());

@@ -196,6 +196,15 @@ async fn key_never_reaches_another_host() {
 }
 
 #[tokio::test]
+async fn next_page_is_found_below_a_comment_as_rows_are() {
+    let (address, _said) = provider(|request| {
+        answer("200 OK", "", if request.contains("/v2") { "[{}]" } else { "// page 1\n{\"next\": \"/v2\"}" })
+    });
+    let source = declared(&format!("url = '{address}/v1'\nnext_page = '$.next'"));
+    assert_eq!(fetcher().fetch(&source, wanted(FileKind::Bars), MOST).await.documents.len(), 2);
+}
+
+#[tokio::test]
 async fn next_page_at_another_host_is_not_fetched() {
     let (address, _said) = provider(|_| answer("200 OK", "", "{\"next\": \"http://127.0.0.1:1/v1\"}"));
     let source = declared(&format!("url = '{address}/v1'\nnext_page = '$.next'"));
