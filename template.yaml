@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: b60b437eb5d0c166
+      SchemaHash: e9e30c24a7262844
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName]
