@@ -5,6 +5,7 @@
 //! does not crash the init. Before each event [`Postgres::ready`] renews the login: an IAM token each time
 //! (signing one needs no call), a secret when it was refused or is too old. The schema is checked once.
 
+mod citus;
 mod index_build;
 mod layout;
 pub mod migrate;

@@ -4,7 +4,9 @@ with components (component) as (
                     inbox}'::text[])
 )
 -- The migrator of another database may be creating the same role. An owner who may create none works without them.
-select format('do %L', format('begin create role %I nologin; '
+-- On Citus every node needs it, since a session reaches other nodes under its own name.
+select format('do %L', format('begin set local citus.enable_ddl_propagation = on; create role %I nologin; '
+                              'set local citus.enable_ddl_propagation = off; '
                               'exception when duplicate_object or unique_violation or insufficient_privilege then null; end',
                               tailcar_role(component)))
   from components

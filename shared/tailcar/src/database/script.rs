@@ -5,6 +5,7 @@
 
 use sqlx::migrate::Migration;
 
+use super::citus;
 use super::layout::Layout;
 use super::roles::ROLES;
 
@@ -33,10 +34,12 @@ impl<'a> Script<'a> {
         self
     }
 
-    /// Restores roles, permissions and views. Needs all migrations of this release.
+    /// Restores roles, permissions, views and, on Citus, the fence. Needs all migrations of this release.
     pub fn renew(mut self) -> Self {
         let run =
             |query| format!("foreach renewal in array array(\n{query}) loop execute renewal; end loop;\n");
+        // First: Citus cannot copy the schema to the workers once its owner has created roles in this transaction.
+        self.steps.push(citus::renew_fence());
         self.steps.extend(RENEWALS.map(run));
         self
     }
@@ -45,18 +48,23 @@ impl<'a> Script<'a> {
         format!(
             "do $tailcar$
 declare
-    callers_path constant text := current_setting('search_path');
-    renewal      text;
+    callers_path        constant text := current_setting('search_path');
+    callers_propagation constant text := current_setting('citus.enable_ddl_propagation', true);
+    renewal             text;
 begin
 perform pg_advisory_xact_lock(hashtext('tailcar_outbox'), 0);
 set local search_path = {};
-
+-- On Citus an outbox belongs to one node. Copies of its functions would keep the others from having their own.
+set local citus.enable_ddl_propagation = off;
+{}
 {}
 perform set_config('search_path', callers_path, true);
+perform set_config('citus.enable_ddl_propagation', callers_propagation, true);
 end
 $tailcar$;
 ",
             self.layout.schema(),
+            citus::check(),
             self.steps.join("\n"),
         )
     }

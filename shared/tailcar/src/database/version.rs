@@ -3,6 +3,7 @@
 use sqlx::PgPool;
 use sqlx::migrate::Migration;
 
+use super::citus;
 use super::layout::{MIGRATOR, is_base};
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -22,14 +23,15 @@ pub fn schema_hash() -> String {
 ///
 /// # Errors
 ///
-/// [`Error::SchemaTooOld`]: run the migrator. [`Error::Database`]: the version could not be read.
+/// [`Error::SchemaTooOld`]: run the migrator. [`Error::Database`]: the version could not be read, or
+/// the outbox is on Citus and lacks its fence or has distributed tables.
 pub async fn require(db: &PgPool) -> Result<(), Error> {
     let applied = applied(db).await?;
     let has_market = has_market(&applied);
     let mut needed = MIGRATOR.iter().filter(|migration| has_market || is_base(migration.version));
     let is_missing =
         |migration: &&Migration| applied.iter().all(|(version, _)| *version != migration.version);
-    let Some(needed) = needed.find(is_missing) else { return Ok(()) };
+    let Some(needed) = needed.find(is_missing) else { return citus::require(db).await };
     // Not the highest number: the market's are above those of newer base migrations.
     let before = applied.iter().rfind(|(version, _)| *version < needed.version);
     Err(match before {

@@ -1,0 +1,24 @@
+-- What the migrator cannot repair on Citus. Neither it nor a function goes on without these.
+declare
+    managed constant text := (
+        select string_agg(format('%s.%I', relnamespace::regnamespace, relname), ', ' order by relname)
+          from pg_dist_partition
+          join pg_class on pg_class.oid = logicalrelid
+          join pg_proc on pronamespace = relnamespace and proname = 'tailcar_insert_jobs'
+         where relname in ('artifact', 'collection_window', 'job', 'job_failure', 'outbox_event', 'lane', 'quarantined_message',
+                           'operator_action', 'tailcar_runner', 'tailcar_schedule', 'tailcar_throughput'));
+begin
+    if managed is not null then
+        raise exception 'the outbox needs plain tables, but Citus manages %; drop any foreign key between them and a reference '
+                        'table, run undistribute_table(..., cascade_via_foreign_keys => true) for those that remain, and migrate',
+                        managed;
+    end if;
+    if not exists (select from pg_dist_node where groupid = 0) then
+        raise exception 'the fence needs the coordinator in Citus''s metadata; run citus_set_coordinator_host(...) there, '
+                        'then migrate';
+    end if;
+    if not citus_is_coordinator()
+       and not exists (select from pg_dist_partition where logicalrelid = to_regclass('tailcar_outbox.tailcar_fence')) then
+        raise exception 'this Citus worker lacks the fence''s table; migrate the coordinator first, then this node';
+    end if;
+end;
