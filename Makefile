@@ -173,6 +173,10 @@ test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge
 test-own-schema: ## Run the store's tests on an outbox in its own schema; `make test` uses the market's layout
 	python3 -m tools.database own-schema
 
+.PHONY: test-citus
+test-citus: ## Crash the nodes of a Citus cluster and check for losses (POSTGRES_BIN=folder of a PostgreSQL with Citus, ONLY="words")
+	python3 -m tools.database citus $(ONLY)
+
 .PHONY: database-pooler
 database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
 	python3 -m tools.database pooler

@@ -24,7 +24,7 @@ SHARED_LAYOUT_ONLY = [
     "every_foreign_key_has_an_index",
     "lock_holds_off_a_correction",
 ]
-TLS_TESTS = ["cargo", "test", "--test", "database", "--quiet", "--", "--ignored"]
+TLS_TESTS = ["cargo", "test", "--test", "database", "--quiet", "--", "--ignored", "--skip=citus::"]
 LOGINS = "host all postgres all password\nhostssl all all all scram-sha-256\n"
 
 

@@ -17,6 +17,7 @@ import signal
 import subprocess
 import tempfile
 from pathlib import Path
+from typing import Any
 
 from . import process, sql, tools
 from .paths import HOME, REQUIREMENTS_POSTGRES
@@ -46,14 +47,14 @@ FAST_PASSWORD = "set password_encryption = 'md5'; alter role postgres password '
 """The default hash takes the server 5 ms per connection, and tests open thousands."""
 
 
-def start(folder):
+def start(folder: Path, settings: dict[str, str] | None = None, new_password: str | None = None) -> dict[str, Any]:
     """Starts a server with its data in `folder`/postgres; returns its part of the state."""
     binaries, folder = programs(), _reachable(Path(folder) / "postgres")
     if is_new := not (folder / "data").exists():
-        _make_cluster(binaries, folder)
+        _make_cluster(binaries, folder, new_password or secrets.token_hex(16))
     port, password = process.free_port(folder), (folder / "password").read_text()
     reach = {"port": port, "password": password}
-    options = [f"-c{name}={value}" for name, value in SETTINGS.items()]
+    options = [f"-c{name}={value}" for name, value in (SETTINGS | (settings or {})).items()]
     command = [binaries / "postgres", "-D", folder / "data", "-p", str(port), *options]
     server = process.serve("postgres", folder, port, lambda: sql.accepts(reach), command, **as_user())
     if is_new:
@@ -123,11 +124,11 @@ def _install():
     return binaries
 
 
-def _make_cluster(binaries, folder):
+def _make_cluster(binaries, folder, new_password):
     draft, password = folder / "data.new", folder / "password"  # renamed when complete, so that half a cluster is never used
     shutil.rmtree(draft, ignore_errors=True)
     password.touch(mode=0o600)
-    password.write_text(secrets.token_hex(16))
+    password.write_text(new_password)
     shutil.chown(password, folder.stat().st_uid)
     access = ["-U", "postgres", "--auth=password", f"--pwfile={password}"]
     command = [binaries / "initdb", "-D", draft, *access, "--encoding=UTF8", "--locale=C", "--no-sync"]

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
+mod citus;
 mod failover;
 mod guest;
 mod index_builds;

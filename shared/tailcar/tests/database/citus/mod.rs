@@ -1,0 +1,27 @@
+//! An outbox on Citus. The tests that need a cluster run with `make test-citus`.
+
+mod cluster;
+mod crashes;
+mod installation;
+mod shop;
+mod stand_in;
+
+use sqlx::PgPool;
+use tailcar::database::migrate::require;
+
+/// Why a function would not start, as its `main` would print it.
+async fn refusal_to_start(db: &PgPool) -> String {
+    let refusal = require(db).await.unwrap_err();
+    assert!(!refusal.is_transient(), "{refusal:?}");
+    format!("{refusal:?}")
+}
+
+/// Each kind of write that may share a transaction with a service's own rows, by the role that may make it.
+const WRITES: [(&str, &str); 6] = [
+    ("writer", "select tailcar_outbox.tailcar_enqueue_job('ping', key => 'a')"),
+    ("writer", "select tailcar_outbox.tailcar_cancel_job('ping', 'a')"),
+    ("writer", "select tailcar_outbox.tailcar_publish('audit', 'hello')"),
+    ("consumer", "update tailcar_outbox.job set status = status"),
+    ("consumer", "update tailcar_outbox.artifact set state = state"),
+    ("collector", "update tailcar_outbox.collection_window set generation = generation"),
+];

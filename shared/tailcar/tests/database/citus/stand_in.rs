@@ -1,0 +1,112 @@
+//! What needs no Citus, but only a stand-in for its catalogs: what is installed, restored and refused.
+
+use sqlx::PgPool;
+use tailcar::database::migrate::{install_shared, require};
+use tailcar::{Pipeline, migrate, migration_sql};
+use testkit::number::whole;
+
+use super::{WRITES, refusal_to_start};
+use crate::{execute, texts};
+
+/// Makes the database look like a coordinator.
+const CATALOGS: &str = "
+    set local allow_system_table_mods = on;
+    create table pg_catalog.pg_dist_node as select 0 as groupid;
+    create table pg_catalog.pg_dist_partition (logicalrelid regclass);
+    create function pg_catalog.citus_is_coordinator() returns boolean return true;
+    create function pg_catalog.citus_add_local_table_to_metadata(regclass) returns void
+        language sql as 'insert into pg_dist_partition values ($1)'";
+
+/// An outbox in its own schema, on a database that has become a coordinator since.
+async fn installed_before_citus(db: &PgPool) {
+    testkit::pools::empty(db).await;
+    migrate(db).await.unwrap();
+    execute(db, CATALOGS).await;
+}
+
+#[sqlx::test(migrations = false)]
+async fn plain_postgres_gets_no_fence(db: PgPool) {
+    testkit::pools::empty(&db).await;
+    migrate(&db).await.unwrap();
+
+    let parts = "select relname::text from pg_class where relname ~ 'fence'
+                 union select tgname from pg_trigger where tgname ~ 'fence'
+                 union select proname from pg_proc where proname ~ 'two_phase'";
+    assert_eq!(texts(&db, parts).await, [""; 0]);
+}
+
+#[sqlx::test(migrations = false)]
+async fn every_write_that_may_share_a_transaction_passes_the_fence_in_both_layouts(db: PgPool) {
+    execute(&db, CATALOGS).await;
+    for is_shared in [false, true] {
+        testkit::pools::empty(&db).await;
+        if is_shared { install_shared(&db).await } else { migrate(&db).await }.unwrap();
+        let count_passages = "
+            create table passage ();
+            create function pass() returns trigger language plpgsql
+                as 'begin insert into public.passage default values; return null; end';
+            create trigger pass after insert on tailcar_outbox.tailcar_fence execute function pass()";
+        execute(&db, count_passages).await;
+
+        for (_, write) in WRITES {
+            execute(&db, &format!("delete from passage; {write}")).await;
+            assert_eq!(whole(&db, "select count(*) from passage").await, 1, "{write}");
+        }
+    }
+}
+
+#[sqlx::test(migrations = false)]
+async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator_restores_it(db: PgPool) {
+    installed_before_citus(&db).await;
+    let local_run = Pipeline::new().event_queue("audit").run_until(&db, async {}).await;
+    assert!(local_run.unwrap_err().to_string().contains("without its fence"));
+
+    for printed in [false, true] {
+        for damage in [
+            "drop table if exists tailcar_outbox.tailcar_fence",
+            "delete from pg_dist_partition",
+            "revoke insert on tailcar_outbox.tailcar_fence from public",
+            "drop function tailcar_outbox.tailcar_force_two_phase cascade",
+            "alter table tailcar_outbox.job disable trigger tailcar_fence",
+        ] {
+            execute(&db, damage).await;
+            assert!(refusal_to_start(&db).await.contains("`tailcar migrate`"), "{damage}");
+            if printed {
+                execute(&db, &migration_sql()).await;
+            } else {
+                migrate(&db).await.unwrap();
+            }
+            require(&db).await.expect(damage);
+        }
+    }
+}
+
+#[sqlx::test(migrations = false)]
+async fn default_privileges_do_not_reach_the_fence(db: PgPool) {
+    installed_before_citus(&db).await;
+    execute(&db, "alter default privileges grant all on tables to pg_monitor").await;
+
+    migrate(&db).await.unwrap();
+
+    let may_block =
+        "select has_table_privilege('pg_monitor', 'tailcar_outbox.tailcar_fence', 'truncate')::text";
+    assert_eq!(texts(&db, may_block).await, ["false"]);
+}
+
+#[sqlx::test(migrations = false)]
+async fn what_the_migrator_cannot_repair_stops_it_and_the_functions_with_the_remedy(db: PgPool) {
+    installed_before_citus(&db).await;
+    for (cause, remedy) in [
+        (
+            "create or replace function pg_catalog.citus_is_coordinator() returns boolean return false",
+            "migrate the coordinator first",
+        ),
+        ("update pg_dist_node set groupid = 1", "citus_set_coordinator_host"),
+        ("insert into pg_dist_partition values ('tailcar_outbox.lane')", "manages tailcar_outbox.lane; drop"),
+    ] {
+        execute(&db, cause).await;
+        for refusal in [refusal_to_start(&db).await, format!("{:?}", migrate(&db).await.unwrap_err())] {
+            assert!(refusal.contains(remedy), "{refusal}");
+        }
+    }
+}
