@@ -147,7 +147,7 @@ BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-
 
 .PHONY: bench-short
 bench-short: ## Measure only what the speed goals compare, in about three minutes once built (ONLY="words" for others)
-	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
+	ROUNDS=$(or $(ROUNDS),3) python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 .PHONY: bench-build
 bench-build: ## Only compile that benchmark
