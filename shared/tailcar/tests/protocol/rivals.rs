@@ -62,10 +62,10 @@ async fn overlapping_batches_in_opposite_order_neither_deadlock_nor_both_win(db:
             jobs(&db, 50).await.into_iter().map(|job_id| JobRef { job_id, redrive_generation: 0 }).collect();
         let back: Vec<JobRef> = forth.iter().rev().cloned().collect();
 
-        let (one, mut other) = try_join(
+        let (one, mut other) = Box::pin(try_join(
             claim_new_first(&crowd, DESTINATION, &forth, LEASE),
             claim_new_first(&crowd, DESTINATION, &back, LEASE),
-        )
+        ))
         .await
         .unwrap();
 
