@@ -21,4 +21,10 @@ begin
        and not exists (select from pg_dist_partition where logicalrelid = to_regclass('tailcar_outbox.tailcar_fence')) then
         raise exception 'this Citus worker lacks the fence''s table; migrate the coordinator first, then this node';
     end if;
+    if exists (select from pg_proc
+                where proname = 'tailcar_insert_jobs'
+                  and not exists (select from pg_class where relnamespace = pronamespace and relname = 'job')) then
+        raise exception 'Citus has copied the functions of an older outbox to this worker; set citus.enable_ddl_propagation '
+                        'to off here, drop each function whose name begins with tailcar_, and migrate';
+    end if;
 end;

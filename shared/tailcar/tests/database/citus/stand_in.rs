@@ -97,6 +97,7 @@ async fn default_privileges_do_not_reach_the_fence(db: PgPool) {
 async fn what_the_migrator_cannot_repair_stops_it_and_the_functions_with_the_remedy(db: PgPool) {
     installed_before_citus(&db).await;
     for (cause, remedy) in [
+        ("alter table tailcar_outbox.job rename to not_copied", "drop each function"),
         (
             "create or replace function pg_catalog.citus_is_coordinator() returns boolean return false",
             "migrate the coordinator first",
