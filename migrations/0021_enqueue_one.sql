@@ -43,9 +43,11 @@ begin
         on conflict on constraint job_pkey do nothing;
     if not found then
         -- Without a row: the janitor has just removed the job, which finished long ago.
+        -- Every text here has the collation of the caller's arguments, which may come from any column.
         perform from job
-          where job.job_id = job_id
-            and ((job.job_type, job.destination, job.payload) <> (job_type, destination, payload) or job.dataset is not null);
+          where job.job_id = job_id collate "C"
+            and ((job.job_type, job.destination, job.payload) <> (job_type collate "C", destination collate "C", payload)
+                 or job.dataset is not null);
         return case when found then 'CONFLICT' else 'KNOWN' end;
     end if;
 
@@ -58,6 +60,9 @@ end
 $$;
 comment on function tailcar_write_job is
     'What tailcar_write_jobs does, for one job without a window or an artifact. Its callers check the job and compute its id.';
+
+-- Writers call these from this commit on, also where new functions are closed by default. Neither adds a permission.
+grant execute on function tailcar_write_job, tailcar_refuse_writer to public;
 
 create function tailcar_write_job_as_owner(text, text, text, jsonb, integer, interval, text, timestamptz, text, text) returns text
     language plpgsql volatile security definer

@@ -68,7 +68,8 @@ begin
          where oid <> all($1)
            and (current_schema() = 'tailcar_outbox' or xmin = pg_current_xact_id()::xid) -- not what others created meanwhile
            and grantee <> grantor
-           and grantee in (select (aclexplode(defaclacl)).grantee from pg_default_acl)
+           and grantee in (select (aclexplode(defaclacl)).grantee from pg_default_acl
+                            where (defaclobjtype = 'f') = (kind = 'routine'))
            and (kind, grantee) <> ('routine', 0)$$, objects) using existing
     loop
         execute statement;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::database::migrate::{install_shared, require};
+use tailcar::database::migrate::{install_shared, migration_sql_without_roles, require};
 use tailcar::database::pool;
 use tailcar::database::roles::create_logins;
 use tailcar::{JobType, NewEvent, Payload, migrate, migration_sql};
@@ -122,6 +122,23 @@ async fn owner_who_may_create_no_role_installs_it_and_can_let_a_writer_in() {
     execute(&server.owner, &error[error.find("grant ").unwrap()..error.find("to shop").unwrap() + 7]).await;
     enqueue(&server.login("shop")).await.unwrap();
     tailcar::enqueue_all(&mut server.login("shop").acquire().await.unwrap(), [Ping, Ping]).await.unwrap();
+}
+
+#[tokio::test]
+async fn writer_with_grants_of_its_own_enqueues_after_an_upgrade_whatever_the_default_privileges() {
+    let server = Server::start().await;
+    execute(&server.superuser, "alter role owner nocreaterole; create role shop login").await;
+    let defaults = "alter default privileges grant select on tables to shop;
+                    alter default privileges revoke execute on functions from public";
+    execute(&server.owner, defaults).await;
+    let until_0016 =
+        migration_sql_without_roles().replace("bytea, sql text)", "bytea, sql text) where version <= 16");
+    sqlx::raw_sql(AssertSqlSafe(until_0016)).execute(&server.owner).await.unwrap();
+    execute(&server.owner, "grant execute on all functions in schema tailcar_outbox to shop").await;
+
+    assert_eq!(migrate(&server.owner).await.unwrap().applied[0], "0017 job check");
+
+    enqueue(&server.login("shop")).await.unwrap();
 }
 
 #[tokio::test]

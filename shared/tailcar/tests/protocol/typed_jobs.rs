@@ -48,6 +48,13 @@ async fn any_key_gives_the_same_job_in_rust_and_in_sql_whatever_the_order_of_the
 }
 
 #[sqlx::test(migrations = "../../migrations")]
+async fn key_is_known_again_whatever_its_collation(db: PgPool) {
+    for outcome in ["CREATED", "KNOWN"] {
+        assert_eq!(by_sql(&db, r#"'invoice', key => 'a@b' collate "POSIX""#).await.unwrap().1, outcome);
+    }
+}
+
+#[sqlx::test(migrations = "../../migrations")]
 async fn job_without_a_key_is_always_new(db: PgPool) {
     enqueue_all(&mut db.acquire().await.unwrap(), [invoice(1), invoice(1)]).await.unwrap();
     for _ in 0..2 {
