@@ -98,6 +98,13 @@ class PageTest(unittest.TestCase):
                 self.assertEqual(axe.violations(page), [])
 
 
+def _stop_schedules(now):
+    """A reconciler that runs by itself would count throughput and repair jobs in the middle of a scene."""
+    scheduler = aws.client(now, "scheduler")
+    for schedule in scheduler.list_schedules()["Schedules"]:
+        scheduler.delete_schedule(Name=schedule["Name"], GroupName=schedule["GroupName"])
+
+
 @contextmanager
 def opened():
     """Deploys the functions to temporary servers, runs `tailcar open`, and yields a browser that shows the pages."""
@@ -106,6 +113,7 @@ def opened():
         raise Failed("chromium is missing: apt-get install chromium")
     with servers.temporary() as (now, path):
         now = deploy.deploy(path.parent, now, {"Profile": "manual"}, also=["tailcar"])
+        _stop_schedules(now)
         server, address = pages.serve(now, path.parent)
         try:
             with sync_playwright() as playwright:
