@@ -47,7 +47,7 @@ async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: P
     corrected(&db, &opened(&db, first_minute()).await).await;
     for (paused, generations) in [(false, [0, 0]), (false, [1, 0]), (true, [0, 1])] {
         let reset = "with gone as (delete from job)
-                     insert into lane (destination, pause_count, paused_until) select 'news', 1, 'tomorrow' where $1";
+                     insert into lane (destination, pause_count, paused_until) select 'news', 1, now() + '1 day' where $1";
         sqlx::query(reset).bind(paused).execute(&db).await.unwrap();
         let ids: Vec<String> =
             sqlx::query_scalar(EVERY_STATE).bind(first_minute()).fetch_all(&db).await.unwrap();
