@@ -64,6 +64,7 @@ async fn main() {
     timed("janitor, one run", async { format!("{} jobs", run.await) }).await;
 
     println!("\nwith the events of those NEW again:\n");
+    pages(&db).await;
     gauges(&db).await;
     db.close().await;
     execute(&admin, "drop database bench_growth with (force)").await;

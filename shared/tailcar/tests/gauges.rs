@@ -47,6 +47,28 @@ async fn history_costs_the_gauges_nothing(db: PgPool) {
     assert!((29_000..=31_000).contains(&estimate), "{estimate}");
 }
 
+/// The statistics of a healthy day say that nothing is unfinished or new.
+#[sqlx::test(migrations = "../../migrations")]
+async fn backlog_costs_the_gauges_the_same_whatever_its_size(db: PgPool) {
+    execute(&db, "alter table job set (autovacuum_enabled = off)").await;
+    execute(&db, "alter table outbox_event set (autovacuum_enabled = off)").await;
+    history(&db).await;
+    let mut connection = db.acquire().await.unwrap();
+    let mut buffers_after = async |label, jobs| {
+        fill(&db, "price", label, jobs, "{}").await.unwrap();
+        let read = buffers_in(&mut connection, &["job", "outbox_event"], async |db| {
+            gauges::unfinished(&mut *db).await.unwrap();
+            gauges::new_events(db).await.unwrap();
+        });
+        read.await.unwrap().1
+    };
+
+    let small = buffers_after("small", COUNT_MAX).await;
+    let large = buffers_after("large", 9 * COUNT_MAX).await;
+
+    assert!(large < 2 * small, "{small} buffers, and {large} for ten times the backlog");
+}
+
 #[sqlx::test(migrations = "../../migrations")]
 async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
     execute(

@@ -167,16 +167,20 @@ fn trouble(lane: &LaneHealth) -> Option<String> {
 }
 
 /// The causes with the most jobs first, among the newest [`COUNT_MAX`] dead jobs of each destination.
+///
+/// Written like the [`gauges`], so that old statistics cost nothing.
 pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
     let rows = sqlx::query!(
         r#"
         -- pipeline::causes
         with recursive place (destination) as (
-            select min(destination) from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null
+            (select destination from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
             union all
-            select (select min(destination)
+            select (select destination
                       from tailcar_outbox.job
-                     where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination)
+                     where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination
+                     order by 1
+                     limit 1)
               from place
              where place.destination is not null
         )
@@ -192,7 +196,7 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
                                 and dismissed_at is null
                                 and destination = place.destination
                               order by finished_at desc
-                              limit $1) as newest
+                              limit (select $1::bigint)) as newest
          group by cause, destination, dead_reason
          order by count(*) desc, max(finished_at) desc
         "#,

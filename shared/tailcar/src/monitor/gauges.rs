@@ -4,6 +4,10 @@
 //! most [`COUNT_MAX`] rows of each destination, the oldest first, so that number means "this many or more".
 //! The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too;
 //! where there is no row, the caller reports zero.
+//!
+//! In an outage the statistics are still those of a healthy day, and promise next to no rows. The planner would
+//! then read the whole backlog for a `min()`, or sort it for a limit that it can see. Hence `order by 1 limit 1`,
+//! and the limit in a subquery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -94,9 +98,13 @@ async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<
         r#"
         -- gauges::first_unfinished
         with recursive place (destination) as (
-            select min(destination) from tailcar_outbox.job where finished_at is null
+            (select destination from tailcar_outbox.job where finished_at is null order by 1 limit 1)
             union all
-            select (select min(destination) from tailcar_outbox.job where finished_at is null and destination > place.destination)
+            select (select destination
+                      from tailcar_outbox.job
+                     where finished_at is null and destination > place.destination
+                     order by 1
+                     limit 1)
               from place
              where place.destination is not null
         )
@@ -106,11 +114,11 @@ async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<
          -- Two branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
          cross join lateral ((select job_type, status, enqueued_at from tailcar_outbox.job
                                where $2 and finished_at is null and destination = place.destination and enqueued_at <= now()
-                               order by enqueued_at limit $1)
+                               order by enqueued_at limit (select $1::bigint))
                              union all
                              (select job_type, status, enqueued_at from tailcar_outbox.job
                                where not $2 and finished_at is null and destination = place.destination and enqueued_at > now()
-                               order by enqueued_at limit $1)) as oldest
+                               order by enqueued_at limit (select $1::bigint))) as oldest
          group by place.destination, job_type, status
          order by place.destination, job_type, status
         "#,
@@ -137,11 +145,13 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
         r#"
         -- gauges::dead
         with recursive place (destination) as (
-            select min(destination) from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null
+            (select destination from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
             union all
-            select (select min(destination)
+            select (select destination
                       from tailcar_outbox.job
-                     where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination)
+                     where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination
+                     order by 1
+                     limit 1)
               from place
              where place.destination is not null
         ), open as (
@@ -153,13 +163,12 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
                                     and dismissed_at is null
                                     and destination = place.destination
                                   order by finished_at
-                                  limit $1) as oldest
+                                  limit (select $1::bigint)) as oldest
         ), closed as (
             select destination, dead_reason, dismissed_at is not null as dismissed
               from tailcar_outbox.job
              where dead_reason = 'STALE' or dismissed_at is not null
              order by finished_at desc, job_id desc
-             -- Hidden from the planner, which would sort all of them whenever it expects fewer.
              limit (select $1::bigint)
         )
         select destination as "destination!", dead_reason as "reason!", dismissed as "dismissed!", count(*) as "count!"
@@ -212,9 +221,13 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
         r#"
         -- gauges::new_events
         with recursive place (destination) as (
-            select min(destination) from tailcar_outbox.outbox_event where status = 'NEW'
+            (select destination from tailcar_outbox.outbox_event where status = 'NEW' order by 1 limit 1)
             union all
-            select (select min(destination) from tailcar_outbox.outbox_event where status = 'NEW' and destination > place.destination)
+            select (select destination
+                      from tailcar_outbox.outbox_event
+                     where status = 'NEW' and destination > place.destination
+                     order by 1
+                     limit 1)
               from place
              where place.destination is not null
         )
@@ -227,7 +240,7 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
                               where status = 'NEW'
                                 and destination = place.destination
                               order by next_attempt_at, sequence
-                              limit $1) as first
+                              limit (select $1::bigint)) as first
          where created_at <= now()
          group by place.destination
          order by place.destination

@@ -2,21 +2,28 @@
 --
 -- $1 seconds of silence before the first requeue and $2 at most, $3 jobs in a page, $4 $5 $6 the position after which
 -- it begins, $7 the version of the message.
+--
+-- In an outage the statistics still say that the index job_unfinished is empty, so to the planner reading all of it
+-- is free. Hence no min(), a page that is cut in the index's own order, and `status` where a job is found by its id.
 with place as materialized (
-    select min(destination) as destination from tailcar_outbox.job where finished_at is null and destination >= $4
+    select destination from tailcar_outbox.job where finished_at is null and destination >= $4 order by 1 limit 1
 ), page as materialized (
     select destination, enqueued_at, job_id, patience.ends,
            tailcar_outbox.tailcar_event_id(job_type, job_id, redrive_generation) as event_id,
-           greatest(next_attempt_at, last_requeued_at, lease_until) < patience.ends as is_silent
-      from tailcar_outbox.job
+           heard_at < patience.ends as is_silent
+      from (select destination, enqueued_at, job_id, job_type, redrive_generation, requeue_count,
+                   greatest(next_attempt_at, last_requeued_at, lease_until) as heard_at
+              from tailcar_outbox.job
+             where finished_at is null
+               and destination = (select destination from place)
+               and enqueued_at <= now()
+               and (enqueued_at, job_id)
+                   > (case when (select destination from place) = $4 then $5 else '-infinity'::timestamptz end, $6)
+             order by enqueued_at
+             fetch first (select $3::bigint) rows with ties) as oldest
      cross join lateral (
            select now() - make_interval(secs => least($1 * power(2, least(requeue_count, 30)), $2))
            ) as patience (ends)
-     where finished_at is null
-       and destination = (select destination from place)
-       and enqueued_at <= now()
-       and (enqueued_at, job_id)
-           > (case when (select destination from place) = $4 then $5 else '-infinity'::timestamptz end, $6)
      order by enqueued_at, job_id
      limit $3
 ), lost as (
@@ -26,7 +33,7 @@ with place as materialized (
       join tailcar_outbox.outbox_event e
         on e.event_id = tailcar_outbox.tailcar_event_id(job.job_type, job.job_id, job.redrive_generation)
      where page.is_silent
-       and job.finished_at is null
+       and job.status not in ('SUCCEEDED', 'DEAD')
        and e.status = 'PUBLISHED'
        and e.published_at < page.ends
        for update of job, e skip locked
@@ -82,4 +89,3 @@ select place.destination as "destination!", last.enqueued_at as "enqueued_at?", 
   from place
   left join last on true
   left join requeued on true
- where place.destination is not null

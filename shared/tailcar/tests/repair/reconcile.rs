@@ -204,3 +204,29 @@ async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
     assert_eq!(requeued.len(), 10);
     assert!(buffers < 1_000, "{buffers} buffers for 10 of 20,000 lost jobs");
 }
+
+/// In an outage the statistics are still those of a healthy day, when no job was unfinished.
+#[sqlx::test(migrations = "../../migrations")]
+async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
+    let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
+    run("alter table job set (autovacuum_enabled = off)").await;
+    testkit::outbox::fill(&db, "price", "done", 5_000, "{}").await.unwrap();
+    run("update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
+    run("vacuum analyze job").await;
+    testkit::outbox::fill(&db, "news", "waits", 10_000, "{}").await.unwrap();
+    run("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day';
+         update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'
+          where finished_at is null")
+    .await;
+    let mut db = db.acquire().await.unwrap();
+    let pace = Pace { limit: 10, ..Pace::default() };
+
+    let (requeued, buffers) = testkit::outbox::buffers_in(&mut db, &["job", "outbox_event"], async |db| {
+        requeue(&mut *db, &pace).await
+    })
+    .await
+    .unwrap();
+
+    assert_eq!(requeued.len(), 10);
+    assert!(buffers < 1_000, "{buffers} buffers for 10 of 10,000 lost jobs");
+}
