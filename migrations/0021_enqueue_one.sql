@@ -23,7 +23,7 @@ create function tailcar_write_job(job_id text, job_type text, destination text, 
 as $$
 #variable_conflict use_variable
 declare
-    due_at constant timestamptz := tailcar_due_at(run_at);
+    due_at timestamptz;
 begin
     if not has_any_column_privilege('job'::regclass, 'insert') then
         if not has_function_privilege('tailcar_write_job_as_owner'::regproc, 'execute') then
@@ -35,6 +35,7 @@ begin
         raise invalid_parameter_value
             using message = 'payload is longer than 128 KiB when its numbers are written without exponents';
     end if;
+    due_at := tailcar_due_at(run_at); -- not before, where a writer may lack the permission
 
     insert into job (job_id, job_type, destination, payload, max_attempts, max_age, trace_header,
                      job_key, enqueued_at, next_attempt_at)

@@ -70,7 +70,11 @@ begin
            and grantee <> grantor
            and grantee in (select (aclexplode(defaclacl)).grantee from pg_default_acl
                             where (defaclobjtype = 'f') = (kind = 'routine'))
-           and (kind, grantee) <> ('routine', 0)$$, objects) using existing
+           and (kind, grantee) <> ('routine', 0)
+           -- A migration passes this one on to whoever could enqueue before.
+           and not (oid is not distinct from to_regproc('tailcar_write_job_as_owner')
+                    and grantee in (select (aclexplode(proacl)).grantee from pg_proc as many
+                                     where many.oid = to_regproc('tailcar_insert_jobs_as_owner') and many.oid = any($1)))$$, objects) using existing
     loop
         execute statement;
     end loop;

@@ -126,19 +126,21 @@ async fn owner_who_may_create_no_role_installs_it_and_can_let_a_writer_in() {
 
 #[tokio::test]
 async fn writer_with_grants_of_its_own_enqueues_after_an_upgrade_whatever_the_default_privileges() {
-    let server = Server::start().await;
-    execute(&server.superuser, "alter role owner nocreaterole; create role shop login").await;
-    let defaults = "alter default privileges grant select on tables to shop;
-                    alter default privileges revoke execute on functions from public";
-    execute(&server.owner, defaults).await;
-    let until_0016 =
-        migration_sql_without_roles().replace("bytea, sql text)", "bytea, sql text) where version <= 16");
-    sqlx::raw_sql(AssertSqlSafe(until_0016)).execute(&server.owner).await.unwrap();
-    execute(&server.owner, "grant execute on all functions in schema tailcar_outbox to shop").await;
+    for defaults in ["revoke execute on functions from public", "grant execute on functions to shop"] {
+        let server = Server::start().await;
+        execute(&server.superuser, "alter role owner nocreaterole; create role shop login").await;
+        execute(&server.owner, &format!("alter default privileges {defaults}")).await;
+        let until_0016 =
+            migration_sql_without_roles().replace("bytea, sql text)", "bytea, sql text) where version <= 16");
+        sqlx::raw_sql(AssertSqlSafe(until_0016)).execute(&server.owner).await.unwrap();
+        let least = "grant execute on function tailcar_outbox.tailcar_write_jobs,
+                                               tailcar_outbox.tailcar_insert_jobs_as_owner to shop";
+        execute(&server.owner, least).await;
 
-    assert_eq!(migrate(&server.owner).await.unwrap().applied[0], "0017 job check");
+        assert_eq!(migrate(&server.owner).await.unwrap().applied[0], "0017 job check");
 
-    enqueue(&server.login("shop")).await.unwrap();
+        assert_eq!(enqueue(&server.login("shop")).await, Ok(()), "{defaults}");
+    }
 }
 
 #[tokio::test]
