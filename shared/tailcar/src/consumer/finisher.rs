@@ -24,6 +24,8 @@ use super::transaction::{Aborted, Transaction};
 
 /// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
 const SHARED_TIME_MAX: Duration = Duration::from_secs(2);
+/// Of more completions, the last would time out while they wait for a connection.
+const ALONE_AT_ONCE: usize = 100;
 
 pub(super) struct Finisher<'a, R> {
     pub db: &'a PgPool,
@@ -110,7 +112,11 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>)> Finisher<'_, R> {
             is_done.map(|is_done| if is_done { Ok(()) } else { Err(Undone::Lost) }).collect()
         } else {
             self.count_fallback(claims.len());
-            join_all(claims.iter().map(|claim| complete_alone(self.db, claim))).await
+            let mut outcomes = Vec::new();
+            for some in claims.chunks(ALONE_AT_ONCE) {
+                outcomes.extend(join_all(some.iter().map(|claim| complete_alone(self.db, claim))).await);
+            }
+            outcomes
         };
         for (ready, outcome) in jobs.into_iter().zip(outcomes) {
             (self.report)(ready.attempt, outcome);
