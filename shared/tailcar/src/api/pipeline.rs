@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
+use futures::future::try_join;
 use serde::Serialize;
 use sqlx::{PgExecutor, PgPool};
 use utoipa::ToSchema;
@@ -93,11 +94,12 @@ impl Cause {
 
 impl Pipeline {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
-        let unfinished = gauges::unfinished(db).await?;
-        let new = gauges::new_events(db).await?;
-        let lanes = gauges::lanes(db).await?;
-        let causes = causes(db).await?;
-        let scheduled = gauges::scheduled(db).await?;
+        let counts = async {
+            let (unfinished, new) = (gauges::unfinished(db).await?, gauges::new_events(db).await?);
+            Ok((unfinished, new, gauges::lanes(db).await?, gauges::scheduled(db).await?))
+        };
+        // On a second connection: with thousands of dead jobs the causes take longer than all the rest.
+        let (causes, (unfinished, new, lanes, scheduled)) = try_join(causes(db), counts).await?;
         let read_at = now(db).await?;
         let minutes = throughput::since(db, read_at - RECENT).await?;
         let recent = || minutes.iter().filter(|minute| minute.start >= read_at - RECENT);
