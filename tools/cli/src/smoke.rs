@@ -18,7 +18,10 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
     let start =
         json!({ "action": "start_smoke", "run": run, "destinations": destinations, "late_seconds": 0 });
     let job_ids = stack.invoke_operator(&start).await?["job_ids"].take();
-    eprintln!("Waiting up to {} minutes for the jobs", PATIENCE.as_secs() / 60);
+    eprintln!(
+        "Waiting up to {} minutes for the jobs; a new relay takes a minute to start",
+        PATIENCE.as_secs() / 60
+    );
     let jobs = wait_for(stack, &job_ids).await?;
     stack.invoke_operator(&json!({ "action": "end_smoke", "run": run, "job_ids": job_ids })).await?;
     for destination in destinations {

@@ -74,7 +74,7 @@ pub fn quarantine(found: &Value) -> String {
 /// Without the previews, which changed nothing.
 pub fn actions(actions: &Value) -> String {
     let done = items(actions).iter().filter(|action| action["dry_run"] == false).cloned().collect();
-    table(&done, &["acted_at", "result", "destination", "job_ids", "who", "why"], "No actions yet.")
+    table(&done, &["acted_at", "action", "result", "destination", "job_ids", "who", "why"], "No actions yet.")
 }
 
 /// The first of the `wanted` jobs that an action would change, which a stack of 0.1.0 does not describe, and its outcomes.
