@@ -82,11 +82,11 @@ def quiet(pipeline: Pipeline) -> Figures:
 
 
 def drop(pipeline: Pipeline) -> Figures:
-    seconds = pipeline.cpu_s()
+    seconds, database_s = pipeline.cpu_s(), pipeline.database_cpu_s()
     for minute in DROP, DROP + 1:  # the bundled rules wait for the next bar to confirm a jump
         pipeline.collect(minute)
         pipeline.work("price", "explain")
-    seconds = pipeline.cpu_s() - seconds
+    seconds, database_s = pipeline.cpu_s() - seconds, pipeline.database_cpu_s() - database_s
     found = pipeline.number(f"select count(*) from price_trigger where window_start = '{STARTS[DROP]}' and withdrawn_at is null")
     if not 0 < found == pipeline.number(f"select count(*) from explanation where window_start = '{STARTS[DROP]}'"):
         raise Failed("the drop was not found, or not all of it was explained")
@@ -97,6 +97,7 @@ def drop(pipeline: Pipeline) -> Figures:
     reading, response = pipeline.cpu_s() - reading, pipeline.functions["api"].response_bytes_max
     return {
         "the drop, found and explained: triggers; CPU s": f"{found:,.0f}; {seconds:.1f}",
+        "of that, the database's": f"{database_s:.1f}",
         "price consumer's peak MB": f"{pipeline.functions['price-consumer'].peak_mb():.0f}",
         "longest explanation, bytes": f"{longest:,.0f}",
         "the drop's list and page: CPU s; largest response, KB": f"{reading:.2f}; {response / 1000:,.0f}",
