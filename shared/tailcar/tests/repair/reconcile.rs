@@ -182,6 +182,18 @@ async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_on
     );
 }
 
+async fn buffers_to_wake_ten(db: &PgPool) -> i64 {
+    let mut db = db.acquire().await.unwrap();
+    let pace = Pace { limit: 10, ..Pace::default() };
+    let (requeued, buffers) = testkit::outbox::buffers_in(&mut db, &["job", "outbox_event"], async |db| {
+        requeue(&mut *db, &pace).await
+    })
+    .await
+    .unwrap();
+    assert_eq!(requeued.len(), 10);
+    buffers
+}
+
 /// However many jobs wait, a statement reads only its page.
 #[sqlx::test(migrations = "../../migrations")]
 async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
@@ -192,16 +204,9 @@ async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
         .unwrap();
     sqlx::query("update job set next_attempt_at = now() - interval '1 day'").execute(&db).await.unwrap();
     sqlx::query("vacuum analyze job, outbox_event").execute(&db).await.unwrap();
-    let mut db = db.acquire().await.unwrap();
-    let pace = Pace { limit: 10, ..Pace::default() };
 
-    let (requeued, buffers) = testkit::outbox::buffers_in(&mut db, &["job", "outbox_event"], async |db| {
-        requeue(&mut *db, &pace).await
-    })
-    .await
-    .unwrap();
+    let buffers = buffers_to_wake_ten(&db).await;
 
-    assert_eq!(requeued.len(), 10);
     assert!(buffers < 1_000, "{buffers} buffers for 10 of 20,000 lost jobs");
 }
 
@@ -218,15 +223,8 @@ async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool
          update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'
           where finished_at is null")
     .await;
-    let mut db = db.acquire().await.unwrap();
-    let pace = Pace { limit: 10, ..Pace::default() };
 
-    let (requeued, buffers) = testkit::outbox::buffers_in(&mut db, &["job", "outbox_event"], async |db| {
-        requeue(&mut *db, &pace).await
-    })
-    .await
-    .unwrap();
+    let buffers = buffers_to_wake_ten(&db).await;
 
-    assert_eq!(requeued.len(), 10);
     assert!(buffers < 1_000, "{buffers} buffers for 10 of 10,000 lost jobs");
 }
