@@ -170,7 +170,7 @@ fn trouble(lane: &LaneHealth) -> Option<String> {
 
 /// The causes with the most jobs first, among the newest [`COUNT_MAX`] dead jobs of each destination.
 ///
-/// Written like the [`gauges`], so that old statistics cost nothing.
+/// Written like the [`gauges`], whose comment explains the limits.
 pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
     let rows = sqlx::query!(
         r#"

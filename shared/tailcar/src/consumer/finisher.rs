@@ -24,7 +24,7 @@ use super::transaction::{Aborted, Transaction};
 
 /// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
 const SHARED_TIME_MAX: Duration = Duration::from_secs(2);
-/// Of more completions, the last would time out while they wait for a connection.
+/// How many jobs are completed one by one at the same time. More would time out waiting for a connection.
 const ALONE_AT_ONCE: usize = 100;
 
 pub(super) struct Finisher<'a, R> {
