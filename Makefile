@@ -138,7 +138,7 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 .PHONY: bench
-bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=20000, ROUNDS=5, HISTORY=10000000, ONLY="words"; Linux)
+bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, ONLY="words"; Linux)
 	python3 -m tools.bench $(ONLY)
 
 # What the goals at the end of the report compare.
@@ -147,7 +147,7 @@ BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-
 
 .PHONY: bench-short
 bench-short: ## Measure only what the speed goals compare, in about three minutes once built (ONLY="words" for others)
-	ROUNDS=$(or $(ROUNDS),3) python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
+	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 .PHONY: bench-build
 bench-build: ## Only compile that benchmark

@@ -24,8 +24,8 @@ mod queues {
 #[tokio::main]
 async fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let rounds = size("ROUNDS", 5);
-    let mut groups = plan::groups(size("JOBS", 20_000), size("HISTORY", 10_000_000));
+    let rounds = size("ROUNDS", 3);
+    let mut groups = plan::groups(size("JOBS", 10_000), size("HISTORY", 10_000_000));
 
     let matches_nothing = |word: &&String| !groups.iter().flatten().any(|one| one.matches(word));
     if let Some(word) = words.iter().find(matches_nothing) {
