@@ -35,6 +35,13 @@ impl Components {
         // Selects the whole workspace, so that dependencies get the same features as in other builds.
         cargo.args(["build", "--quiet", "--workspace", "--bins", "--features", "tailcar/fault-points"]);
         cargo.current_dir(&workspace);
+        // Build scripts watch the variables that cargo has set for this program: half of all crates would compile again.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                cargo.env_remove(name);
+            }
+        }
         let built = cargo.status()?;
         if !built.success() {
             return Err("the components do not compile with fault points".into());

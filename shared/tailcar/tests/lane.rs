@@ -25,7 +25,7 @@ async fn end_lease(db: &PgPool) {
     sqlx::query("update lane set lease_until = now() - interval '1 second'").execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_is_taken_by_exactly_one_of_eight_relays(db: PgPool) {
     declared(&db).await;
 
@@ -43,7 +43,7 @@ async fn lane_is_taken_by_exactly_one_of_eight_relays(db: PgPool) {
     assert_eq!(winners, 1);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_is_declared_once_whatever_it_is_doing(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();
@@ -53,7 +53,7 @@ async fn lane_is_declared_once_whatever_it_is_doing(db: PgPool) {
     assert_eq!(lease::renew(&db, &lease, LEASE).await.unwrap(), LaneWrite::Done);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_given_back_is_taken_at_once_and_one_held_is_not(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();
@@ -64,7 +64,7 @@ async fn lane_given_back_is_taken_at_once_and_one_held_is_not(db: PgPool) {
     assert!(take(&db).await.is_some());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_of_a_dead_holder_is_free_when_its_lease_ends(db: PgPool) {
     declared(&db).await;
     let dead = take(&db).await.unwrap();
@@ -74,7 +74,7 @@ async fn lane_of_a_dead_holder_is_free_when_its_lease_ends(db: PgPool) {
     assert_eq!(lease::renew(&db, &dead, LEASE).await.unwrap(), LaneWrite::LeaseLost);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn holder_that_came_too_late_writes_nothing_to_the_lane(db: PgPool) {
     declared(&db).await;
     let mut leases = Vec::new();
@@ -94,7 +94,7 @@ async fn holder_that_came_too_late_writes_nothing_to_the_lane(db: PgPool) {
     assert_eq!(lease::recover(&db, &mut heir).await.unwrap(), LaneWrite::Done);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_in_trouble_waits_counts_and_recovers(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();

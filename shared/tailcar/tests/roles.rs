@@ -55,7 +55,7 @@ async fn is_refused(db: &PgPool, statement: &'static str) -> bool {
     error.as_database_error().unwrap().code().as_deref() == Some("42501")
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn role_reads_exactly_the_tables_it_needs(db: PgPool) {
     for (table, readers) in READERS {
         for role in ROLES {
@@ -71,7 +71,7 @@ async fn role_reads_exactly_the_tables_it_needs(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn relay_can_not_touch_a_job(db: PgPool) {
     let relay = logged_in(&db, "tailcar_relay").await;
     for statement in [
@@ -87,7 +87,7 @@ async fn relay_can_not_touch_a_job(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_job(db: PgPool) {
     let sweeper = logged_in(&db, "tailcar_sweeper").await;
     let reconciler = logged_in(&db, "tailcar_reconciler").await;
@@ -101,7 +101,7 @@ async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_jo
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn monitor_writes_nothing_anywhere(db: PgPool) {
     let monitor = logged_in(&db, "tailcar_monitor").await;
     let writable: Vec<String> = sqlx::query(
@@ -119,7 +119,7 @@ async fn monitor_writes_nothing_anywhere(db: PgPool) {
     assert!(writable.is_empty(), "{writable:?}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn login_has_its_limits_of_its_own(db: PgPool) {
     let relay = logged_in(&db, "tailcar_relay").await;
     for (setting, limit) in [("statement_timeout", "30s"), ("lock_timeout", "5s")] {
@@ -203,7 +203,7 @@ async fn migration_takes_the_right_to_create_in_the_schema_from_everybody(db: Pg
     assert!(!sqlx::query_scalar::<_, bool>(open).fetch_one(&db).await.unwrap());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn reconciler_enqueues_periodic_jobs_but_cannot_cancel(db: PgPool) {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Tick;

@@ -18,5 +18,5 @@ class Dependencies(unittest.TestCase):
                 source = "".join(file.read_text() for file in manifest.parent.rglob("*.rs"))
                 declared = tomllib.loads(manifest.read_text())
                 for name in [*declared.get("dependencies", {}), *declared.get("dev-dependencies", {})]:
-                    used = re.search(rf"\b{name.replace('-', '_')}::", source)
+                    used = re.search(rf"\b{name.replace('-', '_')}(::| as _;)", source)
                     self.assertTrue(used, f"{manifest.relative_to(PROJECT)} declares {name}, which is not used")

@@ -19,7 +19,7 @@ async fn trigger(pipeline: &Pipeline, others: [(&'static str, &str); 3]) {
     pipeline.deliver_all("price").await;
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn news_about_the_symbol_is_cited(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("old", "Apple unveils a phone", at(-18 * 60)).await;
@@ -46,7 +46,7 @@ async fn news_about_the_symbol_is_cited(db: PgPool) {
     assert_eq!(cited[1]["title"], "Apple raises its guidance");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn edited_item_is_cited_by_its_newest_text(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("cause", "Apple raises its guidance", at(25)).await;
@@ -59,7 +59,7 @@ async fn edited_item_is_cited_by_its_newest_text(db: PgPool) {
     assert_eq!(pipeline.rows(EXPLANATION).await[0]["verdict"], "NO_CAUSE_FOUND");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn move_of_most_others_is_the_market(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger(&pipeline, [("AMD", "101.6"), ("INTC", "101.5"), ("TSLA", "99.5")]).await;
@@ -80,7 +80,7 @@ async fn roles(pipeline: &Pipeline) -> Vec<Value> {
         .await
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(330, &[("AAPL", "100")]).await;
@@ -105,7 +105,7 @@ async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPo
     assert_eq!(roles(&pipeline).await, ["CONTRARY", "MENTION"]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn news_of_the_evening_before_is_not_crowded_out_by_chatter(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("cause", "Apple earnings beat estimates", at(-1_040)).await;
@@ -118,7 +118,7 @@ async fn news_of_the_evening_before_is_not_crowded_out_by_chatter(db: PgPool) {
     assert_eq!(roles(&pipeline).await, [&["CAUSE"][..], &["MENTION"; 7]].concat());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn news_that_commits_while_its_trigger_is_found_and_explained_is_not_missed(db: PgPool) {
     let (pipeline, pause) = (Pipeline::new(db), Arc::new(Pause::default()));
     pipeline.publish("cause", "Apple raises its guidance", at(25)).await;
@@ -138,7 +138,7 @@ async fn news_that_commits_while_its_trigger_is_found_and_explained_is_not_misse
     assert_eq!(roles(&pipeline).await, ["CAUSE"]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn running_explain_job_locks_no_window(db: PgPool) {
     let (pipeline, pause) = (Pipeline::new(db), Arc::new(Pause::default()));
     trigger(&pipeline, FLAT).await;
@@ -153,7 +153,7 @@ async fn running_explain_job_locks_no_window(db: PgPool) {
     });
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn trigger_of_an_earlier_release_gets_the_same_explanation(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let mut found = Vec::new();
@@ -167,7 +167,7 @@ async fn trigger_of_an_earlier_release_gets_the_same_explanation(db: PgPool) {
     assert_eq!(found[0], found[1]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn finding_that_a_model_quoted_has_the_tone_of_its_companys_clause(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple cuts its forecast, again, while Intel raises its outlook", at(25)).await;

@@ -74,7 +74,7 @@ async fn costs(pipeline: &Pipeline, size: i64) -> [i64; 4] {
     [quiet, correction, fall + news, bytes]
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn ten_times_the_symbols_cost_the_jobs_at_most_twelve_times_as_much(db: PgPool) {
     for (pipeline, explanations) in [(Pipeline::new(db.clone()), 401), (Pipeline::shipped(db), 2)] {
         let (few, many) = (costs(&pipeline, 40).await, costs(&pipeline, 400).await);
@@ -84,7 +84,7 @@ async fn ten_times_the_symbols_cost_the_jobs_at_most_twelve_times_as_much(db: Pg
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhile(db: PgPool) {
     let market = Market::new(Pipeline::new(db.clone()), 1);
     market.collect(0..30, "100", "100").await;
@@ -102,7 +102,7 @@ async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhi
 }
 
 /// Next to 40,000 windows, only those of one day are read.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn price_job_costs_the_same_whatever_the_history(db: PgPool) {
     let history = "
         insert into collection_window (dataset, window_start, session_date, content_digest, bar_count)

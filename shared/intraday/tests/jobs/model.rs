@@ -53,7 +53,7 @@ async fn symbols(pipeline: &Pipeline) -> Vec<Value> {
         .await
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn story_in_five_feeds_is_paid_once_however_often_it_comes(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -89,7 +89,7 @@ async fn story_in_five_feeds_is_paid_once_however_often_it_comes(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn answer_that_is_none_is_paid_once_and_the_rules_read_the_text(db: PgPool) {
     let answers = ["", "{\"findings\": [{\"pass", "Je ne peux pas.", "{\"events\": []}", "\0"];
     let model = ScriptedModel::new(move |number| Reaction::Says(answers[number].to_owned()));
@@ -105,7 +105,7 @@ async fn answer_that_is_none_is_paid_once_and_the_rules_read_the_text(db: PgPool
     assert_eq!(model.asked().len(), 5);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn text_that_the_model_refuses_is_read_by_the_rules(db: PgPool) {
     let model = ScriptedModel::new(|_| Reaction::Refuses("Input is too long for requested model."));
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -116,7 +116,7 @@ async fn text_that_the_model_refuses_is_read_by_the_rules(db: PgPool) {
     assert_eq!(symbols(&pipeline).await, BY_RULES);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn throttled_model_pauses_the_jobs_and_uses_up_no_attempt(db: PgPool) {
     let model = ScriptedModel::new(|number| if number < 12 { Reaction::Fails(429) } else { sues(number) });
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -137,7 +137,7 @@ async fn throttled_model_pauses_the_jobs_and_uses_up_no_attempt(db: PgPool) {
     assert_eq!(symbols(&pipeline).await, BY_BOTH);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn text_at_which_the_model_always_fails_is_read_by_the_rules_in_the_last_attempt(db: PgPool) {
     let model =
         ScriptedModel::new(|number| if number % 2 == 0 { Reaction::Hangs } else { Reaction::Fails(500) });
@@ -153,7 +153,7 @@ async fn text_at_which_the_model_always_fails_is_read_by_the_rules_in_the_last_a
     assert_eq!(symbols(&pipeline).await, BY_RULES);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn text_over_the_budget_is_read_by_the_rules_or_waits_as_configured(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let with = |over_budget: &str| ModelSettings { texts_per_day: 1, ..settings(over_budget) };
@@ -171,7 +171,7 @@ async fn text_over_the_budget_is_read_by_the_rules_or_waits_as_configured(db: Pg
     assert_eq!(model.asked().len(), 1);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn question_of_a_consumer_that_died_is_asked_again(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -199,7 +199,7 @@ fn requests(model: &ScriptedModel) -> Vec<Value> {
         .collect()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn model_is_told_the_companies_and_not_asked_about_a_text_without_any(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -222,7 +222,7 @@ async fn model_is_told_the_companies_and_not_asked_about_a_text_without_any(db: 
     assert_eq!(symbols(&pipeline).await, BY_BOTH);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn model_that_takes_no_schema_is_sent_one_once(db: PgPool) {
     let model = ScriptedModel::new(|number| match number {
         0 => Reaction::Refuses("This model doesn't support the outputConfig field."),
@@ -256,7 +256,7 @@ async fn invalid_request_is_a_configuration_error_unless_it_blames_the_text() {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn response_that_was_cut_off_is_never_used_and_asked_for_again_only_with_other_max_tokens(db: PgPool) {
     let model = ScriptedModel::new(|number| match sues(number) {
         Reaction::Says(text) if number == 0 => Reaction::IsCutOff(text),
@@ -276,7 +276,7 @@ async fn response_that_was_cut_off_is_never_used_and_asked_for_again_only_with_o
     assert_eq!(symbols(&long).await[0], "AAPL model");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn response_that_the_last_release_stored_is_not_paid_again(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings("prompt = 1"), Duration::from_mins(1));
@@ -310,7 +310,7 @@ async fn explained(db: PgPool, answer: Value) -> (Value, usize) {
     (pipeline.rows("select to_jsonb(body) from explanation").await.remove(0), model.asked().len())
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn explanation_has_the_model_s_words_with_their_evidence(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple raises its guidance"}]});
     let (body, asked) = explained(db, said).await;
@@ -321,7 +321,7 @@ async fn explanation_has_the_model_s_words_with_their_evidence(db: PgPool) {
     assert_eq!(asked, 1);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn sentence_that_its_evidence_does_not_support_is_not_stored(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple was bought"}]});
     let (body, _) = explained(db, said).await;

@@ -48,7 +48,7 @@ async fn work(pipeline: &Pipeline) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn answer_is_complete_when_each_minute_is_collected_and_each_job_done(db: PgPool) {
     let pipeline = morning(db).await;
     let triggers = format!("/v1/triggers?{SPAN}");
@@ -66,7 +66,7 @@ async fn answer_is_complete_when_each_minute_is_collected_and_each_job_done(db: 
     assert_eq!((&longer["complete"], &longer["missing_minutes"]), (&Value::Bool(false), &Value::from(5)));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -88,7 +88,7 @@ async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     assert!(status == StatusCode::OK && second != first);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -110,7 +110,7 @@ async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn bucket_sums_up_its_minutes(db: PgPool) {
     let pipeline = morning(db).await;
     let answer = json(&pipeline, &format!("/v1/bars?{SPAN}&symbol=AAPL&bucket=1d")).await;
@@ -121,7 +121,7 @@ async fn bucket_sums_up_its_minutes(db: PgPool) {
     assert_eq!((found, &day["bars"]), (expected, &Value::from(45)));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn wrong_request_is_told_what_is_wrong(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for (address, status, word) in [
@@ -146,7 +146,7 @@ async fn wrong_request_is_told_what_is_wrong(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -162,7 +162,7 @@ async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     assert!(page.contains("News about AAPL"), "{page}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn headline_is_text_whatever_it_contains(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "$AAPL </title><script>alert(1)</script>", at(31)).await;
@@ -174,7 +174,7 @@ async fn headline_is_text_whatever_it_contains(db: PgPool) {
     assert!(!page.contains("<script>") && !page.contains("href=\"javascript:"), "{page}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn document_describes_each_list(db: PgPool) {
     let document = json(&Pipeline::new(db), "/v1/openapi.json").await;
     for path in ["bars", "triggers", "news", "mentions"] {
@@ -183,7 +183,7 @@ async fn document_describes_each_list(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -191,7 +191,7 @@ async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) 
     assert!(page.contains("Incomplete: 346 minutes with gaps"), "{page}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn no_response_passes_the_limit_of_lambda_and_the_cursor_leads_to_the_rest(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -221,7 +221,7 @@ async fn no_response_passes_the_limit_of_lambda_and_the_cursor_leads_to_the_rest
     assert!(fits(&page) && page.contains("too long for one page"));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each_symbol(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(0, "100"), (1, "96"), (2, "96")] {
@@ -237,7 +237,7 @@ async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each
     assert!(page.contains("The market fell 4 % within a minute"), "{page}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_others(db: PgPool) {
     let mut pipeline = morning(db).await;
     work(&pipeline).await;
@@ -267,7 +267,7 @@ async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_other
     assert!(page.contains("8,000 symbols match") && page.matches("Z%2F").count() == 50, "{page}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn bad_tick_leaves_the_scale_of_the_chart_to_the_other_prices(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for (minute, close) in (0..).zip(["100", "10", "101", "102"]) {

@@ -89,7 +89,7 @@ async fn in_disorder(db: PgPool, seed: u64) -> Pipeline {
     pipeline
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn disorder_ends_in_the_full_computation_with_one_explanation_each(db: PgPool) {
     let pipeline = in_disorder(db, 1).await;
 
@@ -112,7 +112,7 @@ async fn disorder_ends_in_the_full_computation_with_one_explanation_each(db: PgP
     assert_eq!(pipeline.rows(unmatched).await, [json!(0)]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn every_order_ends_in_the_same_rows(db: PgPool) {
     let first = in_disorder(db, 2).await;
     let rows = standing(&first).await;
@@ -122,7 +122,7 @@ async fn every_order_ends_in_the_same_rows(db: PgPool) {
     assert_eq!(standing(&second).await, rows);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn correction_withdraws_a_trigger_with_its_explanation_and_brings_it_back(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let row = |revision, withdrawn| {
@@ -146,7 +146,7 @@ async fn correction_withdraws_a_trigger_with_its_explanation_and_brings_it_back(
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(2)]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn minute_that_loses_its_bars_loses_its_trigger(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -157,7 +157,7 @@ async fn minute_that_loses_its_bars_loses_its_trigger(db: PgPool) {
     assert_eq!(pipeline.rows(TRIGGERS).await[0]["withdrawn"], true);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn correction_that_keeps_a_trigger_leaves_its_explain_job_alone(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -171,7 +171,7 @@ async fn correction_that_keeps_a_trigger_leaves_its_explain_job_alone(db: PgPool
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(1)]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn explain_job_of_a_replaced_trigger_is_stale_and_the_newer_one_explains(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -185,7 +185,7 @@ async fn explain_job_of_a_replaced_trigger_is_stale_and_the_newer_one_explains(d
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(2)]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn backfilled_window_takes_no_part(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.backfill(0, &[("AAPL", "100")]).await;
@@ -197,7 +197,7 @@ async fn backfilled_window_takes_no_part(db: PgPool) {
     assert_eq!(pipeline.messages("explain").await, Vec::<String>::new());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn consumer_with_an_older_configuration_leaves_the_jobs_of_a_new_dataset_to_a_newer_one(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     let newer = pipeline.config.clone();
@@ -219,7 +219,7 @@ async fn consumer_with_an_older_configuration_leaves_the_jobs_of_a_new_dataset_t
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(db: PgPool) {
     let pipeline = Pipeline::new(testkit::pools::crowd(&db, 4).await);
     pipeline.collect(0, &[("AAPL", "100")]).await;
@@ -241,7 +241,7 @@ async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(d
 
 /// A real day: `TAILCAR_SAMPLE_BARS` names the file `us8_2018-04-04_long_naive_et.csv`. Collects its
 /// minutes and runs its jobs in shuffled orders.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 #[ignore = "needs real market data: make test-samples"]
 async fn real_day_in_disorder_has_the_known_triggers(db: PgPool) {
     let path = std::env::var_os("TAILCAR_SAMPLE_BARS").expect("run it with `make test-samples`");
@@ -280,7 +280,7 @@ fn read_minutes(csv: &str) -> BTreeMap<i64, Vec<(String, String)>> {
     minutes
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn likely_split_is_marked_and_withdrawn_once_it_is_declared(db: PgPool) {
     let mut pipeline = Pipeline::shipped(db);
     for (minute, close) in [(0, "25.1"), (1, "25"), (-1_050, "100")] {
@@ -297,7 +297,7 @@ async fn likely_split_is_marked_and_withdrawn_once_it_is_declared(db: PgPool) {
     assert_eq!(standing(&pipeline).await, BTreeSet::new());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn old_checkpoint_is_removed_and_its_session_can_still_be_corrected(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -314,7 +314,7 @@ async fn old_checkpoint_is_removed_and_its_session_can_still_be_corrected(db: Pg
     assert_eq!(standing(&pipeline).await, BTreeSet::new());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attempt(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(0, &[("AAPL", "100")]).await;

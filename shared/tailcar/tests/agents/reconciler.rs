@@ -10,7 +10,7 @@ use tailcar::repair::reconciler::{self, Pace};
 
 use crate::{execute, job};
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_they_did(db: PgPool) {
     for name in ["a", "b"] {
         job(&db, name).await;

@@ -85,7 +85,7 @@ async fn dead(db: &PgPool, error: &str) -> JobId {
     id
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn errors_that_differ_in_numbers_and_ids_are_one_cause(db: PgPool) {
     dead(&db, "item 17 of 3f2a9c81-0001-4000-8000-000000000001 was refused").await;
     let newest = dead(&db, "item 4 of 99999999-0002-4000-8000-000000000002 was refused").await;
@@ -101,7 +101,7 @@ async fn errors_that_differ_in_numbers_and_ids_are_one_cause(db: PgPool) {
     assert_eq!((&news["dead"], &news["unfinished"], &news["retrying"]), (&json!(3), &json!(1), &json!(1)));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn text_from_outside_is_shown_as_text_on_every_page(db: PgPool) {
     let id = dead(&db, "<script>alert(1)</script>").await;
     let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
@@ -114,7 +114,7 @@ async fn text_from_outside_is_shown_as_text_on_every_page(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn every_failed_attempt_is_kept_also_that_of_a_process_that_died(db: PgPool) {
     let id = queued_job(&db).await;
     claimed(&db, &id).await;
@@ -138,7 +138,7 @@ async fn every_failed_attempt_is_kept_also_that_of_a_process_that_died(db: PgPoo
     assert_eq!(job["actions"][0]["who"], "ada");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn action_touches_exactly_what_its_preview_listed_and_has_not_changed_since(db: PgPool) {
     let [kept, again, dismissed] =
         [dead(&db, "away").await, dead(&db, "away").await, dead(&db, "away").await];
@@ -168,7 +168,7 @@ async fn action_touches_exactly_what_its_preview_listed_and_has_not_changed_sinc
     assert_eq!(newest["job_ids"], json!([kept]));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn request_that_cannot_be_answered_says_why_in_the_form_that_was_asked_for(db: PgPool) {
     let id = dead(&db, "away").await;
     for (request, reason) in [
@@ -198,7 +198,7 @@ async fn request_that_cannot_be_answered_says_why_in_the_form_that_was_asked_for
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn no_page_reads_finished_history(db: PgPool) {
     fill(&db, "news", "history", 30_000, "{}").await.unwrap();
     for statement in [

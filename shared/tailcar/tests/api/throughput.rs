@@ -16,7 +16,7 @@ async fn totals(db: &PgPool, destination: &str) -> (u64, u64) {
     })
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_or_overlap(db: PgPool) {
     for status in JobStatus::ALL {
         put_in_state(&db, &queued_job(&db).await, status).await;
@@ -37,7 +37,7 @@ async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_o
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     queued_job(&db).await;
     record(&db).await.unwrap();
@@ -50,7 +50,7 @@ async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     assert_eq!(totals(&db, "news").await, (1, 0));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) {
     fill(&db, "news", "history", 10_000, "{}").await.unwrap();
     let history = r#"update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '25 hours';

@@ -23,7 +23,7 @@ async fn problems_after(db: &PgPool, statements: &[&str]) -> Vec<String> {
     read(db, "/v1/pipeline").await["problems"].as_array().unwrap().iter().map(ToString::to_string).collect()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     for (statements, words) in [
         (&[OLD][..], "relay's schedule"),
@@ -47,7 +47,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     for statements in [
         &[RETRYING, FLOWING][..],

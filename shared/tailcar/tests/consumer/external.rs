@@ -26,7 +26,7 @@ impl ExternalHandler for Mailer {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn jobs_without_rows_are_completed_together_and_fail_alone(db: PgPool) {
     let jobs = enqueue(&db, &["sent", "bounces", "sent"]).await;
     let kit = HandlerKit::beside(db.clone(), Mailer);
@@ -47,7 +47,7 @@ const OBSTACLES: &str = "
     create trigger obstacle before update on job
         for each row when (new.status = 'SUCCEEDED') execute function obstacle()";
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_cannot_be_completed_keeps_its_message_and_its_neighbour_is_done(db: PgPool) {
     execute(&db, OBSTACLES).await;
     let engine = Engine::new(db.clone(), Inbox::default(), Mailer, Limits::default());

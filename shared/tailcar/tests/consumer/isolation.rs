@@ -42,7 +42,7 @@ fn posting(number: i32, tenant: i32, credit: i32) -> String {
     )
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_job(db: PgPool) {
     execute(&db, LEDGER).await;
 
@@ -54,7 +54,7 @@ async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_j
     assert_eq!(audit, ["1 1 pg_monitor", "3 3 pg_monitor"]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_without_a_tenant_inherits_none(db: PgPool) {
     execute(&db, LEDGER).await;
 
@@ -63,7 +63,7 @@ async fn job_without_a_tenant_inherits_none(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from ledger.audit where tenant is null").await, 1);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_without_local(db: PgPool) {
     create_effects(&db).await;
     execute(&db, "create schema service; alter table effect set schema service").await;
@@ -83,7 +83,7 @@ async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_with
     pool.close().await;
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn handler_gets_the_isolation_level_it_chose(db: PgPool) {
     for (level, name) in [
         (Isolation::ReadCommitted, "read committed"),
@@ -101,7 +101,7 @@ async fn handler_gets_the_isolation_level_it_chose(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_ends_its_transaction_is_dead_alone_and_its_neighbours_are_applied_once(db: PgPool) {
     create_effects(&db).await;
     let endings =
@@ -154,7 +154,7 @@ async fn results(
     (outcomes(db, &jobs).await, sqlx::query_scalar(rows).fetch_all(db).await.unwrap())
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn batches_of_1_10_and_100_leave_the_same_rows(db: PgPool) {
     execute(&db, LEDGER).await;
     for (seed, mode) in [(1, OWN), (2, OWN), (3, SHARED)] {

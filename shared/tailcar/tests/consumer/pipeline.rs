@@ -83,7 +83,7 @@ async fn until(db: &PgPool, query: &str) {
 const ALL_TRIED: &str = "select bool_and(status not in ('PENDING', 'CLAIMED')) from job";
 const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: PgPool) {
     execute(&db, "create table done (job_type text, tx bigint)").await;
     let mix = || vec![JobRequest::from(Alone), Shared.into(), Mail.into(), Flaky.into()];
@@ -103,7 +103,7 @@ async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: Pg
     );
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_of_an_unknown_type_or_destination_waits_an_hour_for_its_handler(db: PgPool) {
     execute(
         &db,
@@ -131,7 +131,7 @@ async fn job_of_an_unknown_type_or_destination_waits_an_hour_for_its_handler(db:
     deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from job")).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn follow_up_job_is_enqueued_under_any_search_path(db: PgPool) {
     add(&db, [Alone]).await;
     let follow_up = transaction_fn(async |tx: &mut PgConnection, _: &Job<Alone>| {
@@ -145,7 +145,7 @@ async fn follow_up_job_is_enqueued_under_any_search_path(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from job").await, 2);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
     static STARTED: Notify = Notify::const_new();
     static STOPPED: Notify = Notify::const_new();
@@ -166,7 +166,7 @@ async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
     assert_eq!(whole(&db, "select count(lease_token) from lane").await, 0);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
     tailcar::relay::lease::declare(&db, &["work".to_owned()]).await.unwrap();
     add(&db, [Mail]).await;
@@ -177,7 +177,7 @@ async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from outbox_event where status = 'NEW'").await, 1);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn deploy_ends_a_local_run_and_refuses_the_next(db: PgPool) {
     let deploy = async {
         runner::mark_deployed(&db).await.unwrap();
@@ -191,7 +191,7 @@ async fn deploy_ends_a_local_run_and_refuses_the_next(db: PgPool) {
     assert!(mailer().run_until(&db, ready(())).await.is_err());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn pipeline_that_cannot_work_says_why_before_it_starts(db: PgPool) {
     for (pipeline, words) in [
         (Pipeline::new(), "add a handler"),
@@ -215,7 +215,7 @@ async fn pipeline_that_cannot_work_says_why_before_it_starts(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn periodic_jobs_run_and_none_before_its_tick(db: PgPool) {
     let pipeline = mailer().every("CRON_TZ=Asia/Seoul * * * * * *", Mail);
 
@@ -244,7 +244,7 @@ async fn schedule_that_cannot_work_stops_the_start_with_its_place(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     let kit = testkit::HandlerKit::install(db, external_fn(async |_: &Job<Mail>| Ok(()))).await;
     let job = kit.add(Mail.run_at(std::time::SystemTime::now() + DAY)).await;
@@ -256,7 +256,7 @@ async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     kit.assert_succeeded(&job).await;
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn local_run_records_its_throughput(db: PgPool) {
     const RECORDED: &str = "select coalesce(sum((succeeded -> 'work')::int), 0) from tailcar_throughput";
     add(&db, [Mail, Mail]).await;

@@ -12,7 +12,7 @@ use testkit::jobs::{DESTINATION, state_of};
 
 use crate::script::Bench;
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
     create_logins(&db).await.unwrap();
     let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));

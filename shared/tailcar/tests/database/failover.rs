@@ -18,7 +18,7 @@ fn function_pool(db: &PgPool) -> PgPool {
     pool::lazy((*db.connect_options()).clone(), 1)
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
     let (admin, function) = (function_pool(&db), function_pool(&db));
     let alter = format!("alter database \"{}\"", db.connect_options().get_database().unwrap());
@@ -32,7 +32,7 @@ async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
     execute(&function, WRITE).await;
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
     let function = function_pool(&db);
     let first = texts(&function, BACKEND).await;

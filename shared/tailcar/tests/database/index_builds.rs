@@ -104,7 +104,7 @@ async fn build_that_was_killed_is_done_again(db: PgPool) {
     execute(&db, "select 'job_by_artifact'::regclass").await;
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
     let index = "select 'job_by_artifact'::regclass::oid::text";
     let before = texts(&db, index).await;

@@ -35,7 +35,7 @@ const STEPS: usize = 40;
 /// A seed whose cases reach every interesting place; [`Seen`] lists those.
 const SEED: u64 = 1;
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn store_moves_every_row_as_the_reference_says_whatever_the_interleaving(db: PgPool) {
     Real::prepare(&db).await;
     let handle = Handle::current();

@@ -27,7 +27,7 @@ async fn a_day_later(db: &PgPool) {
     sqlx::query(later).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPool) {
     announced(&db, "a").await;
     assert_eq!(reclaim(&db, Duration::from_hours(1), 10).await.unwrap(), 0, "it may still be written");
@@ -44,7 +44,7 @@ async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPoo
     assert_eq!(state(&db, "a").await, None);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn writer_that_comes_after_the_sweeper_is_told_to_begin_again(db: PgPool) {
     announced(&db, "a").await;
     reclaim(&db, NOW, 10).await.unwrap();
@@ -55,7 +55,7 @@ async fn writer_that_comes_after_the_sweeper_is_told_to_begin_again(db: PgPool) 
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn writer_that_fails_again_and_again_leaves_one_object(db: PgPool) {
     let sha256 = sha256_hex(b"content");
     let new = |key| NewArtifact { key, owner: "news", sha256: &sha256, size_bytes: 7 };
@@ -67,7 +67,7 @@ async fn writer_that_fails_again_and_again_leaves_one_object(db: PgPool) {
     assert_eq!(announce(&db, &new("d")).await.unwrap(), "d", "not the one that is being deleted");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn row_cannot_refer_to_a_key_that_is_pending(db: PgPool) {
     announced(&db, "a").await;
     let job = "insert into job (job_id, job_type, destination, max_attempts, payload, artifact_key, artifact_offset, artifact_length)
@@ -79,7 +79,7 @@ async fn row_cannot_refer_to_a_key_that_is_pending(db: PgPool) {
     sqlx::query(job).execute(&db).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn object_that_s3_refuses_to_delete_keeps_no_other_from_its_turn(db: PgPool) {
     announced(&db, "a").await;
     announced(&db, "b").await;
@@ -115,7 +115,7 @@ fn orders(lists: &[&[Step]]) -> Vec<Vec<Step>> {
     all
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn no_order_of_steps_deletes_what_is_needed_or_keeps_what_is_not(db: PgPool) {
     use Step::{Commit, Delete, Reclaim, Refer};
     let writers: [&[Step]; 2] = [&[Refer(0), Commit(0)], &[Refer(1), Commit(1)]];

@@ -74,7 +74,7 @@ async fn elsewhere(db: &PgPool) -> JobId {
     queued(db, &NewJob { destination: "price".to_owned(), ..new_job("elsewhere") }).await
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn every_kind_of_row_gets_its_answer_in_one_batch(db: PgPool) {
     let pending = queued_job(&db).await;
     let again = redriven(&db).await;
@@ -112,7 +112,7 @@ async fn every_kind_of_row_gets_its_answer_in_one_batch(db: PgPool) {
     assert!(Answer::ALL.iter().all(|answer| given.contains(answer)), "{given:?}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_whose_last_attempt_never_ended_says_so(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("endless") }).await;
     let _ = claimed(&db, &id).await;
@@ -125,7 +125,7 @@ async fn job_whose_last_attempt_never_ended_says_so(db: PgPool) {
 }
 
 /// If there are several reasons at once, the earlier answer is given.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let everything = NewJob {
@@ -159,7 +159,7 @@ async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     assert_eq!(answer(&db, &id, 0).await, Superseded);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_can_not_run_any_more_is_dead_for_its_reason(db: PgPool) {
     let kinds = [
         (stale(&db).await, "STALE"),
@@ -177,7 +177,7 @@ async fn job_that_can_not_run_any_more_is_dead_for_its_reason(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_that_may_wait_for_ever_costs_its_batch_nothing(db: PgPool) {
     let patient = queued(&db, &NewJob { max_age: Some(Duration::MAX), ..new_job("patient") }).await;
     let batch = [asked(&db, &patient).await, asked(&db, &queued_job(&db).await).await];
@@ -188,7 +188,7 @@ async fn job_that_may_wait_for_ever_costs_its_batch_nothing(db: PgPool) {
 }
 
 /// Writers in other languages can store numbers and nesting that `serde_json` refuses.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn payload_that_rust_can_not_read_costs_its_batch_nothing(db: PgPool) {
     let odd = queued_job(&db).await;
     let batch = [asked(&db, &odd).await, asked(&db, &queued_job(&db).await).await];
@@ -200,7 +200,7 @@ async fn payload_that_rust_can_not_read_costs_its_batch_nothing(db: PgPool) {
     assert!(answers.iter().all(|answered| answered.answer == Won), "{answers:?}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn answer_that_is_no_move_leaves_every_column_as_it_was(db: PgPool) {
     let kinds = [
         (elsewhere(&db).await, 0),
@@ -220,7 +220,7 @@ async fn answer_that_is_no_move_leaves_every_column_as_it_was(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn wait_is_the_time_until_the_lease_ends_or_the_job_is_due(db: PgPool) {
     let about = |answered: &Answered, seconds| {
         let wait = answered.wait.unwrap();
@@ -239,7 +239,7 @@ async fn wait_is_the_time_until_the_lease_ends_or_the_job_is_due(db: PgPool) {
     assert!(about(&answers[3], LEASE.as_secs()), "the duplicate waits for the winner: {:?}", answers[3]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn won_job_carries_what_its_handler_needs(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let new = NewJob {
@@ -259,7 +259,7 @@ async fn won_job_carries_what_its_handler_needs(db: PgPool) {
     assert_eq!(job.lease_until.signed_duration_since(job.enqueued_at).num_seconds(), 60);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn tried_job_is_claimed_alone_and_only_when_it_is_claimable(db: PgPool) {
     let claimable = [in_state(&db, JobStatus::Retry).await, lease_ended(&db).await, queued_job(&db).await];
     for id in claimable {
@@ -272,7 +272,7 @@ async fn tried_job_is_claimed_alone_and_only_when_it_is_claimable(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_job_of_a_batch_is_claimed_under_a_name_of_its_own(db: PgPool) {
     let batch = [asked(&db, &queued_job(&db).await).await, asked(&db, &queued_job(&db).await).await];
 
@@ -286,7 +286,7 @@ async fn each_job_of_a_batch_is_claimed_under_a_name_of_its_own(db: PgPool) {
 }
 
 /// Whatever another transaction does to the row, it is not committed, so the message is kept.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn row_that_is_locked_at_this_instant_is_held_whatever_the_snapshot_says(db: PgPool) {
     let finished = in_state(&db, JobStatus::Dead).await;
     let running = queued_job(&db).await;

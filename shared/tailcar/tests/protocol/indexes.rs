@@ -30,7 +30,7 @@ async fn unindexed(db: &PgPool) -> Vec<String> {
     sqlx::query_scalar(UNINDEXED).fetch_all(db).await.unwrap()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn every_foreign_key_has_an_index(db: PgPool) {
     assert_eq!(unindexed(&db).await, [""; 0]);
 
@@ -45,7 +45,7 @@ async fn every_foreign_key_has_an_index(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
     fill(&db, "news", "history", 5_000, "{}").await.unwrap();
     let pending = "insert into artifact (key, owner, sha256, size_bytes)
@@ -64,7 +64,7 @@ async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
     assert!((1..=20 * 5).contains(&buffers), "{buffers} buffers of jobs for 20 artifacts");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn claim_of_a_job_with_an_artifact_is_a_hot_update(db: PgPool) {
     const HOT: &str = "select pg_stat_get_xact_tuples_hot_updated('job'::regclass)";
     let job = asked(&db, &queued_job(&db).await).await;

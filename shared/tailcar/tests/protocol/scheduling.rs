@@ -41,7 +41,7 @@ async fn call(db: &PgPool, function: &str) -> String {
     select.fetch_one(db).await.unwrap_or_else(|error| error.to_string())
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     let due = tomorrow();
     remind(&db, "rust", due).await;
@@ -63,7 +63,7 @@ async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     assert_eq!(call(&db, "job_state('reminder', 'rust')").await, "scheduled");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPool) {
     remind(&db, "yesterday", Utc::now() - TimeDelta::days(1)).await;
     remind(&db, "long\0ago", DateTime::<Utc>::MIN_UTC).await;
@@ -79,7 +79,7 @@ async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPo
     assert!(call(&db, "enqueue_job('reminder', run_at => 'infinity')").await.contains("after the year 9999"));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db: PgPool) {
     remind(&db, "due", Utc::now()).await;
     let (mut connection, mut costs) = (db.acquire().await.unwrap(), Vec::new());
@@ -104,7 +104,7 @@ async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db:
     assert!(costs[1] < costs[0] + 100, "buffers: {costs:?}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_is_cancelled_exactly_if_it_is_unfinished_and_then_needs_nobody(db: PgPool) {
     let expected = [
         "(CANCELLED,queued)",
@@ -134,7 +134,7 @@ async fn job_is_cancelled_exactly_if_it_is_unfinished_and_then_needs_nobody(db: 
     );
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgPool) {
     let mut connection = db.acquire().await.unwrap();
     let id = Reminder.key("a").tenant("acme").enqueue(&mut connection).await.unwrap().id;
@@ -148,7 +148,7 @@ async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgP
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: PgPool) {
     remind(&db, "kept", tomorrow()).await;
     let mut tx = db.begin().await.unwrap();
@@ -166,7 +166,7 @@ async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: Pg
     assert_eq!(Reminder::state(&db, "kept").await.unwrap(), Some(JobState::Scheduled));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn of_a_cancel_and_a_completion_at_the_same_time_only_the_first_succeeds(db: PgPool) {
     for (cancel_is_first, end) in [(true, JobState::Cancelled), (false, JobState::Succeeded)] {
         sqlx::query("delete from job").execute(&db).await.unwrap();
@@ -191,7 +191,7 @@ async fn of_a_cancel_and_a_completion_at_the_same_time_only_the_first_succeeds(d
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_tick_gets_one_job_however_many_runs_overlap_and_none_again_once_it_is_removed(db: PgPool) {
     let mut periodic = PeriodicJobs::default();
     for _ in 0..2 {

@@ -50,7 +50,7 @@ async fn arrived(aws: &SdkConfig, queue_url: &str) -> usize {
     asked.send().await.unwrap().attributes.unwrap()[&name].parse().unwrap()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await;
@@ -67,7 +67,7 @@ async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(d
     assert_eq!(arrived(&aws, &queue_url).await, 111);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, 1_024).await;
@@ -79,7 +79,7 @@ async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
     assert_eq!((report.published, report.dead, report.batches), (3, 1, 1), "{report:?}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await.replace("relay-", "missing-");
@@ -92,7 +92,7 @@ async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
     assert!(reason.contains("QueueDoesNotExist") || reason.contains("NonExistentQueue"), "{reason}");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn endpoint_that_can_not_be_reached_is_the_lanes_trouble(db: PgPool) {
     // Bound but not listening: it refuses connections, and nobody else can have the port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();

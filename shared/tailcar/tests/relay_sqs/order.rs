@@ -69,7 +69,7 @@ async fn end_lease(db: &PgPool) {
     sqlx::query(end).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn each_key_arrives_whole_and_in_order_while_relays_fail_die_and_overlap(db: PgPool) {
     let aws = emulator().await;
     let sqs = tailcar::lambda::aws::sqs(&aws);

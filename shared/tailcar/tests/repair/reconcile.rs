@@ -24,7 +24,7 @@ async fn execute(db: &PgPool, statement: &'static str, job_id: &JobId) {
     sqlx::query(statement).bind(job_id.as_str()).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool) {
     for status in JobStatus::ALL {
         let job_id = job_in(&db, status.as_str(), status).await;
@@ -43,7 +43,7 @@ async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool
 }
 
 /// Only one timestamp is recent each time; all others are long ago.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: PgPool) {
     let job_id = job_in(&db, "quiet", JobStatus::Claimed).await;
     for recent in [
@@ -62,7 +62,7 @@ async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: Pg
     assert_eq!(requeued(&db).await, [job_id.to_string()]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPool) {
     let late = job_in(&db, "late", JobStatus::Retry).await;
     let held = job(&db, "held").await;
@@ -73,7 +73,7 @@ async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPo
     assert!(requeued(&db).await.is_empty());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requeued(db: PgPool) {
     let unsent = job(&db, "unsent").await;
     let redriven = job_in(&db, "redriven", JobStatus::Dead).await;
@@ -91,7 +91,7 @@ async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requ
     assert_eq!(statuses, ["PUBLISHED", "NEW"], "only the younger generation is requeued");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
     for name in 0..40 {
         job(&db, &name.to_string()).await;
@@ -107,7 +107,7 @@ async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
 }
 
 /// The second reconciler reads before the first commits, and continues after it.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool) {
     job(&db, "contended").await;
     pass(&db, 6 * MINUTE).await;
@@ -120,7 +120,7 @@ async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool
     assert!(requeued(&db).await.is_empty());
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn interval_doubles_with_each_wake_up_up_to_six_hours(db: PgPool) {
     let job_id = job(&db, "nobody comes").await;
     let mut intervals = Vec::new();
@@ -138,7 +138,7 @@ async fn interval_doubles_with_each_wake_up_up_to_six_hours(db: PgPool) {
     assert_eq!(read(&db, &job_id).await.requeue_count, 9);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     for name in 0..3 {
         job(&db, &name.to_string()).await;
@@ -153,7 +153,7 @@ async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     assert!((7..=10).contains(&most), "{most} wake-ups");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_one(db: PgPool) {
     let mut lost = Vec::new();
     for name in 0..5 {
@@ -195,7 +195,7 @@ async fn buffers_to_wake_ten(db: &PgPool) -> i64 {
 }
 
 /// However many jobs wait, a statement reads only its page.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
     testkit::outbox::fill(&db, "news", "waits", 20_000, "{}").await.unwrap();
     sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'")
@@ -211,7 +211,7 @@ async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
 }
 
 /// In an outage the statistics are still those of a healthy day, when no job was unfinished.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
     let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
     run("alter table job set (autovacuum_enabled = off)").await;

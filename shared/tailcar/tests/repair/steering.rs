@@ -15,7 +15,7 @@ async fn ask(db: &PgPool, mut request: Value) -> Value {
     answer(db, &request).await.unwrap()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn running_a_destination_now_takes_what_waits_after_a_failure_and_no_scheduled_job(db: PgPool) {
     let scheduled = job(&db, "scheduled").await;
     sqlx::query("update job set enqueued_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
@@ -39,7 +39,7 @@ async fn running_a_destination_now_takes_what_waits_after_a_failure_and_no_sched
     assert_eq!(woken(json!({ "state": "scheduled" })).await, json!([scheduled]));
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished_meanwhile(db: PgPool) {
     let (waits, finishes) = (job(&db, "waits").await, job(&db, "finishes").await);
     job_in(&db, "in another state", JobStatus::Retry).await;
@@ -55,7 +55,7 @@ async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished
     assert_eq!(whole(&db, "select count(*) from job where finished_at is null").await, 2);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
     let destination = "audit.fifo";
     let change = async |action| {
