@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 03279df1b9c84a7b
+      SchemaHash: ea2b4cdc3c1d4651
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName]

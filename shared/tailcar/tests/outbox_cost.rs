@@ -12,7 +12,10 @@ use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::outbox::{self, Bounds, Cursor, Event, Postponed};
-use tailcar::{JobType, NewJob, enqueue_one};
+use tailcar::repair::operator::order::{Order, Selection};
+use tailcar::repair::operator::redrive::redrive;
+use tailcar::{JobId, JobType, NewJob, enqueue_one};
+use testkit::number;
 use testkit::outbox::{buffers_in, buffers_of, fill};
 
 const BATCH: usize = 100;
@@ -55,7 +58,7 @@ async fn connection(db: &PgPool) -> PoolConnection<Postgres> {
     db.acquire().await.unwrap()
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn healthy_lane_reads_three_buffers_an_event_at_most_beside_history_and_a_broken_lane(db: PgPool) {
     bad_weather(&db).await;
     fill(&db, "news", "new", 1_000, "{}").await.unwrap();
@@ -70,7 +73,7 @@ async fn healthy_lane_reads_three_buffers_an_event_at_most_beside_history_and_a_
     }
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn lane_with_everything_in_back_off_reads_next_to_nothing(db: PgPool) {
     bad_weather(&db).await;
     let mut db = connection(&db).await;
@@ -84,7 +87,7 @@ async fn lane_with_everything_in_back_off_reads_next_to_nothing(db: PgPool) {
     assert!(buffers <= 10, "{buffers} buffers for nothing");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn read_behind_the_cursor_costs_the_same_while_an_old_snapshot_is_held(db: PgPool) {
     bad_weather(&db).await;
     let mut holder = db.begin().await.unwrap();
@@ -112,7 +115,7 @@ async fn read_behind_the_cursor_costs_the_same_while_an_old_snapshot_is_held(db:
     assert!(from_start > BUFFERS_MAX, "{from_start}: without the cursor the snapshot would be felt");
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn mark_reads_no_backlog_under_the_statistics_of_an_idle_outbox(db: PgPool) {
     bad_weather(&db).await;
     fill(&db, "news", "new", 20_000, "{}").await.unwrap();
@@ -128,7 +131,7 @@ async fn mark_reads_no_backlog_under_the_statistics_of_an_idle_outbox(db: PgPool
 }
 
 /// The session keeps the plans that it made while there were hardly any jobs.
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let new = |number| NewJob::new(&MAIL, MAIL.identity().integer("n", number), json!({}));
@@ -192,7 +195,7 @@ async fn cost<T>(db: &mut PgConnection, act: impl AsyncFnOnce(&mut PgConnection)
     (value, (buffers, scans))
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
     execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
@@ -204,7 +207,7 @@ async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
     assert_eq!(costly_statements(&mut relay, 500).await, [""; 0]);
 }
 
-#[sqlx::test(migrations = "../../migrations")]
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
     execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
@@ -220,4 +223,30 @@ async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
 
         assert_eq!(costly_statements(&mut relay, 20).await, [""; 0], "{statistics}");
     }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
+    execute(&db, "alter table job set (autovacuum_enabled = false)").await;
+    let mut relay = connection(&db).await;
+    let read = async |db: &mut PgConnection| {
+        let events = outbox::read_ordered(db, "a.fifo", "", BOUNDS).await.unwrap().events;
+        events.into_iter().map(|event| event.key)
+    };
+    publish(&mut relay, 100).await;
+    let refused = read(&mut relay).await.map(|key| Unsendable { key, reason: "R", error: "e".into() });
+    burial::bury(&mut *relay, &refused.collect::<Vec<_>>()).await.unwrap();
+    let dead: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
+    execute(&db, "vacuum analyze job").await;
+    fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
+    let selection = Selection::Ids(dead.into_iter().map(|id| JobId::try_from(id).unwrap()).collect());
+    let order = Order { selection, dry_run: false, who: "test".to_owned(), why: "test".to_owned() };
+    redrive(&db, &order, None).await.unwrap();
+    let keys: Vec<_> = read(&mut relay).await.collect();
+
+    let mark = async |db: &mut PgConnection| outbox::mark_published(db, &keys).await.unwrap();
+    let (_, buffers) = buffers_in(&mut relay, &["job"], mark).await.unwrap();
+
+    assert_eq!(number::whole(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 100);
+    assert!(buffers <= 30 * 100, "{buffers} buffers of jobs to mark 100 events");
 }
