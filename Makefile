@@ -8,7 +8,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: check
-check: ## Check format, lints, types, prepared statements, documentation, the template, and the build without Lambda
+check: ## Check format, lints, types, prepared statements, documentation, the template, the local stack, and the build without Lambda
 	cargo fmt --all --check
 	$(TOOL) prepare --check
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
@@ -19,9 +19,11 @@ check: ## Check format, lints, types, prepared statements, documentation, the te
 LONG_TESTS := _ends_in_the_ every_bar_arrives ten_times_the_symbols endless_ pages_cost:: whatever_the_interleaving \
 	slow_jobs:: guest:: restore:: shared_layout:: index_builds::
 
+# The tests mostly wait for PostgreSQL, so two cores are not busy with two of them.
+test test-own-schema: export RUST_TEST_THREADS ?= 4
+
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
-	$(TOOL) selftest
 	$(TOOL) run -- cargo test -- $(addprefix --skip ,$(LONG_TESTS))
 
 .PHONY: test-samples
@@ -146,7 +148,7 @@ BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-
 	$(foreach queue,tailcar graphile,enqueue-bulk/$(queue) finish-100/$(queue) finish-1000/$(queue))
 
 .PHONY: bench-short
-bench-short: ## Measure only what the speed goals compare, in about three minutes once built (ONLY="words" for others)
+bench-short: ## Measure only what the speed goals compare, in about two minutes once built (ONLY="words" for others)
 	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 .PHONY: bench-build
