@@ -109,14 +109,14 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     Default: ""
   # <<<
   AlarmEmail:
-    Description: "Who gets a mail when an alarm begins or ends; AWS asks them to confirm. Empty: nobody."
+    Description: "Who gets an email when an alarm fires or clears; AWS asks them to confirm. Empty: nobody."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 is enough for a thousand short jobs
+      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
       a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
@@ -124,7 +124,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     MaxValue: 1000
   Profile:
     Description: >-
-      standard: messages are sent within milliseconds. economy: within a minute, for 13 dollars a month less. local and manual
+      standard: messages are sent in a fraction of a second. economy: in about a minute, at less cost. local and manual
       are for tests: short times; with manual, collector and relay run only when invoked.
     Type: String
     Default: standard
@@ -1642,4 +1642,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: 907ac7516e939d18
+# Digest: cb92e066f75dae56

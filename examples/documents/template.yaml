@@ -112,14 +112,14 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     NoEcho: true
   # <<<
   AlarmEmail:
-    Description: "Who gets a mail when an alarm begins or ends; AWS asks them to confirm. Empty: nobody."
+    Description: "Who gets an email when an alarm fires or clears; AWS asks them to confirm. Empty: nobody."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 is enough for a thousand short jobs
+      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
       a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
@@ -127,7 +127,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     MaxValue: 1000
   Profile:
     Description: >-
-      standard: messages are sent within milliseconds. economy: within a minute, for 13 dollars a month less. local and manual
+      standard: messages are sent in a fraction of a second. economy: in about a minute, at less cost. local and manual
       are for tests: short times; with manual, the relay runs only when invoked.
     Type: String
     Default: standard
@@ -1191,4 +1191,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":20}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: ab54574c9542373e
+# Digest: 219f3eb11d15daa3

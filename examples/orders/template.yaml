@@ -95,14 +95,14 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "Who gets a mail when an alarm begins or ends; AWS asks them to confirm. Empty: nobody."
+    Description: "Who gets an email when an alarm fires or clears; AWS asks them to confirm. Empty: nobody."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 is enough for a thousand short jobs
+      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
       a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
@@ -110,7 +110,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     MaxValue: 1000
   Profile:
     Description: >-
-      standard: messages are sent within milliseconds. economy: within a minute, for 13 dollars a month less. local and manual
+      standard: messages are sent in a fraction of a second. economy: in about a minute, at less cost. local and manual
       are for tests: short times; with manual, the relay runs only when invoked.
     Type: String
     Default: standard
@@ -1190,4 +1190,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":20},"webhooks":{"max_receives":20}},"event_queues":[],"artifacts":false}
-# Digest: 2197071626626c19
+# Digest: 8feccdf64a875b40

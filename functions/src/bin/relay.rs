@@ -1,6 +1,6 @@
 //! Relay: sends the outbox's events to their queues, each destination independently.
 //!
-//! Invoked every minute and runs a little longer, so that a new event reaches its queue within milliseconds.
+//! Invoked every minute and runs a little longer, so that a new event need not wait for the next invocation.
 //! Ignores its input and returns what it did for each destination.
 
 use intraday::job_types;
