@@ -93,9 +93,17 @@ pub async fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
-            eprintln!("tailcar: {}", table::plain(&Chain(error.as_ref()).to_string()));
+            eprintln!("tailcar: {}", table::plain(without_server_line(&Chain(error.as_ref()).to_string())));
             ExitCode::from(2)
         }
+    }
+}
+
+/// sqlx ends a database's error with a line of the server's C source, which reads like one of the user's.
+fn without_server_line(error: &str) -> &str {
+    match error.rsplit_once(" at line ") {
+        Some((text, line)) if text.contains("returned from database") && line.parse::<u32>().is_ok() => text,
+        _ => error,
     }
 }
 

@@ -115,6 +115,17 @@ async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: Pg
     assert_says(tailcar(&url, &format!("redrive {cause} --why fixed --yes")), 0, job.as_str());
 }
 
+#[sqlx::test(migrations = false)]
+async fn error_of_the_database_ends_with_its_message(db: PgPool) {
+    testkit::pools::empty(&db).await;
+    sqlx::raw_sql("create schema tailcar_outbox; create table tailcar_outbox.job_failure ()")
+        .execute(&db)
+        .await
+        .unwrap();
+
+    assert_says(tailcar(db.connect_options().to_url_lossy().as_str(), "migrate"), 2, "already exists\n");
+}
+
 #[test]
 fn reader_that_has_left_is_no_error() {
     assert_says(tailcar("", "completions bash"), 0, "run-now");

@@ -21,10 +21,11 @@ begin
        and not exists (select from pg_dist_partition where logicalrelid = to_regclass('tailcar_outbox.tailcar_fence')) then
         raise exception 'this Citus worker lacks the fence''s table; migrate the coordinator first, then this node';
     end if;
+    -- An older migrator has them all copied; a refused attempt to distribute a table leaves those of its triggers.
     if exists (select from pg_proc
-                where proname = 'tailcar_insert_jobs'
+                where proname in ('tailcar_insert_jobs', 'tailcar_keep_failure', 'tailcar_finish_event')
                   and not exists (select from pg_class where relnamespace = pronamespace and relname = 'job')) then
-        raise exception 'Citus has copied the functions of an older outbox to this worker; set citus.enable_ddl_propagation '
-                        'to off here, drop each function whose name begins with tailcar_, and migrate';
+        raise exception 'Citus has copied functions of another outbox to this worker; set citus.enable_ddl_propagation to off '
+                        'here, drop each function whose name begins with tailcar_ except tailcar_force_two_phase, and migrate';
     end if;
 end;

@@ -123,3 +123,28 @@ async fn citus_cannot_take_over_the_jobs_and_other_tables_are_refused_until_they
     migrate(db).await.unwrap();
     require(db).await.unwrap();
 }
+
+#[tokio::test]
+#[ignore = "needs Citus"]
+async fn worker_with_what_a_refused_distribution_left_names_a_remedy_that_works() {
+    let remedy = r"
+        do $$ declare copied regprocedure; begin
+            set local citus.enable_ddl_propagation = off;
+            for copied in select oid from pg_proc where proname like 'tailcar\_%' and proname <> 'tailcar_force_two_phase' loop
+                execute format('drop function %s', copied);
+            end loop;
+        end $$";
+    for table in ["job", "outbox_event"] {
+        let cluster = Cluster::start().await;
+        let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
+        migrate(coordinator).await.unwrap();
+        refusal(coordinator, &format!("select create_reference_table('tailcar_outbox.{table}')")).await;
+
+        let refused = format!("{:?}", migrate(worker).await.unwrap_err());
+
+        assert!(refused.contains("drop each function"), "{table}: {refused}");
+        execute(worker, remedy).await;
+        migrate(worker).await.unwrap();
+        require(worker).await.unwrap();
+    }
+}
