@@ -20,7 +20,7 @@ LONG_TESTS := _ends_in_the_ every_bar_arrives ten_times_the_symbols endless_ pag
 	slow_jobs:: guest:: restore:: shared_layout:: index_builds::
 
 # The tests mostly wait for PostgreSQL, so two cores are not busy with two of them.
-test test-own-schema: export RUST_TEST_THREADS ?= 4
+test: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
