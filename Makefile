@@ -19,7 +19,7 @@ check: ## Check format, lints, types, prepared statements, documentation, the te
 LONG_TESTS := _ends_in_the_ every_bar_arrives ten_times_the_symbols endless_ pages_cost:: whatever_the_interleaving \
 	slow_jobs:: guest:: restore:: shared_layout:: index_builds::
 
-# The tests mostly wait for PostgreSQL, so two cores are not busy with two of them.
+# Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
 test: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
