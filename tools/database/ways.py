@@ -19,6 +19,7 @@ NEEDS_A_SESSION = ["--skip", "migrations::", "--skip", "set_without_local"]
 # Their own SQL names the shared layout's record, roles or schema, or a table of the market.
 SHARED_LAYOUT_ONLY = [
     "migrations::",
+    "roles::",
     "smoke_jobs_succeed",
     "writer_needs_no_right_but",
     "every_foreign_key_has_an_index",
@@ -71,7 +72,7 @@ def own_schema(*options: str) -> int:
         migrations.record(server, "template1")
         sql.execute(server, "alter role all set search_path = public, tailcar_outbox")
         skipped = [f"--skip={name}" for name in SHARED_LAYOUT_ONLY]
-        return subprocess.call([*suite.command(without=["database", "roles"]), "--", *skipped, *options], env=environment)
+        return subprocess.call([*suite.command(without=["database"]), "--", *skipped, *options], env=environment)
 
 
 def server() -> int:

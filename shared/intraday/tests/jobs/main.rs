@@ -1,5 +1,5 @@
 //! The pipeline's jobs, run by the consumer engine on PostgreSQL. The rows must match the input whatever the
-//! order and number of runs, and whatever is corrected meanwhile.
+//! order and number of runs, and whatever is corrected meanwhile. Also the inputs that need a server or real data.
 
 #![allow(clippy::unwrap_used, reason = "a fixture that fails is a failed test")]
 
@@ -14,3 +14,5 @@ mod pages_cost;
 mod pipeline;
 mod price;
 mod probe;
+mod s3_source;
+mod samples;

@@ -115,7 +115,7 @@ fn known(code: &str) -> Option<Blame> {
 mod tests {
     use super::*;
 
-    /// The names in the body of a response. `tests/relay_sqs/wire.rs` sends those of the header through the SDK.
+    /// The names in the body of a response. `tests/relay/sqs/wire.rs` sends those of the header through the SDK.
     #[test]
     fn every_code_of_the_api_is_classified_by_itself() {
         for code in [

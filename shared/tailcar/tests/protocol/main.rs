@@ -13,6 +13,7 @@ mod migrations;
 mod other_transitions;
 mod publishing;
 mod rivals;
+mod roles;
 mod scheduling;
 mod schema;
 mod short_cuts;

@@ -6,6 +6,8 @@
 mod by_hand;
 mod dead_letter;
 mod fixtures;
+mod functions;
+mod gauges;
 mod janitor;
 mod operator;
 mod quarantine;

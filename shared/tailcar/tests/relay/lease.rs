@@ -1,7 +1,5 @@
 //! What a relay may no longer do after it has lost a lane, or while the lane is still in trouble.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 

@@ -1,7 +1,5 @@
 //! The audit with rows written by the real statements, and with rows that no correct program leaves behind.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::time::Duration;
 
 use audit::{Balance, absent, balance, digests, published, windows};

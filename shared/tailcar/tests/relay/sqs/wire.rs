@@ -10,7 +10,7 @@ use tailcar::relay::{Ending, LaneReport};
 use testkit::outbox::fill;
 use testkit::wire::{Response, serve};
 
-use crate::{NEWS, drain};
+use super::{NEWS, drain};
 
 /// Status, shape and code of each error of `SendMessageBatch` that no event can cause.
 const MODELLED: [(u16, &str, &str); 16] = [

@@ -1,7 +1,5 @@
 //! Moves of outbox events against a real PostgreSQL: each guard, and what a dead event does to its job.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use std::time::Duration;
 
 use sqlx::PgPool;

@@ -3,8 +3,6 @@
 //! The relay's benchmark has the same assertions at full size (10,000,000 published, 1,000,000 in back-off).
 //! PostgreSQL itself counts, for the same statements that the relay runs.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use std::time::Duration;
 
 use serde_json::json;

@@ -1,8 +1,6 @@
 //! What each role may not do. That a role may run its own statements is tested by the fault scenarios, in
 //! which the real functions log in with these roles.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use sqlx::postgres::PgPoolOptions;
 use sqlx::{PgPool, Row};
 use tailcar::database::roles::{ROLES, create_logins, login};

@@ -1,5 +1,4 @@
 //! The repairing functions, called as in Lambda: an event in, a response out.
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue stops here")]
 
 mod dead_letter;
 mod monitor;

@@ -4,7 +4,7 @@ use serde_json::json;
 use sqlx::PgPool;
 use tailcar::repair::operator::{Error, answer};
 
-use crate::{execute, job, status};
+use super::{execute, job, status};
 
 const BURY: &str =
     "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now() where job_id = $1";

@@ -11,7 +11,7 @@ use tailcar::consumer::{Queue, VisibilityChange};
 use tailcar::job::Message;
 use tailcar::repair::dead_letter::{DeadLetter, Error};
 
-use crate::{execute, job, status};
+use super::{execute, job, status};
 
 const QUEUE_ARN: &str = "arn:aws:sqs:eu-central-1:000000000000:news-dlq";
 

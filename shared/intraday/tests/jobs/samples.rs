@@ -3,8 +3,6 @@
 //! `TAILCAR_SAMPLES` names the folder that has them; `make test-samples` sets it. They are
 //! not part of the project: `src/records/tests.rs` has documents of the same shapes.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::path::{Path, PathBuf};
 
 use intraday::config::location::BUNDLED;

@@ -1,7 +1,5 @@
 //! The recount with rows written by hand, as if applied once and as if applied twice.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use audit::{Miscounted, implied_jobs, miscounted, triggers};
 use intraday::price::triggers::{Direction, Rule};
 use sqlx::PgPool;

@@ -15,7 +15,7 @@ use tailcar::relay::sqs::SqsSender;
 use tailcar::relay::{Relay, Settings};
 use tokio::sync::Notify;
 
-use crate::emulator;
+use super::emulator;
 
 const KEYS: i32 = 100;
 const QUEUE: &str = "order.fifo";

@@ -2,8 +2,6 @@
 //!
 //! `make test` starts an emulator.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod order;
 mod wire;
 

@@ -1,7 +1,5 @@
 //! Lanes against a real PostgreSQL: who may take one, and what a holder can still do after losing it.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use std::time::Duration;
 
 use sqlx::PgPool;

@@ -8,7 +8,7 @@ use sqlx::PgPool;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::repair::reconciler::{self, Pace};
 
-use crate::{execute, job};
+use super::{execute, job};
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_they_did(db: PgPool) {

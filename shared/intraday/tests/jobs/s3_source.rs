@@ -1,7 +1,5 @@
 //! An S3 prefix as a source, read with the SDK from an emulator.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use sqlx::PgPool;
 use tailcar::monitor::Gauges;
 
-use crate::{execute, job};
+use super::{execute, job};
 
 async fn jobs_of_unknown_destinations(db: &PgPool) -> Value {
     let gauges = Gauges::read(db, vec!["news".to_owned()], BTreeMap::new()).await.unwrap();

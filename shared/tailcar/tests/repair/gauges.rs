@@ -1,7 +1,5 @@
 //! What the gauges count, and that history costs them nothing. Measured in buffers, never in time.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::monitor::gauges::{self, COUNT_MAX, Dead};
