@@ -20,7 +20,10 @@ const TRIES_MAX: u32 = 3;
 
 /// For clients that need other limits or credentials than [`load`] sets.
 pub fn defaults() -> ConfigLoader {
-    aws_config::defaults(BehaviorVersion::latest()).http_client(http::for_aws())
+    // Not `latest`: users build with newer SDKs than the tests do, whose retries and timeouts may differ.
+    #[allow(deprecated, reason = "the SDK deprecates each version as soon as there is another")]
+    let behavior = BehaviorVersion::v2026_01_12();
+    aws_config::defaults(behavior).http_client(http::for_aws())
 }
 
 /// The configuration of all clients, from the environment. `AWS_ENDPOINT_URL` selects a local stack.
