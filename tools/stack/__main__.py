@@ -18,7 +18,7 @@ Usage: python3 -m tools.stack COMMAND
   with-temporal COMMAND …  run a command with a Temporal server, whose address is in TEMPORAL_ADDRESS
   experiment               show what the outbox is for, with processes that die at the wrong moment
   demo [ARGUMENT …]        replay a session on a separate stack; `demo --help` explains the arguments
-  prepare [--check]        update .sqlx/ from a real database; with --check only compare it, and lint
+  prepare [--check]        update schema/ and .sqlx/ from a real database; with --check only compare them, and lint
   new-template PIPELINE DESTINATION …
                            print a template for functions made with tailcar::serve; for a Pipeline use `tailcar init`
   walk PAGE …              run all commands of a documentation page in a copy of the project

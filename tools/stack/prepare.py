@@ -15,7 +15,7 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import migrations, postgres, sql
+from . import migrations, postgres, schema, sql
 from .paths import PROJECT
 from .say import Failed, say, step
 
@@ -33,8 +33,10 @@ CLIPPY = ["cargo", "clippy", "--workspace", "--all-targets", "--quiet", "--", "-
 
 
 def rewrite(server):
-    """Updates `.sqlx/` and the digest in template.yaml."""
+    """Updates `schema/`, `.sqlx/` and the digest in template.yaml."""
     migrations.write()
+    with _migrated(server) as databases:
+        schema.write(schema.describe(server, **databases))
     with _described(server, CHECK) as fresh:
         for name, folder in COMMITTED.items():
             shutil.rmtree(folder, ignore_errors=True)
@@ -43,7 +45,9 @@ def rewrite(server):
 
 
 def check(server):
-    """Fails if `.sqlx/` is out of date. Runs clippy in the same build."""
+    """Fails if `schema/` or `.sqlx/` is out of date. Runs clippy in the same build."""
+    with _migrated(server) as databases:
+        schema.check(schema.describe(server, **databases))
     with _described(server, CLIPPY) as fresh:
         old, new = (
             {(name, file.name): file.read_text() for name, folder in folders.items() for file in folder.glob("*.json")}
@@ -55,33 +59,39 @@ def check(server):
 
 
 @contextmanager
-def _described(server, build):
-    """Yields a folder with the description of every statement, written by running `build` with a migrated database."""
-    databases = shared, own = f"prepare_{os.getpid()}", f"prepare_own_{os.getpid()}"
+def _migrated(server):
+    """Yields the names of two new databases: `shared` has the market's layout, `own` only the outbox."""
+    databases = {"shared": f"prepare_{os.getpid()}", "own": f"prepare_own_{os.getpid()}"}
     try:
-        for database, apply in zip(databases, (migrations.apply, migrations.apply_base)):
+        for database, apply in zip(databases.values(), (migrations.apply, migrations.apply_base)):
             sql.execute(server, f"create database {database}")
             apply(server, database)
-        with tempfile.TemporaryDirectory(prefix="tailcar-sqlx-") as folder:
-            for name in COMMITTED:
-                Path(folder, name).mkdir()
-            wrapper = Path(folder, "rustc-wrapper")
-            wrapper.write_text(WRAPPER)
-            wrapper.chmod(0o755)
-            live = {
-                "SQLX_OFFLINE": "false",
-                "SQLX_OFFLINE_DIR": f"{folder}/workspace",
-                "DATABASE_URL": postgres.url(server, shared),
-                "OWN_SCHEMA_URL": postgres.url(server, own),
-                "RUSTC_WRAPPER": str(wrapper),
-            }
-            with step(f"{' '.join(build[:2])} against a database"), _looking_changed(_sources()):
-                if subprocess.call(build, cwd=PROJECT, env={**os.environ, **live}) != 0:
-                    raise Failed(f"`{' '.join(build)}` failed, see above")
-            yield Path(folder)
+        yield databases
     finally:
-        for database in databases:
+        for database in databases.values():
             sql.execute(server, f"drop database if exists {database} with (force)")
+
+
+@contextmanager
+def _described(server, build):
+    """Yields a folder with the description of every statement, written by running `build` with a migrated database."""
+    with _migrated(server) as databases, tempfile.TemporaryDirectory(prefix="tailcar-sqlx-") as folder:
+        for name in COMMITTED:
+            Path(folder, name).mkdir()
+        wrapper = Path(folder, "rustc-wrapper")
+        wrapper.write_text(WRAPPER)
+        wrapper.chmod(0o755)
+        live = {
+            "SQLX_OFFLINE": "false",
+            "SQLX_OFFLINE_DIR": f"{folder}/workspace",
+            "DATABASE_URL": postgres.url(server, databases["shared"]),
+            "OWN_SCHEMA_URL": postgres.url(server, databases["own"]),
+            "RUSTC_WRAPPER": str(wrapper),
+        }
+        with step(f"{' '.join(build[:2])} against a database"), _looking_changed(_sources()):
+            if subprocess.call(build, cwd=PROJECT, env={**os.environ, **live}) != 0:
+                raise Failed(f"`{' '.join(build)}` failed, see above")
+        yield Path(folder)
 
 
 def _sources():

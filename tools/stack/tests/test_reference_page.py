@@ -14,12 +14,12 @@ DEFINED_BY_AWS = {"AWS_ENDPOINT_URL", "AWS_LAMBDA_RUNTIME_API"}
 LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
-    "the searchable part of a key": ("migrations", r"left\(coalesce\(key, identity ->> 'key'\), "),
+    "the searchable part of a key": ("schema", r"left\(coalesce\(key, identity ->> 'key'\), "),
     "a stored error": (f"{BASE}/job", "ERROR_TEXT_MAX"),
-    "an integration event": ("migrations", "when bytes > "),
-    "its attributes": ("migrations", "when count > "),
-    "its ordering key": ("migrations", r"octet_length\(ordering_key\) not between 1 and "),
-    "its id": ("migrations", r"octet_length\(id\) not between 1 and "),
+    "an integration event": ("schema", "when bytes > "),
+    "its attributes": ("schema", "when count > "),
+    "its ordering key": ("schema", r"octet_length\(ordering_key\) not between 1 and "),
+    "its id": ("schema", r"octet_length\(id\) not between 1 and "),
     "destinations in a stack": (CLI, "DESTINATIONS_MAX"),
     "a destination's name": (CLI, "DESTINATION_MAX"),
     "jobs in one operator action": (f"{BASE}/repair/operator", "JOBS_MAX"),
@@ -75,7 +75,7 @@ class ReferencePage(unittest.TestCase):
         written = strings(code(BASE, MARKET), after=r"permanent\(") | strings(code(f"{BASE}/consumer/failure.rs"))
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
         written |= strings(code(f"{BASE}/relay/classify.rs"), after="&str =")
-        written |= set(re.findall(f"dead_reason = '({WORD})'", code(BASE, "migrations")))
+        written |= set(re.findall(f"dead_reason = '({WORD})'", code(BASE, "schema")))
         self.assertEqual(documented("Dead reasons"), written)
 
     def test_quarantine_reasons_are_those_that_are_written(self):
@@ -89,7 +89,7 @@ class ReferencePage(unittest.TestCase):
             with self.subTest(name):
                 place, before = LIMITS[name]
                 before = rf"const {before}: \w+ = " if before.isupper() else before
-                product = re.findall(rf"{before}([\d_ *]+)", code(place))[-1]  # a later migration replaces an earlier one
+                product = re.findall(rf"{before}([\d_ *]+)", code(place))[-1]
                 number, unit = re.match(r"(\d+) ?(KiB|MiB)?", text.replace(",", "")).groups()
                 stated = int(number) * {None: 1, "KiB": 2**10, "MiB": 2**20}[unit]
                 self.assertEqual(stated, math.prod(map(int, product.split("*"))))

@@ -1,0 +1,36 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- One text of one news item, as collected; inserted in the transaction that enqueues its job.
+CREATE TABLE news_revision (
+    -- Feed-independent: the same item in two feeds is one item.
+    item_id text NOT NULL,
+    -- Digest of the text. An edit by the publisher is a new revision.
+    revision text NOT NULL,
+    dataset text COLLATE "C" NOT NULL,
+    feed text NOT NULL,
+    title text NOT NULL,
+    link text,
+    -- From the feed; if it has none, the time of collection.
+    published_at timestamp with time zone NOT NULL,
+    -- The object with the text, from artifact_offset on. One run of the collector writes all its new texts into one
+    -- object.
+    artifact_key text COLLATE "C" NOT NULL,
+    artifact_offset bigint NOT NULL,
+    artifact_length bigint NOT NULL,
+    artifact_state text COLLATE "C" GENERATED ALWAYS AS ('REFERENCED'::text) STORED,
+    sequence bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+    collected_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+    -- The IAM user or role that sent it to the inbox. Null if it was collected, or if an earlier release wrote the row.
+    sender text,
+    CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
+    CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
+    CONSTRAINT news_revision_artifact_part_in_range CHECK (artifact_offset >= 0 AND artifact_length > 0),
+    CONSTRAINT news_revision_is_hex CHECK (octet_length(revision) = 64 AND revision !~ '[^0-9a-f]'::text),
+    CONSTRAINT news_revision_item_is_hex CHECK (octet_length(item_id) = 64 AND item_id !~ '[^0-9a-f]'::text)
+);
+
+CREATE INDEX news_revision_by_artifact ON news_revision USING btree (artifact_key);
+
+CREATE INDEX news_revision_by_publication ON news_revision USING btree (published_at);
+
+CREATE INDEX news_revision_by_text ON news_revision USING btree (revision);

@@ -1,0 +1,12 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- A passage of one revision, short enough to be read by itself.
+CREATE TABLE news_segment (
+    item_id text NOT NULL,
+    revision text NOT NULL,
+    segment_index integer NOT NULL,
+    body text NOT NULL,
+    CONSTRAINT news_segment_pkey PRIMARY KEY (item_id, revision, segment_index),
+    CONSTRAINT news_segment_revision_fkey FOREIGN KEY (item_id, revision) REFERENCES news_revision(item_id, revision),
+    CONSTRAINT news_segment_index_not_negative CHECK (segment_index >= 0)
+);

@@ -1,0 +1,28 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The canonical bars of the window's current generation, with the digits exactly as in the source.
+CREATE TABLE price_bar (
+    dataset text COLLATE "C" NOT NULL,
+    symbol text COLLATE "C" NOT NULL,
+    window_start timestamp with time zone NOT NULL,
+    open numeric NOT NULL,
+    high numeric NOT NULL,
+    low numeric NOT NULL,
+    close numeric NOT NULL,
+    volume numeric NOT NULL,
+    -- How often its values have changed.
+    corrections smallint NOT NULL DEFAULT 0,
+    -- The position of its source in the configuration, from 0; null if unknown.
+    source_rank smallint,
+    -- The source gave no volume, as for an index or a currency pair. The volume is then 0.
+    volume_missing boolean NOT NULL DEFAULT false,
+    -- A backfill added it to a window that is not backfilled itself. Triggers ignore it, as they do backfilled windows.
+    from_backfill boolean NOT NULL DEFAULT false,
+    CONSTRAINT price_bar_pkey PRIMARY KEY (dataset, window_start, symbol),
+    CONSTRAINT price_bar_window_fkey FOREIGN KEY (dataset, window_start) REFERENCES collection_window(dataset, window_start),
+    CONSTRAINT price_bar_high_is_highest CHECK (high >= open AND high >= close),
+    CONSTRAINT price_bar_low_is_lowest CHECK (low <= open AND low <= close),
+    CONSTRAINT price_bar_prices_positive CHECK (low > 0::numeric),
+    CONSTRAINT price_bar_symbol_not_empty CHECK (symbol <> ''::text),
+    CONSTRAINT price_bar_volume_not_negative CHECK (volume >= 0::numeric)
+);

@@ -1,0 +1,12 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The closes that a checkpoint has seen, by symbol. They tell which symbols a correction changed.
+CREATE TABLE price_checkpoint_window (
+    dataset text COLLATE "C" NOT NULL,
+    session_date date NOT NULL,
+    window_start timestamp with time zone NOT NULL,
+    generation integer NOT NULL,
+    closes json NOT NULL,
+    CONSTRAINT price_checkpoint_window_pkey PRIMARY KEY (dataset, session_date, window_start),
+    CONSTRAINT price_checkpoint_window_fkey FOREIGN KEY (dataset, session_date) REFERENCES price_checkpoint(dataset, session_date) ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED
+);

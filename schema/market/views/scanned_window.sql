@@ -1,0 +1,17 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The windows that triggers are computed from: those with a bar that no backfill stored.
+CREATE VIEW scanned_window AS
+select dataset, window_start, session_date, generation, bar_count
+  from collection_window as win
+ where bar_count > 0
+   and not backfilled
+   and not exists (select
+                     from backfilled_window as filled
+                    where (filled.dataset, filled.window_start) = (win.dataset, win.window_start)
+                      and not exists (select
+                                        from price_bar as bar
+                                       where (bar.dataset, bar.window_start) = (filled.dataset, filled.window_start)
+                                         and not from_backfill
+                                      offset 0)
+                   offset 0);

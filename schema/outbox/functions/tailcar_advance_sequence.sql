@@ -1,0 +1,27 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Raises the sequence of events to the microseconds since 1970 if it is more than a second behind. Never lowers it.
+CREATE FUNCTION tailcar_advance_sequence()
+ RETURNS void
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    clock  constant bigint := extract(epoch from clock_timestamp()) * 1000000;
+    -- The gap keeps the lock rare, and concurrent inserts cannot close it between the second check and setval.
+    lowest constant bigint := clock - 1000000;
+begin
+    if (select last_value from outbox_event_sequence_seq) >= lowest then
+        return;
+    end if;
+    begin
+        -- Without the lock, the slower of two callers could set the sequence back.
+        perform pg_advisory_xact_lock(hashtext('tailcar_advance_sequence'), 0);
+        perform setval('outbox_event_sequence_seq', clock) from outbox_event_sequence_seq where last_value < lowest;
+        -- Rolling this block back releases the lock before the caller commits. It does not undo setval.
+        raise sqlstate 'TC001';
+    exception
+        when sqlstate 'TC001' then null;
+    end;
+end
+$function$;

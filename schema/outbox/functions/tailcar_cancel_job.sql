@@ -1,0 +1,39 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Cancels a job in the caller's transaction; a running one loses its claim. The outcome is CANCELLED, FINISHED or
+-- UNKNOWN, and comes with the state that the job was in.
+CREATE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
+ RETURNS record
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    -- The job that stands for a redriven integration event cannot stop the relay from sending that.
+    select tailcar_state(status, tailcar_due_at(enqueued_at), dead_reason, dismissed_at) into was
+      from job
+     where job.job_id = $1 and job_type <> 'tailcar-event'
+       for no key update;
+    if not found then
+        outcome := 'UNKNOWN';
+        return;
+    end if;
+    update job
+       set status       = 'DEAD',
+           dead_reason  = 'CANCELLED',
+           last_error   = case status when 'CLAIMED' then 'cancelled while it ran' else last_error end,
+           claimed_by   = null,
+           lease_until  = null,
+           finished_at  = clock_timestamp(),
+           dismissed_at = clock_timestamp()
+     where job.job_id = $1
+       and status not in ('SUCCEEDED', 'DEAD');
+    outcome := case when found then 'CANCELLED' else 'FINISHED' end;
+end
+$function$;
+
+-- Cancels the job with this type and key.
+CREATE FUNCTION tailcar_cancel_job(job_type text, key text, OUT outcome text, OUT was text)
+ RETURNS record
+ LANGUAGE sql
+    return tailcar_cancel_job(tailcar_job_id(job_type, pg_catalog.json_build_object('key', key)));

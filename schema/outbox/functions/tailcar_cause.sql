@@ -1,0 +1,13 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The same for all jobs that died of the same cause: their errors differ only in numbers and ids.
+CREATE FUNCTION tailcar_cause(destination text, dead_reason text, error text)
+ RETURNS text
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+AS $function$
+    select to_hex(hashtextextended(substr(
+               coalesce(' ' || destination, '') || coalesce(' ' || dead_reason, '')
+               || coalesce(' ' || regexp_replace(left(error, 500), '[0-9A-Fa-f]{8,}(?:-[0-9A-Fa-f]{4,})*|[0-9]+', '#', 'g'), ''),
+               2), 0))
+$function$;

@@ -1,0 +1,40 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Claims those of the jobs that have never run and that nothing holds back. shared/tailcar/src/consumer/claim.sql
+-- judges all others.
+CREATE FUNCTION tailcar_claim_new(queue text, job_ids text[], lease interval)
+ RETURNS SETOF job
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    return query
+    update job
+       set status        = 'CLAIMED',
+           attempt_count = 1,
+           claimed_by    = gen_random_uuid(),
+           lease_until   = now() + lease
+     -- The lock keeps each row in its place. One that has moved since this statement began is left out.
+     where ctid = any(array(
+           select ctid
+             from job
+            where job_id = any(job_ids)
+              and destination = queue
+              and status = 'PENDING'
+              and redrive_generation = 0
+              and attempt_count = 0
+              and blocked_count <= 1
+              and max_attempts > 1
+              and next_attempt_at <= now()
+              and (max_age is null or enqueued_at + max_age > now())
+              and (dataset is null
+                   or ((select generation
+                          from collection_window
+                         where (dataset, window_start) = (job.dataset, job.window_start)) > window_generation) is not true)
+              and not exists (select from lane where destination = queue and paused_until > now())
+              for no key update skip locked))
+    returning *;
+end
+$function$;

@@ -1,0 +1,38 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Makes jobs SUCCEEDED that these claims still hold, and returns their holders. The next pause of their destination is
+-- short again.
+CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[])
+ RETURNS uuid[]
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    done uuid[];
+begin
+    with recovered as (
+        update lane
+           set pause_count  = (paused_until > now())::integer,
+               paused_until = case when paused_until > now() then paused_until end
+         where destination = (select destination from job where job_id = job_ids[1])
+           and (paused_until <= now() or pause_count > 1)
+    ), completed as (
+        update job
+           set status      = 'SUCCEEDED',
+               claimed_by  = null,
+               lease_until = null,
+               finished_at = clock_timestamp()
+          from unnest(job_ids, holders, attempts, generations) as held (id, holder, attempt, generation)
+         where job_id = any(array[held.id])
+           and claimed_by = held.holder
+           and status = 'CLAIMED'
+           and attempt_count = held.attempt
+           and redrive_generation = held.generation
+        returning held.holder
+    )
+    select array(table completed) into done;
+    return done;
+end
+$function$;

@@ -1,0 +1,29 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Deletes the event of a cancelled job. It runs at the commit: a lock held for a writer's whole transaction would stall
+-- the relay.
+CREATE FUNCTION tailcar_delete_unsent_event()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    with deleted as (
+        -- If it is locked, it is being sent. The consumer then finds the job finished.
+        delete from outbox_event
+         where event_id = (select event_id
+                             from outbox_event
+                            where event_id = tailcar_event_id(new.job_type, new.job_id, new.redrive_generation)
+                              and published_at is null
+                              and dead_reason is null
+                              for update skip locked)
+        returning ordering_key
+    )
+    update job
+       set kept_ordering_key = deleted.ordering_key
+      from deleted
+     where job_id = new.job_id and deleted.ordering_key is not null;
+    return null;
+end
+$function$;

@@ -1,0 +1,15 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- When a job is due; null if that is now.
+CREATE FUNCTION tailcar_due_at(run_at timestamp with time zone)
+ RETURNS timestamp with time zone
+ LANGUAGE plpgsql
+ STRICT
+AS $function$
+begin
+    if run_at >= '10000-01-01 00:00Z' then
+        raise invalid_parameter_value using message = 'run_at is after the year 9999';
+    end if;
+    return case when run_at > clock_timestamp() then run_at end;
+end
+$function$;

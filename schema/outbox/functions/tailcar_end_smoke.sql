@@ -1,0 +1,15 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Removes what tailcar_start_smoke has written, if it is finished, and returns how many jobs and artifacts are left.
+CREATE FUNCTION tailcar_end_smoke(run text, job_ids text[])
+ RETURNS bigint
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    delete from artifact where key = 'artifacts/' || run and owner = 'smoke';
+    delete from job where job_id = any(job_ids) and job_type = 'tailcar-smoke' and finished_at is not null;
+    return (select count(*) from job where job_id = any(job_ids));
+end
+$function$;

@@ -1,0 +1,8 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The ids of a job's events up to this generation.
+CREATE FUNCTION tailcar_event_ids(job_type text, job_id text, redrive_generation integer)
+ RETURNS text[]
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+    return array(select tailcar_event_id(job_type, job_id, generation) from generate_series(0, redrive_generation) as generation);

@@ -1,0 +1,18 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Completes the job of an event for others that was DEAD and redriven. A trigger, so that the relay needs no right on
+-- jobs.
+CREATE FUNCTION tailcar_finish_event()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    update job
+       set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()
+     where job_id = new.job_id and status not in ('SUCCEEDED', 'DEAD');
+    return null;
+end
+$function$;

@@ -1,0 +1,76 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Inserts new jobs with their events and returns, in order, CREATED, KNOWN or CONFLICT for each. Only for the Rust
+-- call, which checks the jobs and computes their ids; everybody else calls tailcar_enqueue.
+CREATE FUNCTION tailcar_insert_jobs(jobs json)
+ RETURNS TABLE(job_id text, outcome text)
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_column
+declare
+    asked_ids text[];
+    created   text[];
+    too_long  bigint;
+begin
+    with asked as materialized (
+        select *, tailcar_due_at(run_at) as due_at, row_number() over (partition by job_id order by place) as turn
+          from tailcar_job_rows(jobs)
+    ), inserted as (
+        insert into job (job_id, job_type, destination, payload, dataset, window_start, window_generation,
+                         artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
+                         job_key, enqueued_at, next_attempt_at)
+        select job_id, job_type, destination, payload, dataset, window_start, window_generation,
+               artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
+               key, coalesce(due_at, clock_timestamp()), coalesce(due_at, now())
+          from asked
+         where turn = 1
+         order by job_id -- so that overlapping calls do not deadlock
+            on conflict (job_id) do nothing
+        returning job_id
+    ), announced as (
+        insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
+                                  ordering_key, trace_header, created_at, next_attempt_at)
+        select event_id, job_id, job_type, destination, 0,
+               '{"version":1,"event_id":' || pg_catalog.to_json(event_id)::text
+               || ',"event_type":' || pg_catalog.to_json(job_type)::text
+               || ',"job_id":"' || job_id || '","redrive_generation":0}',
+               ordering_key, trace_header, coalesce(due_at, now()), coalesce(due_at, now())
+          from inserted
+          join asked using (job_id)
+         cross join lateral (select tailcar_event_id(job_type, job_id, 0)) as named (event_id)
+         where turn = 1
+         order by job_id
+    )
+    select pg_catalog.array_agg(job_id order by place), array(select job_id from inserted),
+           min(place) filter (where octet_length(payload::text) > 131072)
+      into asked_ids, created, too_long
+      from asked;
+    if too_long is not null then
+        raise exception 'jobs[%]: payload is longer than 128 KiB when its numbers are written without exponents', too_long - 1
+            using errcode = 'invalid_parameter_value';
+    end if;
+    if pg_catalog.cardinality(created) = pg_catalog.cardinality(asked_ids) then
+        return query select pg_catalog.unnest(asked_ids), 'CREATED';
+        return;
+    end if;
+
+    -- A separate statement, because the one above cannot see the rows it conflicted with.
+    return query
+    select asked.job_id,
+           case when new.job_id is not null and asked.turn = 1 then 'CREATED'
+                when (asked.job_type, asked.destination, asked.payload,
+                      asked.dataset, asked.window_start, asked.window_generation)
+                     is distinct from
+                     (job.job_type, job.destination, job.payload,
+                      job.dataset, job.window_start, job.window_generation)
+                     -- Without a row: the janitor has just removed the job, which finished long ago.
+                     and job.job_id is not null then 'CONFLICT'
+                else 'KNOWN'
+           end
+      from (select *, row_number() over (partition by job_id order by place) as turn from tailcar_job_rows(jobs)) as asked
+      left join pg_catalog.unnest(created) as new (job_id) on new.job_id = asked.job_id
+      left join job on job.job_id = asked.job_id
+     order by asked.place;
+end
+$function$;

@@ -1,0 +1,13 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Lets a writer enqueue jobs without being able to read any.
+CREATE FUNCTION tailcar_insert_jobs_as_owner(jobs json)
+ RETURNS TABLE(job_id text, outcome text)
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    return query select * from tailcar_insert_jobs(jobs);
+end
+$function$;

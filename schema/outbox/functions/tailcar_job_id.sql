@@ -1,0 +1,56 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The id of the job of this type and identity: SHA-256 of canonical JSON, the job type first, then the fields in the
+-- order they are written. json and not jsonb, which would lose that order.
+CREATE FUNCTION tailcar_job_id(job_type text, identity json)
+ RETURNS text
+ LANGUAGE plpgsql
+ IMMUTABLE PARALLEL SAFE STRICT
+ SET search_path TO 'pg_catalog', 'pg_temp'
+AS $function$
+declare
+    canonical text;
+    error     text;
+begin
+    if job_type = '' then
+        raise exception 'job_type is empty' using errcode = 'invalid_parameter_value';
+    end if;
+    if json_typeof(identity) <> 'object' then
+        raise exception 'identity is %, not an object of texts and whole numbers', json_typeof(identity)
+            using errcode = 'invalid_parameter_value';
+    end if;
+
+    select min(case
+               when field.key = 'job_type' then 'identity names job_type; it is the first field by itself'
+               when field.times > 1 then format('identity has the field %s twice', to_json(field.key))
+               else format('the identity field %s is neither text nor a whole number of 64 bits', to_json(field.key))
+           end)
+      into error
+      from (select each.key, each.value, count(*) over (partition by each.key) as times
+              from json_each(identity) as each) as field
+     where field.key = 'job_type' or field.times > 1
+        or case json_typeof(field.value)
+               when 'string' then false
+               -- As Rust writes an i64: no minus before zero, no fraction, no exponent.
+               when 'number' then field.value::text !~ '^(0|-?[1-9][0-9]{0,18})$'
+                               or field.value::text::numeric not between -9223372036854775808 and 9223372036854775807
+               else true
+           end;
+    if error is not null then
+        raise exception '%', error using errcode = 'invalid_parameter_value',
+            detail = format('It is the identity %s of a job of type %s.', left(identity::text, 500), to_json(job_type));
+    end if;
+
+    -- to_json writes text exactly as serde_json does; a test compares them.
+    select '{"job_type":' || to_json(job_type)
+           || coalesce(string_agg(',' || to_json(field.key) || ':'
+                                  || case json_typeof(field.value)
+                                         when 'string' then to_json(field.value #>> '{}')::text
+                                         else field.value::text
+                                     end, '' order by field.position), '')
+           || '}'
+      into canonical
+      from json_each(identity) with ordinality as field (key, value, position);
+    return encode(sha256(convert_to(canonical, 'UTF8')), 'hex');
+end
+$function$;

@@ -1,0 +1,22 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Jobs as rows, in order.
+CREATE FUNCTION tailcar_job_rows(jobs json)
+ RETURNS TABLE(job_id text, job_type text, destination text, payload jsonb, dataset text, window_start timestamp with time zone, window_generation integer, artifact_key text, artifact_offset bigint, artifact_length bigint, max_attempts integer, max_age interval, trace_header text, ordering_key text, place bigint, key text, run_at timestamp with time zone)
+ LANGUAGE sql
+ STABLE
+AS $function$
+    select coalesce(job_id, tailcar_job_id(job_type, identity)), job_type, destination, payload,
+           tied_to ->> 'dataset', (tied_to ->> 'start')::timestamptz, (tied_to ->> 'generation')::integer,
+           artifact ->> 'key', (artifact ->> 'offset')::bigint, (artifact ->> 'length')::bigint,
+           coalesce(max_attempts, 8), make_interval(secs => max_age_seconds), trace_header, ordering_key, place,
+           left(coalesce(key, identity ->> 'key'), 256), run_at
+      from rows from (
+               json_to_recordset(jobs) as (job_id text, job_type text, destination text, identity json, payload jsonb,
+                                           "window" json, artifact json, max_attempts integer,
+                                           max_age_seconds double precision, trace_header text, ordering_key text,
+                                           key text, run_at timestamptz)
+           ) with ordinality
+           as asked (job_id, job_type, destination, identity, payload, tied_to, artifact, max_attempts,
+                     max_age_seconds, trace_header, ordering_key, key, run_at, place)
+$function$;

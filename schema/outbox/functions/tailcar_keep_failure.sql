@@ -1,0 +1,19 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Keeps what an attempt failed with. A trigger, since a claim that finds a dead consumer's job ends an attempt too.
+CREATE FUNCTION tailcar_keep_failure()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    insert into job_failure (job_id, redrive_generation, attempt, error)
+    values (old.job_id, old.redrive_generation, old.attempt_count,
+            case when new.status = 'CLAIMED' or new.dead_reason = 'EXPIRED'
+                 then 'the attempt never ended: its function was killed, ran out of time or of memory'
+                 else coalesce(new.last_error, 'unknown')
+            end)
+        on conflict do nothing;
+    return null;
+end
+$function$;

@@ -1,0 +1,10 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The body of the message that wakes a job in this generation.
+CREATE FUNCTION tailcar_message(version bigint, job_type text, job_id text, redrive_generation integer)
+ RETURNS text
+ LANGUAGE sql
+ STABLE PARALLEL SAFE
+    return pg_catalog.format('{"version":%s,"event_id":%s,"event_type":%s,"job_id":"%s","redrive_generation":%s}',
+                             version, pg_catalog.to_json(tailcar_event_id(job_type, job_id, redrive_generation)),
+                             pg_catalog.to_json(job_type), job_id, redrive_generation);

@@ -1,0 +1,51 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- What a FIFO queue gets next: of each key after after_key its first NEW events, up to ten or to one that has to wait.
+CREATE FUNCTION tailcar_ordered_events(queue text, after_key text, max_events bigint, max_bytes bigint)
+ RETURNS SETOF outbox_event
+ LANGUAGE plpgsql
+ STABLE
+ SET enable_seqscan TO 'off'
+ SET enable_sort TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    key   text collate "C" := after_key;
+    event outbox_event;
+begin
+    loop
+        select coalesce(ordering_key, event_id)
+          into key
+          from outbox_event
+         where destination = queue and destination like '%.fifo' and status = 'NEW' and coalesce(ordering_key, event_id) > key
+         order by coalesce(ordering_key, event_id)
+         limit 1;
+        exit when not found;
+
+        for event in
+            select *
+              from outbox_event
+             where destination = queue and destination like '%.fifo' and status = 'NEW' and coalesce(ordering_key, event_id) = key
+             order by sequence
+             limit 10
+        loop
+            if event.next_attempt_at > now() then
+                exit when event.attempt_count > 0;
+                -- It only waits for a redrive's rate, which must not delay the key's live events.
+                exit when (select next_attempt_at > now()
+                             from outbox_event
+                            where destination = queue and destination like '%.fifo' and status = 'NEW'
+                              and coalesce(ordering_key, event_id) = key
+                            order by sequence desc
+                            limit 1);
+            end if;
+            return next event;
+            max_events := max_events - 1;
+            max_bytes := max_bytes - octet_length(event.body) - octet_length(concat(event.attributes, event.ordering_key));
+            if max_events <= 0 or max_bytes <= 0 then
+                return;
+            end if;
+        end loop;
+    end loop;
+end
+$function$;

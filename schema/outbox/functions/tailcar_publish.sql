@@ -1,0 +1,66 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Writes an event for others in the caller's transaction and returns its id. The same id for the same destination again
+-- writes nothing. docs/events.md explains it.
+CREATE FUNCTION tailcar_publish(destination text, body text, attributes json DEFAULT NULL::json, ordering_key text DEFAULT NULL::text, id text DEFAULT NULL::text)
+ RETURNS text
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_variable
+declare
+    refused  constant text := '[\u0001-\u0008\u000B\u000C\u000E-\u001F\uFFFE\uFFFF]';
+    texts    jsonb;
+    count    bigint;
+    wrong    text;
+    bytes    bigint;
+    event_id text := encode(sha256(uuid_send(gen_random_uuid())), 'hex');
+    known    outbox_event;
+    error    text;
+begin
+    select pg_catalog.jsonb_object_agg(key, value), count(*),
+           min(key) filter (where coalesce(value, '') = '' or value ~ refused or length(key) > 256
+                               or key !~* '^(?!aws\.|amazon\.|tailcar_)[a-z0-9_-]+(\.[a-z0-9_-]+)*$'),
+           -- SQS counts a name, its value and the type String. The relay adds two attributes with 128 bytes.
+           octet_length(body) + 128 + coalesce(sum(octet_length(key) + octet_length(value) + 6), 0)
+      into texts, count, wrong, bytes
+      from json_each_text(case json_typeof(attributes) when 'object' then attributes end);
+
+    error := case
+        when coalesce(destination, '') = '' then 'destination is empty'
+        when coalesce(body, '') = '' then 'body is empty'
+        when body ~ refused
+        then pg_catalog.format('body contains U+%s, which SQS refuses', lpad(upper(to_hex(ascii(substring(body from refused)))), 4, '0'))
+        when json_typeof(attributes) <> 'object' then 'attributes is not a JSON object'
+        when count > 8 then pg_catalog.format('attributes has %s fields, and may have 8', count)
+        when wrong is not null then pg_catalog.format('SQS refuses the name or the value of the attribute %s', pg_catalog.to_json(wrong))
+        when bytes > 1048576 then pg_catalog.format('body and attributes have %s bytes, and SQS takes 1048576', bytes)
+        when octet_length(id) not between 1 and 1024 then 'id is empty or has more than 1024 bytes'
+        when octet_length(ordering_key) not between 1 and 1024 then 'ordering_key is empty or has more than 1024 bytes'
+        when ordering_key is not null and destination not like '%.fifo'
+        then pg_catalog.format('the queue %s has no order: leave out ordering_key, or use a FIFO queue, whose name ends with .fifo', destination)
+    end;
+    if error is not null then
+        raise exception '%', error using errcode = 'invalid_parameter_value';
+    end if;
+
+    perform tailcar_advance_sequence();
+    loop
+        insert into outbox_event (event_id, event_type, destination, redrive_generation, body, attributes, ordering_key, external_id)
+        values (event_id, 'tailcar-event', destination, 0, body, texts, ordering_key, id)
+            on conflict do nothing;
+        if found then
+            return event_id;
+        end if;
+        select * into known from outbox_event as event where event.destination = destination and event.external_id = id;
+        -- Otherwise the janitor has just removed it.
+        exit when found;
+    end loop;
+    if (known.body, known.attributes, known.ordering_key) is distinct from (body, texts, ordering_key) then
+        raise exception 'an event with the id % was published before, with other content', pg_catalog.to_json(id)
+            using errcode = 'unique_violation';
+    end if;
+    return known.event_id;
+end
+$function$;

@@ -1,0 +1,18 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Fails, and names the grant that the caller lacks to enqueue.
+CREATE FUNCTION tailcar_refuse_writer()
+ RETURNS void
+ LANGUAGE plpgsql
+ STABLE
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    raise insufficient_privilege using message = pg_catalog.format(
+        'permission denied to enqueue jobs; have the owner of the outbox run: grant %s to %I;',
+        coalesce(to_regrole(tailcar_role('writer'))::text,
+                 pg_catalog.format('execute on function %1$s.tailcar_write_job_as_owner, %1$s.tailcar_insert_jobs_as_owner',
+                                   tailcar_schema())),
+        current_user);
+end
+$function$;

@@ -1,0 +1,8 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The schema that has the tables.
+CREATE FUNCTION tailcar_schema()
+ RETURNS regnamespace
+ LANGUAGE sql
+ STABLE PARALLEL SAFE
+    return (select relnamespace::regnamespace from pg_class where oid = 'job'::regclass);

@@ -1,0 +1,30 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- For `make smoke`: enqueues five jobs without effects for each destination, those of one of them not due at once, and
+-- the row of an abandoned object. Returns the jobs' ids. Runs as its owner, so that the operator function can enqueue
+-- nothing else.
+CREATE FUNCTION tailcar_start_smoke(run text, destinations text[], late text, late_seconds integer)
+ RETURNS text[]
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    job_ids text[];
+begin
+    select pg_catalog.array_agg(enqueued.job_id)
+      into job_ids
+      from tailcar_enqueue((
+               select pg_catalog.json_agg(pg_catalog.json_build_object(
+                          'job_type', 'tailcar-smoke', 'destination', destination, 'payload', '{}'::json,
+                          'identity', pg_catalog.json_build_object('run', run, 'destination', destination, 'number', number)))
+                 from pg_catalog.unnest(destinations) as destination
+                cross join generate_series(1, 5) as number)) as enqueued;
+    update job
+       set status = 'RETRY', next_attempt_at = now() + make_interval(secs => late_seconds)
+     where job_id = any(job_ids) and destination = late and status = 'PENDING';
+    -- Older than any grace period, so that the sweeper deletes the object at once.
+    insert into artifact (key, owner, created_at) values ('artifacts/' || run, 'smoke', 'epoch');
+    return job_ids;
+end
+$function$;

@@ -1,0 +1,13 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Lets a writer enqueue a job without being able to read any.
+CREATE FUNCTION tailcar_write_job_as_owner(text, text, text, jsonb, integer, interval, text, timestamp with time zone, text, text)
+ RETURNS text
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    return tailcar_write_job($1, $2, $3, $4, $5, $6, $7, $8, $9, $10);
+end
+$function$;

@@ -1,0 +1,18 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Calls tailcar_insert_jobs with whichever permission the caller has, or names the missing grant.
+CREATE FUNCTION tailcar_write_jobs(jobs json)
+ RETURNS TABLE(job_id text, outcome text)
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    if has_any_column_privilege('job'::regclass, 'insert') then
+        return query select * from tailcar_insert_jobs(jobs);
+    elsif has_function_privilege('tailcar_insert_jobs_as_owner'::regproc, 'execute') then
+        return query select * from tailcar_insert_jobs_as_owner(jobs);
+    else
+        perform tailcar_refuse_writer();
+    end if;
+end
+$function$;

@@ -1,0 +1,14 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Each failed attempt of a job, for people. Removed with the job, so the janitor's retention applies.
+CREATE TABLE job_failure (
+    job_id text COLLATE "C" NOT NULL,
+    redrive_generation integer NOT NULL,
+    attempt integer NOT NULL,
+    error text NOT NULL,
+    failed_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+    CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt),
+    CONSTRAINT job_failure_job_fkey FOREIGN KEY (job_id) REFERENCES job(job_id) ON DELETE CASCADE
+);
+
+CREATE INDEX job_failure_by_time ON job_failure USING btree (failed_at);

@@ -1,0 +1,9 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Who runs the jobs: a process on a developer's machine, or a deployed stack. Empty until one of them has started.
+CREATE TABLE tailcar_runner (
+    only_row boolean NOT NULL DEFAULT true,
+    is_local boolean NOT NULL,
+    CONSTRAINT tailcar_runner_pkey PRIMARY KEY (only_row),
+    CONSTRAINT tailcar_runner_has_one_row CHECK (only_row)
+);

@@ -1,0 +1,8 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Up to when the ticks of a periodic job type have their jobs. It moves in the transaction that enqueues them.
+CREATE TABLE tailcar_schedule (
+    job_type text COLLATE "C" NOT NULL,
+    enqueued_until timestamp with time zone NOT NULL,
+    CONSTRAINT tailcar_schedule_pkey PRIMARY KEY (job_type)
+);
