@@ -5,7 +5,7 @@
 //! The table goes to standard error, the JSON to standard output. The exit code is 1 if any property was
 //! violated.
 //!
-//! Two sites share the servers: one has jobs that behave as told, the other collects market data. What each
+//! Two sites share the servers: a `Pipeline` has jobs that behave as told, the other collects market data. What each
 //! process is doing when a fault hits it is not planned and differs from run to run.
 
 mod conductor;

@@ -55,11 +55,8 @@ impl Site {
         consumers: Consumers,
         journal: &Arc<Journal>,
     ) -> Result<Self> {
-        let world = servers.world_with(name, RECEIVES_MAX).await?;
+        let world = servers.world_with(name, consumers.stack(), RECEIVES_MAX).await?;
         world.keep_commits().await?;
-        if consumers == Consumers::Subject {
-            subject::create_tables(&world.db).await?;
-        }
         let endpoint = std::env::var("AWS_ENDPOINT_URL")?;
         Ok(Self {
             name,

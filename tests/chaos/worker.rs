@@ -11,7 +11,7 @@ use system_tests::mapping::{Batch, Mapping};
 use system_tests::sandbox::{Handle, Sandbox};
 use system_tests::subject::{DESTINATION, FINISH_MODE, FINISH_MODES};
 use system_tests::turns::{self, Produced};
-use system_tests::world::{DESTINATIONS, FUNCTION_TIMEOUT, timeout_of};
+use system_tests::world::{FUNCTION_TIMEOUT, Stack, timeout_of};
 use tokio::time::Instant;
 
 use crate::site::Site;
@@ -76,8 +76,8 @@ pub fn crowd(consumers: Consumers, seed: u64) -> Vec<Worker> {
         ],
         Consumers::Product => {
             let schedules = ["relay", "relay", "reconciler", "sweeper"].map(Duty::Scheduled);
-            let queues =
-                DESTINATIONS.map(Duty::Mapped).into_iter().chain(DESTINATIONS.map(Duty::DeadLetters));
+            let destinations = Stack::Market.destinations().iter().copied();
+            let queues = destinations.clone().map(Duty::Mapped).chain(destinations.map(Duty::DeadLetters));
             [Duty::Collect, Duty::Operate].into_iter().chain(schedules).chain(queues).collect()
         }
     };

@@ -34,8 +34,7 @@ struct Swept<'a> {
 
 impl<'a> Swept<'a> {
     async fn new(servers: &'a Servers) -> Result<Self> {
-        let world = servers.world("sweep").await?;
-        subject::create_tables(&world.db).await?;
+        let world = servers.market("sweep").await?;
         Ok(Self { world, servers })
     }
 

@@ -7,7 +7,7 @@ use system_tests::functions::{Consumers, Functions};
 use system_tests::proxy::Proxy;
 use system_tests::sandbox::Invoked;
 use system_tests::servers::Servers;
-use system_tests::subject::{self, DESTINATION};
+use system_tests::subject::{self, CONSUMER, DESTINATION};
 use system_tests::world::{FUNCTION_TIMEOUT, World};
 
 use crate::Scenario;
@@ -93,7 +93,7 @@ async fn database_away(servers: &Servers) -> Result<Finding> {
     let proxy = Proxy::start(&world.server).await?;
     let environment = world.environment(DESTINATION).through(proxy.address());
     let mut functions = Functions::new(&world, Consumers::Subject);
-    let mut sandbox = world.start("subject", &environment).await?;
+    let mut sandbox = world.start(CONSUMER, &environment).await?;
     let warm = sandbox.invoke(json!({ "Records": [] }), FUNCTION_TIMEOUT).await;
     proxy.go_away();
     let failed = functions.mapping(DESTINATION).drain(&mut sandbox).await?;

@@ -7,7 +7,7 @@ use system_tests::functions::{Consumers, Functions, STEP};
 use system_tests::market::Market;
 use system_tests::sandbox::Sandbox;
 use system_tests::servers::Servers;
-use system_tests::subject::{self, DESTINATION};
+use system_tests::subject::{self, CONSUMER, DESTINATION};
 use system_tests::world::{FUNCTION_TIMEOUT, World, timeout_of};
 use system_tests::{Result, invariants};
 use tailcar::repair::reconciler::{Pace, Position, requeue};
@@ -49,7 +49,7 @@ async fn frozen_consumer(
     passage: &str,
 ) -> Result<(Sandbox, Receiver<system_tests::runtime_api::Answer>)> {
     let environment = world.environment(DESTINATION).with_fault(&format!("{passage}:stop:1"));
-    let mut sandbox = world.start("subject", &environment).await?;
+    let mut sandbox = world.start(CONSUMER, &environment).await?;
     let mapping = functions.mapping(DESTINATION);
     let batch = mapping.receive().await?.ok_or("no message")?;
     let answer = sandbox.begin(mapping.event(&batch), FUNCTION_TIMEOUT);
@@ -126,7 +126,6 @@ async fn panic_and_hang(servers: &Servers) -> Result<Finding> {
 /// The frozen relay has sent the first message. It must not mark the second one as sent.
 async fn return_survives(servers: &Servers) -> Result<Finding> {
     let world = servers.world("hold").await?;
-    subject::create_tables(&world.db).await?;
     subject::commit(&world.db, &[subject::job("job", 0, "succeed")]).await?;
     let mut finding = Finding::default();
     let environment = world.environment(DESTINATION).with_fault("sqs::send_message_batch.after:stop:1");
@@ -157,8 +156,7 @@ async fn return_survives(servers: &Servers) -> Result<Finding> {
 
 /// The frozen collector has the source's first values. It must not correct the window back to them.
 async fn correction_survives(servers: &Servers) -> Result<Finding> {
-    let world = servers.world("hold").await?;
-    subject::create_tables(&world.db).await?;
+    let world = servers.market("hold").await?;
     let mut market = Market::open(&world)?;
     market.next_day()?;
     let mut finding = Finding::default();

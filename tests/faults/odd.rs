@@ -8,19 +8,18 @@ use system_tests::Result;
 use system_tests::functions::{Consumers, Functions};
 use system_tests::market::Market;
 use system_tests::sandbox::{Invoked, Sandbox};
-use system_tests::servers::Servers;
-use system_tests::subject::{self, DESTINATION};
-use system_tests::world::{World, timeout_of};
+use system_tests::servers::{RECEIVES_MAX, Servers};
+use system_tests::subject::{self, CONSUMER, DESTINATION};
+use system_tests::world::{Stack, World, timeout_of};
 
 use crate::Scenario;
 use crate::report::Finding;
 
 /// Functions that receive batches, with their destination.
-const OF_QUEUES: [(&str, &str); 5] = [
+const OF_QUEUES: [(&str, &str); 4] = [
     ("news-consumer", "news"),
     ("price-consumer", "price"),
     ("explain-consumer", "explain"),
-    ("subject", DESTINATION),
     ("dead-letter", DESTINATION),
 ];
 /// Functions that ignore their input.
@@ -30,7 +29,8 @@ const OF_REQUESTS: [&str; 3] = ["collector", "operator", "migrator"];
 
 pub fn all(servers: &Servers) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("odd events to every function", Box::pin(odd_events(servers)) as Scenario),
+        ("odd events to every function", Box::pin(odd_events(servers, Stack::Market)) as Scenario),
+        ("odd events to every function of a pipeline", Box::pin(odd_events(servers, Stack::Pipeline))),
         ("odd records beside a good one", Box::pin(odd_records(servers))),
     ]
 }
@@ -70,14 +70,17 @@ fn records() -> Vec<Value> {
     ]
 }
 
-async fn odd_events(servers: &Servers) -> Result<Finding> {
-    let world = servers.world("odd").await?;
-    subject::create_tables(&world.db).await?;
+async fn odd_events(servers: &Servers, stack: Stack) -> Result<Finding> {
+    let world = servers.world_with("odd", stack, RECEIVES_MAX).await?;
     Market::open(&world)?;
     let mut finding = Finding::default();
     let mut asked = 0;
     let functions = OF_QUEUES.into_iter().chain(OF_SCHEDULES.map(|name| (name, DESTINATION)));
-    for (component, destination) in functions.chain(OF_REQUESTS.map(|name| (name, DESTINATION))) {
+    let functions = functions.chain(OF_REQUESTS.map(|name| (name, DESTINATION)));
+    let is_deployed = |(component, destination): &(&str, &str)| {
+        stack == Stack::Market || (*component != "collector" && *destination == DESTINATION)
+    };
+    for (component, destination) in functions.filter(is_deployed) {
         let mut sandbox = world.start(component, &world.environment_for(component, destination)).await?;
         for event in events() {
             asked += 1;
@@ -140,20 +143,19 @@ async fn lives_on(component: &str, sandbox: &mut Sandbox, finding: &mut Finding)
 /// without an id fails the whole batch, but costs the message no attempt.
 async fn odd_records(servers: &Servers) -> Result<Finding> {
     let world = servers.world("odd").await?;
-    subject::create_tables(&world.db).await?;
     let mut finding = Finding::default();
-    for component in ["subject", "dead-letter"] {
+    for component in [CONSUMER, "dead-letter"] {
         nameless(&world, component, &mut finding).await?;
     }
     subject::commit(&world.db, &[subject::job("job", 0, "succeed")]).await?;
     let mut functions = Functions::new(&world, Consumers::Subject);
     functions.relay().await?;
-    let mut sandbox = world.start("subject", &world.environment(DESTINATION)).await?;
+    let mut sandbox = world.start(CONSUMER, &world.environment(DESTINATION)).await?;
     let batch = functions.mapping(DESTINATION).receive().await?.ok_or("no message")?;
     let good = functions.mapping(DESTINATION).event(&batch)["Records"][0].clone();
     let all: Vec<Value> = std::iter::once(good.clone()).chain(records()).collect();
 
-    let failed = sandbox.invoke(json!({ "Records": all }), timeout_of("subject")).await;
+    let failed = sandbox.invoke(json!({ "Records": all }), timeout_of(CONSUMER)).await;
     if !matches!(failed, Invoked::Failed(_)) {
         finding.violate(format!("the batch succeeded despite a record without an id: {failed:?}"));
     }
@@ -161,8 +163,8 @@ async fn odd_records(servers: &Servers) -> Result<Finding> {
 
     let named = &all[..all.len() - 1];
     let event = json!({ "Records": named });
-    let answered = sandbox.invoke(event.clone(), timeout_of("subject")).await;
-    finding.violate_all(unclear("subject", &event, &answered));
+    let answered = sandbox.invoke(event.clone(), timeout_of(CONSUMER)).await;
+    finding.violate_all(unclear(CONSUMER, &event, &answered));
     let Invoked::Answered(answer) = &answered else { return Ok(finding) };
     let mut kept = ids(&json!(named), "messageId");
     kept.remove(good["messageId"].as_str().unwrap_or_default());
@@ -182,7 +184,7 @@ async fn nameless(world: &World, component: &str, finding: &mut Finding) -> Resu
         let invoked = sandbox.invoke(event.clone(), timeout_of(component)).await;
         finding.violate_all(unclear(component, &event, &invoked));
         let all_named = count < records().len();
-        if matches!(invoked, Invoked::Answered(_)) != all_named && component == "subject" {
+        if matches!(invoked, Invoked::Answered(_)) != all_named && component == CONSUMER {
             finding.violate(format!("{component} returned {invoked:?} for {event}"));
         }
     }

@@ -8,8 +8,8 @@ use system_tests::mapping::Mapping;
 use system_tests::proxy::Proxy;
 use system_tests::sandbox::Invoked;
 use system_tests::servers::Servers;
-use system_tests::subject::DESTINATION;
-use system_tests::world::{FUNCTION_TIMEOUT, World};
+use system_tests::subject::{CONSUMER, DESTINATION};
+use system_tests::world::{FUNCTION_TIMEOUT, Stack, World};
 use system_tests::{Result, invariants};
 
 use crate::Scenario;
@@ -33,7 +33,7 @@ pub fn all(servers: &Servers) -> Vec<(&'static str, Scenario<'_>)> {
 
 /// A world whose jobs have been sent to the queue.
 async fn sent(servers: &Servers, behaviours: &[&str]) -> Result<World> {
-    scene::sent(servers.world_with("outage", RECEIVES_MAX).await?, behaviours).await
+    scene::sent(servers.world_with("outage", Stack::Pipeline, RECEIVES_MAX).await?, behaviours).await
 }
 
 async fn rest(functions: Functions<'_>, world: &World, finding: &mut Finding, succeeded: i64) -> Result<()> {
@@ -51,7 +51,7 @@ async fn away_for_long(servers: &Servers) -> Result<Finding> {
     proxy.go_away();
     let environment = world.environment(DESTINATION).through(proxy.address());
     let mut functions = Functions::new(&world, Consumers::Subject);
-    let mut sandbox = world.start("subject", &environment).await?;
+    let mut sandbox = world.start(CONSUMER, &environment).await?;
     for _ in 0..=RECEIVES_MAX {
         functions.mapping(DESTINATION).drain(&mut sandbox).await?;
         functions.mapping(DESTINATION).time_passes().await;
@@ -79,7 +79,7 @@ async fn no_connection(servers: &Servers) -> Result<Finding> {
     sqlx::raw_sql(sqlx::AssertSqlSafe(limited)).execute(&world.db).await?;
     let environment = world.environment(DESTINATION);
     let mut functions = Functions::new(&world, Consumers::Subject);
-    let mut sandbox = world.start("subject", &environment).await?;
+    let mut sandbox = world.start(CONSUMER, &environment).await?;
     let refused = functions.mapping(DESTINATION).drain(&mut sandbox).await?;
     if !matches!(refused, Some(Invoked::Failed(_))) {
         finding.violate(format!("the batch did not fail as a whole: {refused:?}"));
@@ -176,7 +176,7 @@ async fn redrive_meets_dead_letter(servers: &Servers) -> Result<Finding> {
 /// The janitor has deleted the jobs and their events. The same work is enqueued again, and the existing
 /// results show that it is done. Uses market data, because the test jobs have no natural keys.
 async fn purged(servers: &Servers) -> Result<Finding> {
-    let world = servers.world("outage").await?;
+    let world = servers.market("outage").await?;
     let mut market = system_tests::market::Market::open(&world)?;
     market.next_day()?;
     let mut finding = Finding::default();

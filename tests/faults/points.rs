@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use system_tests::functions::Functions;
-use system_tests::servers::Servers;
+use system_tests::servers::{RECEIVES_MAX, Servers};
 use system_tests::{Result, points};
 
 use crate::report::Finding;
@@ -54,9 +54,10 @@ pub fn all<'a>(servers: &'a Servers, extent: Extent, passed: &Passed) -> Vec<(&'
 }
 
 async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passed) -> Result<Finding> {
-    let for_others = case.has_events_for_others();
-    let world =
-        if for_others { servers.world_with_events("points").await? } else { servers.world("points").await? };
+    let mut world = servers.world_with("points", case.consumers().stack(), RECEIVES_MAX).await?;
+    if case.has_events_for_others() {
+        servers.add_event_queue(&mut world).await?;
+    }
     let mut subjects = Subjects::new(&world, case).await?;
     let mut functions = Functions::new(&world, case.consumers());
     let mut finding = Finding::default();

@@ -31,12 +31,6 @@ pub fn all(servers: &Servers, extent: Extent) -> Vec<(&'static str, Scenario<'_>
     ]
 }
 
-async fn subject_world(servers: &Servers) -> Result<World> {
-    let world = servers.world("reference").await?;
-    subject::create_tables(&world.db).await?;
-    Ok(world)
-}
-
 /// Runs the test program N times, each time with another name, and counts the exits with code 137.
 async fn strike(world: &World, n: u32, role: &[&str], fault: Option<&str>) -> Result<i64> {
     let environment = world.environment(subject::DESTINATION);
@@ -62,7 +56,7 @@ async fn jobs_events_sent(world: &World, finding: &mut Finding, expected: [i64; 
 }
 
 async fn commit_then_send(servers: &Servers, n: u32) -> Result<Finding> {
-    let (world, n) = (subject_world(servers).await?, i64::from(n));
+    let (world, n) = (servers.world("reference").await?, i64::from(n));
     let mut finding = Finding::default();
     let deaths =
         strike(&world, u32::try_from(n)?, &["commit-then-send"], Some("subject::send.before:kill:1")).await?;
@@ -77,7 +71,7 @@ async fn commit_then_send(servers: &Servers, n: u32) -> Result<Finding> {
 }
 
 async fn send_then_commit(servers: &Servers, n: u32) -> Result<Finding> {
-    let world = subject_world(servers).await?;
+    let world = servers.world("reference").await?;
     let mut finding = Finding::default();
     let deaths = strike(&world, n, &["send-then-commit"], Some("subject::send.after:kill:1")).await?;
     finding.expect("deaths", deaths, n);
@@ -85,7 +79,7 @@ async fn send_then_commit(servers: &Servers, n: u32) -> Result<Finding> {
 }
 
 async fn send_inside(servers: &Servers, n: u32) -> Result<Finding> {
-    let world = subject_world(servers).await?;
+    let world = servers.world("reference").await?;
     strike(&world, n, &["send-inside"], None).await?;
     messages_without_job(world, n, Finding::default()).await
 }
@@ -114,7 +108,7 @@ async fn messages_without_job(world: World, n: u32, mut finding: Finding) -> Res
 
 /// One statement writes the job and its event, so nothing else can happen between them.
 async fn die_before_commit(servers: &Servers, n: u32) -> Result<Finding> {
-    let world = subject_world(servers).await?;
+    let world = servers.world("reference").await?;
     let mut finding = Finding::default();
     let deaths = strike(&world, n, &["enqueue", "succeed", "1"], Some("enqueue::one.after:kill:1")).await?;
     finding.expect("deaths", deaths, n);
@@ -131,7 +125,7 @@ async fn partial_commits(world: &World) -> Result<i64> {
 }
 
 async fn die_after_commit(servers: &Servers, n: u32) -> Result<Finding> {
-    let (world, n) = (subject_world(servers).await?, i64::from(n));
+    let (world, n) = (servers.world("reference").await?, i64::from(n));
     let mut finding = Finding::default();
     let role = ["enqueue", "succeed", "1"];
     finding.expect(
@@ -162,7 +156,7 @@ async fn die_after_commit(servers: &Servers, n: u32) -> Result<Finding> {
 
 /// A world with N jobs whose messages are in the queue. Also returns the message bodies.
 async fn sent_jobs(servers: &Servers, n: u32) -> Result<(World, Vec<String>)> {
-    let world = subject_world(servers).await?;
+    let world = servers.world("reference").await?;
     let jobs: Vec<_> = (0..i64::from(n)).map(|number| subject::job("job", number, "succeed")).collect();
     subject::commit(&world.db, &jobs).await?;
     Functions::new(&world, Consumers::Subject).relay().await?;
@@ -207,8 +201,8 @@ async fn twice_at_once(servers: &Servers, n: u32) -> Result<Finding> {
     let mut finding = Finding::default();
     world.queue(subject::DESTINATION).send(&bodies).await?;
     let environment = world.environment(subject::DESTINATION);
-    let mut one = world.start("subject", &environment).await?;
-    let mut other = world.start("subject", &environment).await?;
+    let mut one = world.start(subject::CONSUMER, &environment).await?;
+    let mut other = world.start(subject::CONSUMER, &environment).await?;
     let mut mapping = world.mapping(subject::DESTINATION);
     // Starts both first, so that neither has a head start.
     let nothing = json!({ "Records": [] });

@@ -6,7 +6,7 @@ use system_tests::mapping::Batch;
 use system_tests::runtime_api::Answer;
 use system_tests::sandbox::{Invoked, Sandbox};
 use system_tests::servers::Servers;
-use system_tests::subject::{self, DESTINATION};
+use system_tests::subject::{self, CONSUMER, DESTINATION};
 use system_tests::world::{FUNCTION_TIMEOUT, World};
 use system_tests::{Result, invariants};
 use tokio::sync::oneshot::Receiver;
@@ -31,7 +31,7 @@ struct Frozen {
 impl Frozen {
     async fn new(world: &World, functions: &mut Functions<'_>) -> Result<Self> {
         let environment = world.environment(DESTINATION).with_fault("finish::complete.before:stop:1");
-        let mut sandbox = world.start("subject", &environment).await?;
+        let mut sandbox = world.start(CONSUMER, &environment).await?;
         let mapping = functions.mapping(DESTINATION);
         let batch = mapping.receive().await?.ok_or("no message")?;
         let answer = sandbox.begin(mapping.event(&batch), FUNCTION_TIMEOUT);
@@ -52,7 +52,6 @@ impl Frozen {
 /// first must change nothing, delete no message and leave no effect. The second finishes.
 async fn two_holders(servers: &Servers) -> Result<Finding> {
     let world = servers.world("rival").await?;
-    subject::create_tables(&world.db).await?;
     subject::commit(&world.db, &[subject::job("job", 0, "succeed")]).await?;
     let mut finding = Finding::default();
     let mut functions = Functions::new(&world, Consumers::Subject);
@@ -81,7 +80,6 @@ async fn two_holders(servers: &Servers) -> Result<Finding> {
 /// Nothing was sent, so nothing may be marked. The next relay sends, without help from the reconciler.
 async fn dies_before_send(servers: &Servers) -> Result<Finding> {
     let world = servers.world("rival").await?;
-    subject::create_tables(&world.db).await?;
     let jobs: Vec<_> = (0..10).map(|number| subject::job("job", number, "succeed")).collect();
     subject::commit(&world.db, &jobs).await?;
     let mut finding = Finding::default();

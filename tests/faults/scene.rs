@@ -8,7 +8,6 @@ use crate::report::Finding;
 
 /// Commits a job for each behaviour.
 pub async fn committed(world: World, behaviours: &[&str]) -> Result<World> {
-    subject::create_tables(&world.db).await?;
     let jobs: Vec<_> =
         (0..).zip(behaviours).map(|(number, behave)| subject::job("job", number, behave)).collect();
     subject::commit(&world.db, &jobs).await?;

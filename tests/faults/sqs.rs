@@ -44,7 +44,6 @@ enum Affected {
 /// Runs the relay with a fault, then without. Nothing may be lost, and events count only their own failures.
 async fn with_fault(servers: &Servers, fault: SqsFault, affected: Affected) -> Result<Finding> {
     let world = servers.world("sqs").await?;
-    subject::create_tables(&world.db).await?;
     let jobs: Vec<_> = (0..JOBS).map(|number| subject::job("job", number, "succeed")).collect();
     subject::commit(&world.db, &jobs).await?;
     let mut finding = Finding::default();

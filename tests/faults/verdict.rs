@@ -4,7 +4,7 @@ use serde_json::json;
 use system_tests::functions::{Consumers, Functions, STEP};
 use system_tests::servers::Servers;
 use system_tests::subject::{self, ATTEMPTS_MAX, DESTINATION};
-use system_tests::world::World;
+use system_tests::world::{Stack, World};
 use system_tests::{Result, invariants};
 
 use crate::Scenario;
@@ -28,7 +28,7 @@ pub fn all(servers: &Servers) -> Vec<(&'static str, Scenario<'_>)> {
 }
 
 async fn world_of(servers: &Servers, receives_max: u32, behaviours: &[&str]) -> Result<World> {
-    committed(servers.world_with("verdict", receives_max).await?, behaviours).await
+    committed(servers.world_with("verdict", Stack::Pipeline, receives_max).await?, behaviours).await
 }
 
 /// SQS never accepts this body. Its job must not wait for a message that cannot be sent; the other jobs

@@ -24,7 +24,6 @@ pub fn all(servers: &Servers, extent: Extent) -> Vec<(&'static str, Scenario<'_>
 
 async fn die_on_the_way(servers: &Servers, n: u32) -> Result<Finding> {
     let world = servers.world("workflow").await?;
-    subject::create_tables(&world.db).await?;
     let mut functions = Functions::new(&world, Consumers::Starter);
     let mut deaths = 0;
     for (number, (component, fault)) in (0..n).zip(DEATHS.into_iter().cycle()) {

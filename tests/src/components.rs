@@ -1,14 +1,13 @@
 //! Builds the functions with fault points, and keeps them apart from other builds.
 //!
-//! The build uses the common target folder, so that only the product's own crates are compiled again. The
-//! executables are copied at once, because the next normal build replaces them.
+//! The build shares its compiled crates with the others, and has a folder of its own for the executables.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::Result;
 
-const PACKAGES: [&str; 11] = [
+const PROGRAMS: [&str; 13] = [
     "collector",
     "relay",
     "news-consumer",
@@ -20,6 +19,8 @@ const PACKAGES: [&str; 11] = [
     "migrator",
     "sweeper",
     "janitor",
+    "starter",
+    "subject",
 ];
 
 #[derive(Clone, Debug)]
@@ -32,9 +33,12 @@ impl Components {
     pub fn build() -> Result<Self> {
         let workspace = workspace();
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        // Selects the whole workspace, so that dependencies get the same features as in other builds.
-        cargo.args(["build", "--quiet", "--workspace", "--bins", "--features", "tailcar/fault-points"]);
-        cargo.current_dir(&workspace);
+        // The same as `ALL_FEATURES` in the Makefile, so that no library is compiled again.
+        cargo.args(["build", "--quiet", "--workspace", "--features", "tailcar/fault-points"]);
+        cargo.args(PROGRAMS.map(|name| format!("--bin={name}")));
+        let target = workspace.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+        let folder = target.join("faults");
+        cargo.current_dir(&workspace).env("CARGO_BUILD_BUILD_DIR", &target).env("CARGO_TARGET_DIR", &folder);
         // Build scripts watch the variables that cargo has set for this program: half of all crates would compile again.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
@@ -46,26 +50,11 @@ impl Components {
         if !built.success() {
             return Err("the components do not compile with fault points".into());
         }
-        Self::keep(&workspace, PACKAGES.into_iter().chain(["starter", "subject"]))
-    }
-
-    fn keep<'a>(workspace: &Path, names: impl Iterator<Item = &'a str>) -> Result<Self> {
-        let target =
-            std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);
-        let folder = target.join("faults");
-        std::fs::create_dir_all(&folder)?;
-        for name in names {
-            let kept = folder.join(name);
-            // Renamed, not overwritten: an older process may still be running it.
-            let fresh = folder.join(format!("{name}.new"));
-            std::fs::copy(target.join("debug").join(name), &fresh)?;
-            std::fs::rename(fresh, kept)?;
-        }
         Ok(Self { folder })
     }
 
     pub fn path(&self, component: &str) -> PathBuf {
-        self.folder.join(component)
+        self.folder.join("debug").join(component)
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::Result;
 use crate::mapping::{Counts, Mapping};
 use crate::sandbox::{Invoked, Sandbox};
-use crate::world::{DESTINATIONS, FUNCTION_TIMEOUT, World, timeout_of};
+use crate::world::{FUNCTION_TIMEOUT, Stack, World, timeout_of};
 
 pub const STEP: Duration = Duration::from_mins(15);
 /// Enough for every attempt of every job, and some more.
@@ -28,12 +28,16 @@ pub enum Consumers {
 }
 
 impl Consumers {
+    /// The stack that has them.
+    pub fn stack(self) -> Stack {
+        if self == Self::Product { Stack::Market } else { Stack::Pipeline }
+    }
+
     /// The function that consumes `destination`.
     pub fn of(self, destination: &str) -> String {
         match self {
-            Self::Subject => "subject".to_owned(),
             Self::Starter => "starter".to_owned(),
-            Self::Product => format!("{destination}-consumer"),
+            Self::Subject | Self::Product => format!("{destination}-consumer"),
         }
     }
 }
@@ -72,7 +76,7 @@ impl<'a> Functions<'a> {
 
     /// Runs the consumers until no message is visible. Restarts those that die.
     pub async fn consume(&mut self) -> Result<()> {
-        for destination in self.destinations() {
+        for &destination in self.world.stack.destinations() {
             while let Some(batch) = self.mapping(destination).receive().await? {
                 let component = self.consumers.of(destination);
                 let mut sandbox = self.take(&component, destination).await?;
@@ -85,7 +89,7 @@ impl<'a> Functions<'a> {
 
     /// Starts the consumers with empty queues.
     pub async fn consume_nothing(&mut self) -> Result<()> {
-        for destination in self.destinations() {
+        for &destination in self.world.stack.destinations() {
             let component = self.consumers.of(destination);
             let nothing = json!({ "Records": [] });
             self.sandbox(&component, destination).await?.invoke(nothing, FUNCTION_TIMEOUT).await;
@@ -94,7 +98,7 @@ impl<'a> Functions<'a> {
     }
 
     pub async fn handle_dead_letters(&mut self) -> Result<()> {
-        for destination in self.destinations() {
+        for &destination in self.world.stack.destinations() {
             let mut sandbox = self.take("dead-letter", destination).await?;
             self.dead_letter_mapping(destination).drain(&mut sandbox).await?;
             self.sandboxes.insert("dead-letter".to_owned(), sandbox);
@@ -136,18 +140,10 @@ impl<'a> Functions<'a> {
         let jobs = self.world.count("select count(*) from job where finished_at is null").await?;
         let events = self.world.count("select count(*) from outbox_event where status = 'NEW'").await?;
         let mut messages = 0;
-        for destination in self.destinations() {
+        for &destination in self.world.stack.destinations() {
             messages += i64::try_from(self.world.queue(destination).depth().await?)?;
         }
         Ok([jobs, events, messages])
-    }
-
-    /// The destinations that have consumers.
-    fn destinations(&self) -> Vec<&'static str> {
-        match self.consumers {
-            Consumers::Subject | Consumers::Starter => vec![crate::subject::DESTINATION],
-            Consumers::Product => DESTINATIONS.to_vec(),
-        }
     }
 
     /// Panics if the world has no `destination`.

@@ -34,30 +34,25 @@ impl Identities {
     }
 
     /// Adds the login and the keys of `component` to `environment`.
-    pub fn of(&self, component: &str, environment: Environment) -> Result<Environment> {
+    pub fn of(&self, component: &str, role_prefix: &str, environment: Environment) -> Result<Environment> {
         let (id, secret) = self.key(component)?;
         let environment = environment.with("AWS_ACCESS_KEY_ID", id).with("AWS_SECRET_ACCESS_KEY", secret);
         // Only the migrator owns the tables.
-        Ok(if component == "migrator" { environment } else { environment.as_user(&login_of(component)) })
+        Ok(if component == "migrator" {
+            environment
+        } else {
+            environment.as_user(&login_of(component, role_prefix))
+        })
     }
 
     fn key(&self, component: &str) -> Result<&Key> {
-        let role = role_of(component);
-        Ok(self.0.get(role).ok_or_else(|| format!("{role} has no keys in {KEYS}"))?)
+        Ok(self.0.get(component).ok_or_else(|| format!("{component} has no keys in {KEYS}"))?)
     }
 }
 
-/// The function whose role `component` uses. The test programs are consumers.
-fn role_of(component: &str) -> &str {
-    if matches!(component, "starter" | "subject") { "news-consumer" } else { component }
-}
-
 /// The database login of a function.
-fn login_of(component: &str) -> String {
-    let role = if role_of(component).ends_with("-consumer") {
-        "consumer".to_owned()
-    } else {
-        component.replace('-', "_")
-    };
-    tailcar::database::roles::login(&format!("tailcar_{role}"))
+fn login_of(component: &str, role_prefix: &str) -> String {
+    let role =
+        if component.ends_with("-consumer") { "consumer".to_owned() } else { component.replace('-', "_") };
+    tailcar::database::roles::login(&format!("{role_prefix}{role}"))
 }

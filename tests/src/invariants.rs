@@ -38,12 +38,16 @@ const PROTOCOL: [Invariant; 6] = [
 ];
 
 /// Further invariants for test jobs.
-const SUBJECT: [Invariant; 3] = [
+const SUBJECT: [Invariant; 4] = [
     (
         "every job that succeeded had its effect exactly once, or none but a call outside",
         "select count(*) from job where status = 'SUCCEEDED' \
          and case (select count(*) from subject_effect effect where effect.job_id = job.job_id) when 1 then false \
              when 0 then not exists (select from subject_call call where call.job_id = job.job_id) else true end",
+    ),
+    (
+        "every effect is that of the handler of its job's type",
+        "select count(*) from subject_effect join job using (job_id) where handled_as <> job_type",
     ),
     (
         "no job that failed had an effect",

@@ -49,14 +49,9 @@ pub struct Sandbox {
 
 impl Sandbox {
     /// Starts `executable` with `environment`; only `PATH` is inherited. Appends its output to `log`.
-    pub async fn start(
-        executable: &Path,
-        arguments: &[&str],
-        environment: &[(String, String)],
-        log: &Path,
-    ) -> Result<Self> {
+    pub async fn start(executable: &Path, environment: &[(String, String)], log: &Path) -> Result<Self> {
         let api = RuntimeApi::bind().await?;
-        let mut command = command(executable, arguments, environment, log)?;
+        let mut command = command(executable, &[], environment, log)?;
         command
             .env("AWS_LAMBDA_RUNTIME_API", api.address())
             .env("AWS_LAMBDA_FUNCTION_NAME", executable.file_name().unwrap_or_default())

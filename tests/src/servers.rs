@@ -3,19 +3,25 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
+use serde_json::json;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions};
+use tailcar::database::roles;
 use uuid::Uuid;
 
 use crate::Result;
 use crate::components::Components;
 use crate::identity::Identities;
 use crate::queue::Queue;
-use crate::world::{DESTINATIONS, VISIBILITY, World};
+use crate::sandbox::Invoked;
+use crate::subject::DESTINATION;
+use crate::world::{Stack, VISIBILITY, World};
 
 /// More than any scenario uses.
-const RECEIVES_MAX: u32 = 100;
+pub const RECEIVES_MAX: u32 = 100;
+const MIGRATOR_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Create one for the whole run.
 pub struct Servers {
@@ -48,37 +54,43 @@ impl Servers {
         })
     }
 
-    /// A new world with only the schema.
+    /// A new world with the pipeline of test jobs.
     pub async fn world(&self, name: &str) -> Result<World> {
-        self.world_with(name, RECEIVES_MAX).await
+        self.world_with(name, Stack::Pipeline, RECEIVES_MAX).await
     }
 
-    /// The same, with a queue for events.
-    pub async fn world_with_events(&self, name: &str) -> Result<World> {
-        let mut world = self.world(name).await?;
+    /// A new world with the market's functions.
+    pub async fn market(&self, name: &str) -> Result<World> {
+        self.world_with(name, Stack::Market, RECEIVES_MAX).await
+    }
+
+    /// Gives `world` a queue for integration events.
+    pub async fn add_event_queue(&self, world: &mut World) -> Result<()> {
         world.events = Some(Queue::plain(&self.sqs, &format!("{}.fifo", world.id), 30, None).await?);
-        Ok(world)
+        Ok(())
     }
 
     /// A new world with queues that move a message to the dead-letter queue after `receives_max` deliveries.
-    pub async fn world_with(&self, name: &str, receives_max: u32) -> Result<World> {
+    pub async fn world_with(&self, name: &str, stack: Stack, receives_max: u32) -> Result<World> {
         let id = format!("{name}-{}", &Uuid::new_v4().simple().to_string()[..8]);
         let folder = self.folder.join(&id);
         std::fs::create_dir_all(&folder)?;
-        let options = self.create_database(&id.replace('-', "_")).await?;
+        let options = self.create_database(&id.replace('-', "_"), stack).await?;
         let database_url = options.to_url_lossy().to_string();
-        let db = PgPoolOptions::new().max_connections(4).connect_with(options.clone()).await?;
-        tailcar::database::migrate::migrate(&db).await?;
-        tailcar::database::roles::create_logins(&db).await?;
+        // Only for the scenarios' own SQL. The functions have to find the outbox without it.
+        let ours = options.clone().options([("search_path", "public,tailcar_outbox")]);
+        let db = PgPoolOptions::new().max_connections(4).connect_with(ours).await?;
         let mut queues = BTreeMap::new();
-        for destination in DESTINATIONS {
+        for &destination in stack.destinations() {
             let visibility = u32::try_from(VISIBILITY.as_secs())?;
             let pair =
                 Queue::create(&self.sqs, &format!("{id}-{destination}"), visibility, receives_max).await?;
             queues.insert(destination, pair);
         }
         self.s3.create_bucket().bucket(&id).send().await?;
-        Ok(World {
+        let mut world = World {
+            stack,
+            role_prefix: String::new(),
             database: options.get_database().unwrap_or_default().to_owned(),
             admin_url: self.database_url.clone(),
             server: format!("{}:{}", options.get_host(), options.get_port()),
@@ -91,18 +103,35 @@ impl Servers {
             db,
             queues,
             events: None,
-        })
+        };
+        migrate(&world).await?;
+        roles::create_logins(&world.db).await?;
+        world.role_prefix = roles::prefix(&world.db).await?;
+        Ok(world)
     }
 
     pub fn s3(&self) -> &aws_sdk_s3::Client {
         &self.s3
     }
 
-    async fn create_database(&self, name: &str) -> Result<PgConnectOptions> {
+    async fn create_database(&self, name: &str, stack: Stack) -> Result<PgConnectOptions> {
         let options = PgConnectOptions::from_str(&self.database_url)?;
         let mut admin = options.connect().await?;
+        // The test server's template1 has the shared layout.
+        let template = if stack == Stack::Market { "template1" } else { "template0" };
         // Safe: the name consists only of letters, digits and `_`, see above.
-        sqlx::raw_sql(AssertSqlSafe(format!(r#"create database "{name}""#))).execute(&mut admin).await?;
+        let create = format!(r#"create database "{name}" template {template}"#);
+        sqlx::raw_sql(AssertSqlSafe(create)).execute(&mut admin).await?;
         Ok(options.database(name))
+    }
+}
+
+/// Runs the stack's migrator function, as a deploy does first.
+async fn migrate(world: &World) -> Result<()> {
+    let timeout = MIGRATOR_TIMEOUT.as_secs().to_string();
+    let environment = world.environment(DESTINATION).with("FUNCTION_TIMEOUT_SECONDS", timeout);
+    match world.start("migrator", &environment).await?.invoke(json!({}), MIGRATOR_TIMEOUT).await {
+        Invoked::Answered(_) => Ok(()),
+        other => Err(format!("migrator: {other:?}").into()),
     }
 }

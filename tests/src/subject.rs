@@ -1,4 +1,4 @@
-//! Test jobs and their tables, used by the test program `subject` and by the scenarios.
+//! Test jobs, used by the test program `subject` and by the scenarios.
 
 use serde_json::json;
 use sqlx::PgPool;
@@ -6,11 +6,15 @@ use tailcar::{Identity, JobId, JobType, NewJob, enqueue};
 
 use crate::Result;
 
-/// The queue of the test jobs. It must be a name that the configuration knows.
+/// The queue of the test jobs. The market has one of that name, whose roles lend their permissions.
 pub const DESTINATION: &str = "news";
+/// The function that runs them.
+pub const CONSUMER: &str = "news-consumer";
 pub const ATTEMPTS_MAX: i32 = 3;
 
-pub const JOB_TYPE: JobType = JobType::new("subject").sent_to(DESTINATION).tried(ATTEMPTS_MAX);
+pub const JOB_TYPE: JobType = JobType::new("subject").destination(DESTINATION).max_attempts(ATTEMPTS_MAX);
+/// A second type in the same queue, so that the consumer has to choose a handler.
+pub const FOLLOW_UP: JobType = JobType { name: "follow-up", ..JOB_TYPE };
 
 /// The variable that says how a consumer finishes its jobs: one of [`FINISH_MODES`], by default the first.
 pub const FINISH_MODE: &str = "SUBJECT_FINISH_MODE";
@@ -30,15 +34,10 @@ pub fn job(name: &str, number: i64, behave: &str) -> NewJob {
     NewJob::new(&JOB_TYPE, identity(name, number), payload)
 }
 
-/// Creates the tables of runs, effects, and calls, which stand for effects outside. None prevents duplicate rows.
-pub async fn create_tables(db: &PgPool) -> Result<()> {
-    let tables = "create table subject_run (job_id text not null, attempt integer not null); \
-                  create table subject_effect (job_id text not null); \
-                  create table subject_call (job_id text not null); create index on subject_call (job_id); \
-                  create index on subject_run (job_id); create index on subject_effect (job_id); \
-                  grant select, insert on subject_run, subject_effect, subject_call to tailcar_consumer";
-    sqlx::raw_sql(tables).execute(db).await?;
-    Ok(())
+/// The job that one with the behaviour `follow-up` enqueues.
+pub fn follow_up(parent: &str, number: i64) -> NewJob {
+    let payload = json!({ "name": format!("{parent}-follow-up"), "number": number, "behave": "succeed" });
+    NewJob::new(&FOLLOW_UP, FOLLOW_UP.identity().text("parent", parent).integer("number", number), payload)
 }
 
 pub async fn commit(db: &PgPool, jobs: &[NewJob]) -> Result<()> {

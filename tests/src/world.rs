@@ -1,4 +1,4 @@
-//! The world of one scenario: a database, three queues with their dead-letter queues, a bucket and settings.
+//! The world of one scenario: a database, queues with their dead-letter queues, a bucket and settings.
 //!
 //! Worlds share only the two servers. Time is simulated: to move it forward, all times in the database are
 //! moved back and all visibility timeouts end.
@@ -19,6 +19,7 @@ use crate::identity::Identities;
 use crate::mapping::Mapping;
 use crate::queue::Queue;
 use crate::sandbox::Sandbox;
+use crate::subject::{CONSUMER, DESTINATION};
 
 /// The timeout of each function: long, so that slow machines get the same results.
 pub const FUNCTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,14 +28,33 @@ const COLLECTOR_TIMEOUT: Duration = Duration::from_secs(55);
 const LEASE_MARGIN: Duration = Duration::from_secs(2);
 pub(crate) const VISIBILITY: Duration = Duration::from_secs(30);
 const RECONCILER_DELAY: Duration = Duration::from_secs(30);
-/// The destinations in the configuration.
-pub const DESTINATIONS: [&str; 3] = ["news", "price", "explain"];
 
 pub fn timeout_of(component: &str) -> Duration {
     if component == "collector" { COLLECTOR_TIMEOUT } else { FUNCTION_TIMEOUT }
 }
 
+/// What is deployed in a world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stack {
+    /// What users deploy: a `Pipeline` on the schema `tailcar_outbox`. The program `subject` is each function.
+    Pipeline,
+    /// The market's functions, on the shared layout.
+    Market,
+}
+
+impl Stack {
+    pub fn destinations(self) -> &'static [&'static str] {
+        match self {
+            Self::Pipeline => &[DESTINATION],
+            Self::Market => &["news", "price", "explain"],
+        }
+    }
+}
+
 pub struct World {
+    pub stack: Stack,
+    /// What the names of its database roles begin with.
+    pub(crate) role_prefix: String,
     pub(crate) admin_url: String,
     pub(crate) database: String,
     pub(crate) database_url: String,
@@ -54,12 +74,12 @@ pub struct World {
 }
 
 impl World {
-    /// Panics if `destination` is not one of [`DESTINATIONS`].
+    /// Panics if `destination` is not one of its stack.
     pub fn queue(&self, destination: &str) -> &Queue {
         &self.queues[destination].0
     }
 
-    /// Panics if `destination` is not one of [`DESTINATIONS`].
+    /// Panics if `destination` is not one of its stack.
     pub fn dead_letters(&self, destination: &str) -> &Queue {
         &self.queues[destination].1
     }
@@ -116,14 +136,23 @@ impl World {
         Environment(servers.chain(own).chain(own_file).collect())
     }
 
-    /// Starts the function `component`. The test program `subject` runs as a consumer.
+    /// Starts the function `component` as Lambda does: without arguments. `starter` is another pipeline's consumer.
     pub async fn start(&self, component: &str, environment: &Environment) -> Result<Sandbox> {
-        let executable = self.components.path(component);
-        let arguments: &[&str] = if component == "subject" { &["consumer"] } else { &[] };
-        let timeout = timeout_of(component).as_secs().to_string();
-        let environment = environment.clone().with("FUNCTION_TIMEOUT_SECONDS", timeout);
-        let environment = self.identities.of(component, environment)?;
-        Sandbox::start(&executable, arguments, &environment.0, &self.log(component)).await
+        let mut environment = environment.clone();
+        let (program, function) = match (self.stack, component) {
+            (Stack::Market, _) => (component, component),
+            (Stack::Pipeline, "starter") => ("starter", CONSUMER),
+            (Stack::Pipeline, _) => ("subject", component),
+        };
+        if self.stack == Stack::Pipeline {
+            environment = environment.with("TAILCAR_FUNCTION", function);
+        }
+        if function == "collector" {
+            environment =
+                environment.with("FUNCTION_TIMEOUT_SECONDS", COLLECTOR_TIMEOUT.as_secs().to_string());
+        }
+        let environment = self.identities.of(function, &self.role_prefix, environment)?;
+        Sandbox::start(&self.components.path(program), &environment.0, &self.log(component)).await
     }
 
     /// Runs the test program in a role that is not a function.

@@ -1,14 +1,14 @@
-//! A consumer that starts a workflow in Temporal for each test job, and writes that down as the job's effect.
+//! A pipeline that starts a workflow in Temporal for each test job, and writes that down as the job's effect.
 
 use std::env::var;
 
 use system_tests::subject::JOB_TYPE;
-use tailcar::serve::{self, Failed};
 use tailcar::workflow::{Starter, Temporal, TemporalSettings};
+use tailcar::{Failed, Pipeline};
 
 /// Prevents no second effect, as in all test jobs.
-const RECORD: &str =
-    "insert into subject_effect (job_id) select split_part($1, '-', 1) from job where payload = $2";
+const RECORD: &str = "insert into subject_effect (job_id, handled_as) \
+                      select split_part($1, '-', 1), job_type from tailcar_outbox.job where payload = $2";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Failed> {
@@ -20,5 +20,5 @@ async fn main() -> Result<(), Failed> {
         // Its own for each scenario, which counts its runs.
         task_queue: var("ARTIFACT_BUCKET")?,
     };
-    serve::consumer(async |_| Ok(Starter::new(JOB_TYPE, Temporal::new(settings)?).recording(RECORD))).await
+    Pipeline::new().handler(Starter::new(JOB_TYPE, Temporal::new(settings)?).recording(RECORD)).run().await
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::{Signal, getpid, kill_process};
 use serde_json::Value;
 use sqlx::{PgConnection, PgPool};
-use system_tests::subject::{JOB_TYPE, job as new_job};
+use system_tests::subject::follow_up;
 use tailcar::{ExternalHandler, Failure, FinishMode, Handler, Job, JobType, enqueue};
 
 const FOR_EVER: Duration = Duration::from_hours(1);
@@ -17,6 +17,7 @@ const FOR_EVER: Duration = Duration::from_hours(1);
 const SLOW: Duration = Duration::from_millis(300);
 
 pub struct Subject {
+    pub job_type: JobType,
     /// Records runs.
     pub notes: PgPool,
     pub mode: FinishMode,
@@ -27,7 +28,7 @@ impl Handler for Subject {
     type Prepared = ();
 
     fn job_type(&self) -> JobType {
-        JOB_TYPE
+        self.job_type
     }
 
     fn finish_mode(&self) -> FinishMode {
@@ -65,8 +66,9 @@ impl Handler for Subject {
     }
 
     async fn apply(&self, tx: &mut PgConnection, job: &Job<Value>, (): ()) -> Result<(), Failure> {
-        sqlx::query("insert into subject_effect (job_id) values ($1)")
+        sqlx::query("insert into subject_effect (job_id, handled_as) values ($1, $2)")
             .bind(job.id().as_str())
+            .bind(self.job_type.name)
             .execute(&mut *tx)
             .await?;
         if text(job, "behave") == "apply-fails" && job.attempt() == 1 {
@@ -77,8 +79,7 @@ impl Handler for Subject {
         }
         if text(job, "behave") == "follow-up" {
             let number = job.payload.get("number").and_then(Value::as_i64).unwrap_or_default();
-            let name = format!("{}-follow-up", text(job, "name"));
-            enqueue(tx, &[new_job(&name, number, "succeed")]).await?;
+            enqueue(tx, &[follow_up(text(job, "name"), number)]).await?;
         }
         Ok(())
     }
@@ -91,7 +92,7 @@ impl ExternalHandler for External {
     type Payload = Value;
 
     fn job_type(&self) -> JobType {
-        JOB_TYPE
+        self.0.job_type
     }
 
     async fn run(&self, job: &Job<Value>) -> Result<(), Failure> {

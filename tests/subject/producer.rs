@@ -6,12 +6,10 @@ use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, JOB_TYPE, job, job_id};
 use tailcar::fault::FaultPoint;
 use tailcar::job::Message;
 use tailcar::periodic::PeriodicJobs;
-use tailcar::{JobType, NewEvent, NewJob, Payload, enqueue as enqueue_jobs, enqueue_one};
-
-use crate::Error;
+use tailcar::{Failed, JobType, NewEvent, NewJob, Payload, enqueue as enqueue_jobs, enqueue_one};
 
 /// Commits `count` jobs with their events, as the product does.
-pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Result<(), Error> {
+pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Result<(), Failed> {
     let jobs: Vec<NewJob> = (0..count).map(|number| job(name, number, behave)).collect();
     let mut tx = db.begin().await?;
     enqueue_jobs(&mut tx, &jobs).await?;
@@ -20,7 +18,7 @@ pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Resul
 }
 
 /// Commits a job together with an event for others.
-pub async fn publish(db: &PgPool, name: &str, destination: &str) -> Result<(), Error> {
+pub async fn publish(db: &PgPool, name: &str, destination: &str) -> Result<(), Failed> {
     let (destination, name) = (destination.to_owned(), name.to_owned());
     let event = NewEvent { destination, body: name.clone(), id: Some(name.clone()), ..NewEvent::default() };
     let mut tx = db.begin().await?;
@@ -30,7 +28,7 @@ pub async fn publish(db: &PgPool, name: &str, destination: &str) -> Result<(), E
     Ok(())
 }
 
-pub async fn cancel(db: &PgPool, name: &str) -> Result<(), Error> {
+pub async fn cancel(db: &PgPool, name: &str) -> Result<(), Failed> {
     let mut tx = db.begin().await?;
     tailcar::cancel(&mut tx, &job_id(name, 0)).await?;
     tx.commit().fault_point("subject::commit").await?;
@@ -45,7 +43,7 @@ impl Payload for Tick {
 }
 
 /// Enqueues a job for each minute that has none yet.
-pub async fn tick(db: &PgPool) -> Result<(), Error> {
+pub async fn tick(db: &PgPool) -> Result<(), Failed> {
     let mut periodic = PeriodicJobs::default();
     periodic.add("* * * * *".parse()?, |tick| Tick(job("tick", tick.timestamp(), "succeed").payload));
     Ok(periodic.enqueue(db, TimeDelta::zero()).await?)
@@ -57,7 +55,7 @@ pub async fn commit_then_send(
     sqs: &aws_sdk_sqs::Client,
     queue_url: &str,
     name: &str,
-) -> Result<(), Error> {
+) -> Result<(), Failed> {
     let mut tx = db.begin().await?;
     insert_job(&mut tx, name).await?;
     tx.commit().await?;
@@ -70,7 +68,7 @@ pub async fn send_then_commit(
     sqs: &aws_sdk_sqs::Client,
     queue_url: &str,
     name: &str,
-) -> Result<(), Error> {
+) -> Result<(), Failed> {
     send(sqs, queue_url, name).fault_point("subject::send").await?;
     let mut tx = db.begin().await?;
     insert_job(&mut tx, name).await?;
@@ -83,7 +81,7 @@ pub async fn send_inside(
     sqs: &aws_sdk_sqs::Client,
     queue_url: &str,
     name: &str,
-) -> Result<(), Error> {
+) -> Result<(), Failed> {
     let mut tx = db.begin().await?;
     insert_job(&mut tx, name).await?;
     send(sqs, queue_url, name).await?;
@@ -91,9 +89,10 @@ pub async fn send_inside(
 }
 
 /// Only the job: the baselines have no outbox.
-async fn insert_job(tx: &mut PgConnection, name: &str) -> Result<(), Error> {
+async fn insert_job(tx: &mut PgConnection, name: &str) -> Result<(), Failed> {
     sqlx::query(
-        "insert into job (job_id, job_type, destination, payload, max_attempts) values ($1, 'subject', $2, '{}', $3)",
+        "insert into tailcar_outbox.job (job_id, job_type, destination, payload, max_attempts) \
+         values ($1, 'subject', $2, '{}', $3)",
     )
     .bind(job_id(name, 0).as_str())
     .bind(DESTINATION)
@@ -103,7 +102,7 @@ async fn insert_job(tx: &mut PgConnection, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-async fn send(sqs: &aws_sdk_sqs::Client, queue_url: &str, name: &str) -> Result<(), Error> {
+async fn send(sqs: &aws_sdk_sqs::Client, queue_url: &str, name: &str) -> Result<(), Failed> {
     let body = Message::new("subject", job_id(name, 0), 0).to_body();
     sqs.send_message().queue_url(queue_url).message_body(body).send().await?;
     Ok(())

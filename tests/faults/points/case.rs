@@ -126,20 +126,20 @@ impl Case {
         }
     }
 
-    /// The executable that gets the fault.
+    /// The function or program that gets the fault.
     pub fn component(self) -> &'static str {
         match self {
-            Self::Producer
-            | Self::ProducerAgain
-            | Self::Publisher
-            | Self::Canceller
-            | Self::Scheduler
-            | Self::Consumer
+            Self::Producer | Self::ProducerAgain | Self::Publisher | Self::Canceller | Self::Scheduler => {
+                "subject"
+            }
+            Self::Consumer
             | Self::ConsumerSharing
             | Self::ConsumerFallingBack
             | Self::ConsumerExternal
             | Self::ConsumerOfSuspects
-            | Self::ConsumerOutOfTime => "subject",
+            | Self::ConsumerOutOfTime
+            | Self::News
+            | Self::NewsRevised => "news-consumer",
             Self::Starter => "starter",
             Self::Relay
             | Self::RelayShutOut
@@ -150,7 +150,6 @@ impl Case {
             | Self::RelayWithBadEvents
             | Self::RelayForOthers => "relay",
             Self::Collector | Self::CollectorCorrecting | Self::CollectorBackfilling => "collector",
-            Self::News | Self::NewsRevised => "news-consumer",
             Self::Price | Self::PriceReplacing | Self::PriceWithdrawing => "price-consumer",
             Self::Explain => "explain-consumer",
             Self::DeadLetter => "dead-letter",

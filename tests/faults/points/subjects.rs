@@ -46,7 +46,6 @@ pub struct Subjects<'a> {
 
 impl<'a> Subjects<'a> {
     pub async fn new(world: &'a World, case: Case) -> Result<Self> {
-        subject::create_tables(&world.db).await?;
         let proxy = Proxy::start(&world.server).await?;
         let queues = SqsProxy::start(&std::env::var("AWS_ENDPOINT_URL")?).await?;
         queues.set(SqsFault::PartialFailure);
@@ -113,10 +112,8 @@ impl<'a> Subjects<'a> {
             .environment_for(self.case.component(), self.destination())
             .with(subject::FINISH_MODE, self.case.finish_mode());
         if self.case == Case::RelayInTrouble {
-            let urls =
-                ["news", "price", "explain"].map(|name| (name, format!("http://127.0.0.1:1/0/{name}")));
-            environment =
-                environment.with("QUEUE_URLS", json!(std::collections::BTreeMap::from(urls)).to_string());
+            let nowhere = json!({ subject::DESTINATION: "http://127.0.0.1:1/0/missing" });
+            environment = environment.with("QUEUE_URLS", nowhere.to_string());
         }
         if self.case == Case::RelayPostponing {
             environment = environment.with("AWS_ENDPOINT_URL_SQS", self.queues.url());
