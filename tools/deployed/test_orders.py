@@ -1,0 +1,34 @@
+"""Jobs go through the deployed functions, which reach PostgreSQL only over TLS."""
+
+import json
+import os
+import subprocess
+import unittest
+
+from tools.deployed import orders
+from tools.stack import deploy
+
+ORDERS = 30
+
+
+class Orders(unittest.TestCase):
+    def test_each_order_gets_one_receipt_and_one_webhook_over_tls(self):
+        with orders.deployed() as stack:
+            orders.place(stack, ORDERS)
+            done = {"receipts SUCCEEDED": ORDERS, "webhooks SUCCEEDED": ORDERS}
+
+            stack.until("both jobs of each order are done", lambda: stack.do("relay") and orders.jobs(stack) == done)
+
+            effects = stack.rows("select channel, count(*) from outside_effect group by 1")
+            self.assertEqual(dict(effects), {"mail": ORDERS, "webhook": ORDERS})
+            for function in ("reconciler", "janitor", "monitor"):
+                stack.do(function)
+            stack.do("dead-letter", {"Records": []})
+            unfinished = {each["destination"]: each["unfinished"] for each in self.status(stack)["destinations"]}
+            self.assertEqual(unfinished, {"receipts": 0, "webhooks": 0})
+            sessions = "select distinct ssl from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'functions'"
+            self.assertEqual(stack.rows(sessions), [[True]])
+
+    def status(self, stack):
+        command = [deploy.program("tailcar"), "status", "--stack=orders", "--json"]
+        return json.loads(subprocess.check_output(command, env=os.environ | stack.now["aws"]))

@@ -1,0 +1,39 @@
+"""AWS's own validator accepts every template, as SAM translates it."""
+
+import json
+import re
+import unittest
+
+from cloudformation_validate import CompositeEngine, ValidateConfig
+
+from tools.stack import template
+from tools.stack.paths import PROJECT, TEMPLATE
+from tools.stack.tests.template.translated import SECRET, WAYS
+
+ENGINE = CompositeEngine()
+UNUSED_SUBNETS = "F3031: '' does not match pattern '^subnet-[0-9a-z]*$'"
+"""Without a VPC it also judges the branch that is not taken."""
+
+TIME = re.compile(r'\{"Fn::FindInMap": \["Times", \{"Ref": "Profile"\}, "(\w+)"\]\}')
+
+
+def errors(described, parameters, times):
+    """Writes the times into the template, since the validator compares only literal numbers."""
+    text = TIME.sub(lambda found: json.dumps(times[found[1]]), json.dumps(described))
+    report = ENGINE.validate_template(text.encode(), ValidateConfig(parameter_overrides=parameters))
+    found = {f"{each.rule_id}: {each.message}" for each in report.diagnostics if each.severity.name in ("FATAL", "ERROR")}
+    return found if "VpcId" in parameters else found - {UNUSED_SUBNETS}
+
+
+class Validator(unittest.TestCase):
+    def test_every_template_is_valid_with_each_network_and_with_each_profile(self):
+        for file in (TEMPLATE, *PROJECT.glob("examples/*/template.yaml")):
+            described = template.translated(file)
+            for (way, parameters), (profile, times) in zip(WAYS.items(), described["Mappings"]["Times"].items(), strict=True):
+                with self.subTest(file=str(file.relative_to(PROJECT)), way=way, profile=profile):
+                    self.assertEqual(errors(described, parameters | {"Profile": profile}, times), set())
+
+    def test_queue_that_would_deliver_a_running_batch_again_is_refused(self):
+        described = template.translated()
+        times = described["Mappings"]["Times"]["standard"] | {"Visibility": 1}
+        self.assertIn("visibility timeout (1) is less than", " ".join(errors(described, SECRET, times)))
