@@ -1,1 +1,1 @@
-"""Checks the promises of docs/reference.md against the last release."""
+"""Checks the promises of docs/reference.md against the releases."""

@@ -1,21 +1,19 @@
-"""Has the deployed functions leave jobs and events in every state, for another version to take over."""
+"""Has the market's deployed functions leave jobs and events in every state, for another version to take over."""
 
 import json
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 
-from pg8000.native import Connection, literal
+from pg8000.native import literal
 
-from tools.stack import process, servers
 from tools.stack.rehearsal import session
 
-from .stack import EVENT_QUEUES, Stack, released_event
+from .market import EVENT_QUEUES, MarketStack
+from .stack import released_event
 
 SMALL_QUEUE_BYTES = 1024
 
 
 class Backlog:
-    def __init__(self, stack: Stack, minutes: range) -> None:
+    def __init__(self, stack: MarketStack, minutes: range) -> None:
         self.stack, self.minutes = stack, minutes
         self.jobs: dict[str, str] = {}
         """The ids of jobs, by what happened to them."""
@@ -78,15 +76,8 @@ class Backlog:
         self.stack.rows("alter table news_item drop constraint outage")
 
     def _claimed_job(self) -> None:
-        """Kills the consumer while its handler waits for a lock."""
         self._add_news("claimed")
-        now = self.stack.now
-        login = {"port": now["postgres"]["port"], "password": now["postgres"]["password"], "database": servers.DATABASE}
-        with closing(Connection("postgres", "127.0.0.1", **login)) as rival, ThreadPoolExecutor() as background:
-            rival.run("begin; lock table news_item")
-            background.submit(self.stack.work)
-            self.stack.until("the job is claimed", lambda: self.states()["claimed"] == "CLAIMED")
-            process.kill_children(now["emulator"]["pid"], "AWS_LAMBDA_FUNCTION_NAME", now["functions"]["news-consumer"])
+        self.stack.kill_in_handler("news", "news_item", lambda: self.states()["claimed"] == "CLAIMED")
 
     def _waiting_work(self) -> None:
         self._add_news("lost")

@@ -5,9 +5,7 @@ from collections.abc import Iterator
 from .stack import Stack
 
 SPAN = "dataset=us8&from=2018-04-04T13:00:00Z&to=2018-04-04T15:00:00Z"
-ROUTES = (
-    "/",
-    "/day/us8/2018-04-04/AAPL",
+PIPELINE_ROUTES = (
     "/pipeline",
     "/pipeline/actions",
     "/pipeline/causes/{cause}",
@@ -15,6 +13,10 @@ ROUTES = (
     "/v1/pipeline",
     "/v1/pipeline/actions",
     "/v1/pipeline/jobs/{job_id}",
+)
+MARKET_ROUTES = (
+    "/",
+    "/day/us8/2018-04-04/AAPL",
     f"/v1/bars?{SPAN}&symbol=AAPL&bucket=5m",
     f"/v1/mentions?{SPAN}&symbol=AAPL",
     f"/v1/news?{SPAN}",
@@ -24,9 +26,9 @@ ROUTES = (
 
 def columns(stack: Stack) -> dict[str, str]:
     """The select list of each table."""
-    statement = """
+    statement = f"""
         select table_name::text, string_agg(quote_ident(column_name), ', ' order by ordinal_position)
-          from information_schema.columns where table_schema = 'public' group by 1"""
+          from information_schema.columns where table_schema in ('public', '{stack.SCHEMA}') group by 1"""
     return dict(stack.rows(statement))
 
 
@@ -48,13 +50,14 @@ def grants(stack: Stack) -> set[str]:
 def routes(stack: Stack, job_id: str) -> set[str]:
     """The documented routes with their parameters, and the fields of real responses. Fails if a route does."""
     facts = set()
-    for function in ("api", "operator", "inbox"):
+    has_market = "inbox" in stack.now["functions"]
+    for function in ("api", "operator", "inbox") if has_market else ("api", "operator"):
         for path, methods in stack.request(function, "/v1/openapi.json")["paths"].items():
             for method, operation in methods.items():
                 route = f"{function}: {method} {path}"
                 facts |= {route, *(f"{route} takes {parameter['name']}" for parameter in operation.get("parameters", []))}
     cause = stack.request("api", "/v1/pipeline")["causes"][0]["cause"]
-    for route in ROUTES:
+    for route in PIPELINE_ROUTES + MARKET_ROUTES if has_market else PIPELINE_ROUTES:
         facts.update(_fields(stack.request("api", route.format(cause=cause, job_id=job_id)), f"{route} returns $"))
     return facts
 

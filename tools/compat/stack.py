@@ -3,21 +3,23 @@
 import json
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from pg8000.native import Connection
 from samtranslator.yaml_helper import yaml_parse
 
-from tools.stack import aws, deploy, postgres, sam, servers
-from tools.stack.rehearsal import session
+from tools.stack import aws, deploy, postgres, process, sam, servers
 from tools.stack.rehearsal.deployment import Deployment
+from tools.stack.rehearsal.release import FIRST
 from tools.stack.say import Failed, step
 
-from .workspace import RELEASE, Workspace
+from .workspace import Workspace
 
-EVENT_QUEUES = ("orders", "orders.fifo")
 ROLES = "collector relay consumer dead_letter reconciler sweeper janitor monitor operator api inbox"
 TIMES = {
     "job": ("enqueued_at", "next_attempt_at", "lease_until", "last_requeued_at", "finished_at", "dismissed_at"),
@@ -27,35 +29,49 @@ TIMES = {
 
 
 class Stack(Deployment):
-    def __init__(self, now: dict[str, Any], folder: Path) -> None:
+    SCHEMA = "public"
+    """Where its outbox is."""
+
+    def __init__(self, now: dict[str, Any], folder: Path, event_queues: tuple[str, ...]) -> None:
         super().__init__(now, folder)  # type: ignore[no-untyped-call]
-        session.put(now, RELEASE.root)
         self.sqs = self.client("sqs")
-        self.event_queues = {name: self._create_queue(name) for name in EVENT_QUEUES}
+        self.event_queues = {name: self._create_queue(name) for name in event_queues}
         # Neither logs in as the owner, so that a lost permission shows.
-        self.rows("create role functions login; create role service")
+        self.rows("create role functions login; create role service login")
         login = {**postgres.secret(now["postgres"], servers.DATABASE), "username": "functions"}
         self.parameters = {
-            **session.PARAMETERS,
             "Profile": "economy",  # production's timeouts, and a relay that returns when it has sent everything
             "DatabaseSecretArn": now["database_secret"],
             "FunctionSecretArn": aws.keep_secret(now, "functions", login),
         }
-        self.install(RELEASE, template=RELEASE)
-        self.rows(f"grant {', '.join(f'tailcar_{role}' for role in ROLES.split())} to functions")
-        self.rows("grant execute on function tailcar_enqueue, tailcar_publish to service")
 
-    def install(self, code: Workspace, template: Workspace) -> None:
+    def rows(self, statement: str) -> Any:
+        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")
+
+    def put(self, code: Workspace, template: str) -> None:
         """Deploys without schedules and event source mappings."""
-        arns = ",".join(self._arn(url) for url in self.event_queues.values())
-        described = yaml_parse((template.root / "template.yaml").read_text().replace('&event-queues ""', f"&event-queues {arns}"))
+        described = yaml_parse(template)
         functions = list(deploy._functions(described))
         for function, _ in functions:
             function["Properties"].pop("Events", None)
-        code.build(*(name for _, name in functions))
+        code.build(*{name for _, name in functions})
         with step(f"Deploying ({code.name})"), patch.dict(os.environ, CARGO_TARGET_DIR=str(code.target)):
             deploy.put(self.now, sam.STACK, deploy._with_code(self.now, described), self.parameters)
         self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
+
+    def admit_functions(self, prefix: str) -> None:
+        """After the first deploy, which creates the roles."""
+        self.rows(f"grant {', '.join(prefix + role for role in ROLES.split())} to functions")
+
+    def kill_in_handler(self, destination: str, table: str, is_claimed: Callable[[], bool]) -> None:
+        """Delivers what is due, and kills the consumer while its handler waits for a lock on `table`."""
+        server, function = self.now["postgres"], self.now["functions"][f"{destination}-consumer"]
+        login = {"port": server["port"], "password": server["password"], "database": servers.DATABASE}
+        with closing(Connection("postgres", "127.0.0.1", **login)) as rival, ThreadPoolExecutor() as background:
+            rival.run(f"begin; lock table {table}")
+            background.submit(self.work)
+            self.until("the job is claimed", is_claimed)
+            process.kill_children(self.now["emulator"]["pid"], "AWS_LAMBDA_FUNCTION_NAME", function)
 
     def request(self, function: str, target: str, body: str | None = None, content_type: str = "application/json") -> Any:
         """Sends a GET, or a POST of `body`, as the function's URL would. Returns the response's JSON, or else its text."""
@@ -102,9 +118,9 @@ class Stack(Deployment):
         attributes = {"FifoQueue": "true"} if name.endswith(".fifo") else {}
         return str(self.sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
 
-    def _arn(self, url: str) -> str:
+    def arn(self, url: str) -> str:
         return str(self.sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"])
 
 
 def released_event(function: str) -> Any:
-    return json.loads((RELEASE.root / f"docs/events/{function}.json").read_text())
+    return json.loads((FIRST.source() / f"docs/events/{function}.json").read_text())

@@ -1,4 +1,4 @@
-"""The Cargo workspaces under test: today's, the release's, and the release's examples on today's crates.
+"""The Cargo workspaces under test: today's and those of the releases.
 
 All compile in the project's target folder, so that dependencies are built once. Each has its own folder for the binaries.
 """
@@ -6,14 +6,11 @@ All compile in the project's target folder, so that dependencies are built once.
 import functools
 import os
 import shutil
-import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.stack import walk
 from tools.stack.paths import HOME, PROJECT
-from tools.stack.rehearsal import release
+from tools.stack.rehearsal.release import FIRST, Release
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
 TARGET = PROJECT / os.environ.get("CARGO_TARGET_DIR", "target")
@@ -40,35 +37,16 @@ class Workspace:
 
 
 TODAY = Workspace("today", PROJECT, TARGET)
-RELEASE = Workspace("release", release.source(), TARGET / "compat/release")
 
 
 @functools.cache
-def released_examples() -> Workspace:
-    """Today's workspace, made of links, with the release's examples and tutorial in place of today's examples."""
-    root = release.FOLDER / "examples"
-    shutil.rmtree(root, ignore_errors=True)
-    # Under the path of today's examples, Cargo would confuse their compiled crates.
-    examples = root / f"examples-{release.COMMIT}"
-    shutil.copytree(RELEASE.root / "examples", examples)
-    _write_tutorial(examples)
-    shutil.copy(Path(__file__).with_name("released_types.rs"), examples / "greetings/tests")
-    manifest = (PROJECT / "Cargo.toml").read_text().replace("documents/pipeline", "documents/consumer")
-    (root / "Cargo.toml").write_text(manifest.replace('"examples/', f'"{examples.name}/'))
-    shutil.copy(PROJECT / "Cargo.lock", root)
-    for entry in PROJECT.iterdir():
-        if entry.name not in ("Cargo.toml", "Cargo.lock", "examples", "target", ".git", HOME.name):
-            (root / entry.name).symlink_to(entry)
-    return Workspace("examples", root, TARGET / "compat/examples")
+def released(release: Release) -> Workspace:
+    if release != FIRST:
+        add_ledger(release.source() / "examples")
+    return Workspace(release.commit, release.source(), TARGET / "compat" / release.commit)
 
 
-def _write_tutorial(examples: Path) -> None:
-    """Writes the files that a reader of the release's tutorial has."""
-    for name, _, text in walk.BLOCK.findall((RELEASE.root / "docs/extending.md").read_text()):
-        if name:
-            file = examples / Path(name).relative_to("examples")
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text)
-    script = "from tools.stack import commands; commands.new_template('greetings', 'greetings')"
-    template = subprocess.check_output([sys.executable, "-c", script], cwd=RELEASE.root, env={**os.environ, "PYTHONPATH": ""})
-    (examples / "greetings/template.yaml").write_bytes(template)
+def add_ledger(examples: Path) -> None:
+    """Makes the program in `ledger/` a member of a workspace. Its manifest has another name here, so that Cargo passes it by."""
+    ledger = shutil.copytree(Path(__file__).with_name("ledger"), examples / "ledger", dirs_exist_ok=True)
+    (ledger / "Cargo.toml.txt").rename(ledger / "Cargo.toml")

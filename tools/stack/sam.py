@@ -11,15 +11,13 @@ from .say import run_logged
 
 STACK = "tailcar"
 CONFIG = Path(__file__).with_name("samconfig.toml")
-QUICK = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16", "CARGO_PROFILE_RELEASE_OPT_LEVEL": "s"}
-"""Today's profile, for the last release: with its own it takes half an hour and shares no compiled dependency."""
 NOWHERE = {"AWS_REGION": emulator.REGION, "AWS_ACCESS_KEY_ID": "none", "AWS_SECRET_ACCESS_KEY": "none"}
 """SAM needs credentials even if it calls nothing."""
 
 
-def build(template, built, log, **variables):
+def build(template, built, log):
     """Builds the functions of a template into `built`; all builds share the project's target folder."""
-    _sam(["build", "--template", template, "--build-dir", built], NOWHERE | variables, log)
+    _sam(["build", "--template", template, "--build-dir", built], NOWHERE, log)
 
 
 def deploy(built, now, parameters, log):

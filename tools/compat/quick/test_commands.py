@@ -1,11 +1,12 @@
-"""The commands, flags and make targets of the release are still there."""
+"""The commands, flags, make targets and cargo features of the release are still there."""
 
+import json
 import re
 import subprocess
 import sys
-import unittest
 
-from tools.compat.workspace import RELEASE, TODAY
+from tools.compat.suite import ReleaseTest
+from tools.compat.workspace import TODAY
 
 
 def usage(program, *command):
@@ -17,12 +18,30 @@ def usage(program, *command):
         yield from usage(program, *command, name)
 
 
-class Commands(unittest.TestCase):
+class Commands(ReleaseTest):
     def test_programs_keep_their_subcommands_and_flags(self):
         programs = ("tailcar", "demo")
-        for workspace in (RELEASE, TODAY):
+        for workspace in (self.old, TODAY):
             workspace.build(*programs)
         self.assert_kept(lambda workspace: (f"{name} {each}" for name in programs for each in usage(workspace.program(name))))
+
+    def test_command_tells_its_version_from_the_release_s(self):
+        def version(workspace):
+            manifest = (workspace.root / "Cargo.toml").read_text()
+            return tuple(map(int, re.search(r'(?m)^version = "(\d+)\.(\d+)\.(\d+)', manifest).groups()))
+
+        TODAY.build("tailcar")
+        printed = subprocess.check_output([TODAY.program("tailcar"), "--version"], text=True)
+        self.assertEqual(printed.split()[-1], "{}.{}.{}".format(*version(TODAY)))
+        self.assertGreater(version(TODAY), version(self.old))
+
+    def test_crate_keeps_its_features_and_the_workspace_its_functions(self):
+        def offered(workspace):
+            command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
+            packages = {each["name"]: each for each in json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]}
+            return [*packages["tailcar"]["features"], *(f"--bin {each['name']}" for each in packages["functions"]["targets"])]
+
+        self.assert_kept(offered)
 
     def test_makefile_keeps_its_targets_and_their_variables(self):
         def targets(workspace):
@@ -39,6 +58,6 @@ class Commands(unittest.TestCase):
         self.assert_kept(commands)
 
     def assert_kept(self, offered):
-        released = set(offered(RELEASE))
+        released = set(offered(self.old))
         self.assertTrue(released)
         self.assertEqual(released - set(offered(TODAY)), set(), "no longer offered")

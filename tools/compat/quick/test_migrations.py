@@ -6,16 +6,18 @@ import unittest
 from pathlib import Path
 
 from tools.compat import checksums
-from tools.compat.workspace import RELEASE
+from tools.compat.suite import ReleaseTest
 from tools.stack.paths import MIGRATIONS
 from tools.stack.say import Failed
 
 
-class Migrations(unittest.TestCase):
+class Released(ReleaseTest):
     def test_released_migrations_have_not_changed_by_a_byte(self):
-        changed = checksums.computed(RELEASE.root / "migrations").items() - checksums.computed(MIGRATIONS).items()
+        changed = checksums.computed(self.old.root / "migrations").items() - checksums.computed(MIGRATIONS).items()
         self.assertFalse([name for name, _ in changed], "edited or removed since the release")
 
+
+class Migrations(unittest.TestCase):
     def test_every_migration_has_its_listed_checksum(self):
         self.assertFalse(checksums.problems(MIGRATIONS))
 

@@ -1,14 +1,16 @@
-"""Today's template updates a stack of the release with the same parameters, and replaces nothing that others rely on."""
+"""Each of today's templates updates a stack of the release with the same parameters, and replaces nothing that others rely on."""
 
 import math
-import unittest
+import tempfile
+from pathlib import Path
 
-from tools.compat.workspace import RELEASE
+from tools.compat import pipeline
+from tools.compat.suite import ReleaseTest
+from tools.compat.workspace import TODAY
 from tools.stack import filled, template
 from tools.stack.paths import PROJECT
+from tools.stack.rehearsal.release import RELEASES
 from tools.stack.tests.template.translated import WAYS
-
-OLD, NEW = template.translated(RELEASE.root / "template.yaml"), template.translated()
 
 REPLACED_BY = {
     "AWS::SQS::Queue": ("QueueName", "FifoQueue"),
@@ -29,15 +31,27 @@ def identities(described, parameters):
     }
 
 
-class Template(unittest.TestCase):
+class Market(ReleaseTest):
+    REQUIRED = ()
+    """Parameters beside those of WAYS, as pairs."""
+
+    def setUp(self):
+        self.before, self.after = template.translated(self.old.root / "template.yaml"), template.translated()
+
+    def ways(self):
+        known = self.before["Parameters"]
+        ways = {way: dict(self.REQUIRED) | parameters for way, parameters in WAYS.items()}
+        return {way: {name: value for name, value in given.items() if name in known} for way, given in ways.items()}
+
     def test_no_queue_bucket_topic_log_or_function_is_replaced(self):
-        for way, parameters in WAYS.items():
-            self.assertEqual(identities(OLD, parameters) - identities(NEW, parameters), set(), f"deleted or replaced ({way})")
+        for way, parameters in self.ways().items():
+            lost = identities(self.before, parameters) - identities(self.after, parameters)
+            self.assertEqual(lost, set(), f"deleted or replaced ({way})")
 
     def test_parameters_keep_their_defaults_and_accept_what_they_did(self):
-        for name, old in OLD["Parameters"].items():
+        for name, old in self.before["Parameters"].items():
             with self.subTest(name):
-                new = NEW["Parameters"][name]
+                new = self.after["Parameters"][name]
                 self.assertEqual(new["Type"], old["Type"])
                 if "Default" in old:
                     self.assertEqual(new.get("Default"), old["Default"])
@@ -52,23 +66,38 @@ class Template(unittest.TestCase):
 
     def test_alarms_fire_at_the_same_values(self):
         keys = ("MetricName", "Statistic", "Period", "EvaluationPeriods", "DatapointsToAlarm", "ComparisonOperator", "Threshold")
-        for name, old in OLD["Resources"].items():
+        for name, old in self.before["Resources"].items():
             if old["Type"] == "AWS::CloudWatch::Alarm":
-                self.assertEqual(*([*map(each["Properties"].get, keys)] for each in (old, NEW["Resources"][name])), name)
+                new = self.after["Resources"][name]
+                self.assertEqual(*([*map(each["Properties"].get, keys)] for each in (old, new)), name)
 
     def test_alarms_of_the_release_still_lead_to_their_sections(self):
-        resources = filled.resources(OLD, {**next(iter(WAYS.values())), "ConfigUri": "s3://bucket/tailcar.toml"}).values()
+        resources = filled.resources(self.before, self.ways()["by IAM in a VPC, with a configuration"]).values()
         alarms = [each["Properties"] for each in resources if each["Type"] == "AWS::CloudWatch::Alarm"]
-        self.assertEqual(len(alarms), 13)
+        self.assertGreater(len(alarms), 10)
         for alarm in alarms:
             page, section = alarm["AlarmDescription"].partition("What to do: ")[2].split(", ")
             self.assertIn(f"## {section}", (PROJECT / page).read_text().splitlines())
 
     def test_new_parameters_are_optional(self):
-        required = {name for name, parameter in NEW["Parameters"].items() if "Default" not in parameter}
-        self.assertEqual(required - OLD["Parameters"].keys(), set())
+        required = {name for name, parameter in self.after["Parameters"].items() if "Default" not in parameter}
+        self.assertEqual(required - self.before["Parameters"].keys(), set())
 
     def test_outputs_keep_their_values(self):
-        for name, old in OLD["Outputs"].items():
+        for name, old in self.before["Outputs"].items():
             for key in ("Value", "Condition"):
-                self.assertEqual(NEW["Outputs"].get(name, {}).get(key), old.get(key), name)
+                self.assertEqual(self.after["Outputs"].get(name, {}).get(key), old.get(key), name)
+
+
+class Pipeline(Market):
+    """The same for the template that each version's `tailcar init` writes."""
+
+    releases = RELEASES[1:]
+    REQUIRED = (("DatabaseName", "shop"), ("AuditFifoQueueArn", "arn:aws:sqs:us-east-1:123456789012:audit.fifo"))
+
+    def setUp(self):
+        with tempfile.TemporaryDirectory() as folder:
+            files = {workspace: Path(folder, workspace.name) for workspace in (self.old, TODAY)}
+            for workspace, file in files.items():
+                file.write_text(pipeline.template_of(workspace, artifacts=True))
+            self.before, self.after = map(template.translated, files.values())

@@ -1,13 +1,14 @@
-"""The real functions of the release and of today take turns on one database, and each finishes what the other left."""
-
-import unittest
+"""The market's functions of the release and of today take turns on one database, and each finishes what the other left."""
 
 from tools.compat import snapshot
 from tools.compat.backlog import Backlog
-from tools.compat.stack import Stack, released_event
-from tools.compat.workspace import RELEASE, TODAY
+from tools.compat.market import MarketStack
+from tools.compat.stack import released_event
+from tools.compat.suite import ReleaseTest, only
+from tools.compat.workspace import TODAY
 from tools.stack import servers
 from tools.stack.rehearsal import session
+from tools.stack.rehearsal.release import FIRST
 from tools.stack.say import step
 
 FINAL = {
@@ -26,19 +27,18 @@ def content(message):
     return {"body": message["Body"].strip()} | {name: each["StringValue"] for name, each in message["MessageAttributes"].items()}
 
 
-class Upgrade(unittest.TestCase):
-    maxDiff = None
+class Upgrade(ReleaseTest):
     last_sequence = 0
 
     def test_upgrade_and_rollback_keep_every_row_and_finish_all_work_once(self):
-        for workspace in (RELEASE, TODAY):
+        for workspace in (self.old, TODAY):
             workspace.build("tailcar")
         with servers.temporary() as (now, path):
-            self.stack = Stack(now, path.parent)
-            self.hand_over(range(40), RELEASE, TODAY, template=TODAY)
-            self.hand_over(range(40, 44), TODAY, RELEASE, template=RELEASE)
+            self.stack = MarketStack(now, path.parent, self.old)
+            self.hand_over(range(40), self.old, TODAY, template=TODAY)
+            self.hand_over(range(40, 44), TODAY, self.old, template=self.old)
             # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
-            self.hand_over(range(44, 48), RELEASE, TODAY, template=RELEASE)
+            self.hand_over(range(44, 48), self.old, TODAY, template=self.old)
             self.release_obeys_schedules_cancels_and_pauses()
 
     def release_obeys_schedules_cancels_and_pauses(self):
@@ -49,7 +49,7 @@ class Upgrade(unittest.TestCase):
         )
         stack.tailcar(TODAY, "cancel", "c", "--stack=tailcar", "--why=unwanted", "--yes")
         stack.tailcar(TODAY, "pause", "news", "--stack=tailcar", "--why=outage")
-        stack.install(RELEASE, template=RELEASE)
+        stack.install(self.old, template=self.old)
 
         for wait, expected in [
             ("0", ["queued", "scheduled", "cancelled"]),
@@ -65,6 +65,7 @@ class Upgrade(unittest.TestCase):
             self.assertNotIn("CANCELLED", stack.request("api", "/pipeline"))
             self.assertEqual(stack.request("api", "/v1/pipeline/actions")[0]["action"], "PAUSE")
 
+    @only(FIRST)
     def test_release_shows_newer_triggers_and_leaves_what_it_cannot_explain_to_the_next_upgrade(self):
         """AAPL falls overnight, and then the whole market does."""
         bars = ["timestamp,symbol,open,high,low,close,volume"]
@@ -74,7 +75,7 @@ class Upgrade(unittest.TestCase):
                 bars.append(f"{session._at(minute)},{symbol},{price},{price},{price},{price},1")
         jobs = "select payload ->> 'symbol', status from job where job_type = 'explain'"
         with servers.temporary() as (now, path):
-            stack = Stack(now, path.parent)
+            stack = MarketStack(now, path.parent, self.old)
             session.put(now, TODAY.root)
             stack.client("s3").put_object(Bucket=session.BUCKET, Key="aapl.csv", Body="\n".join([*bars, ""]).encode())
             stack.install(TODAY, TODAY)
@@ -82,8 +83,8 @@ class Upgrade(unittest.TestCase):
             stack.work()
             self.assertEqual(dict(stack.rows(jobs)), {"AAPL": "PENDING", "*": "PENDING"})
 
-            session.put(now, RELEASE.root)
-            for code, state in [(RELEASE, "RETRY"), (TODAY, "SUCCEEDED"), (RELEASE, "SUCCEEDED")]:
+            session.put(now, self.old.root)
+            for code, state in [(self.old, "RETRY"), (TODAY, "SUCCEEDED"), (self.old, "SUCCEEDED")]:
                 stack.install(code, code)
                 stack.elapse("1 hour")
                 stack.do("reconciler", released_event("reconciler"))

@@ -1,17 +1,18 @@
 """cargo-semver-checks finds no break in the documented Rust API."""
 
+import functools
 import json
 import shutil
 import subprocess
-import unittest
 from dataclasses import replace
 
-from tools.compat.workspace import RELEASE, TARGET, TODAY
+from tools.compat.suite import ReleaseTest
+from tools.compat.workspace import TARGET, TODAY
 from tools.stack.paths import HOME
+from tools.stack.rehearsal.release import FIRST
 from tools.stack.say import run_logged, step
 
 TOOL, VERSION = "cargo-semver-checks", "0.51.0"
-CRATES = ("tailcar", "testkit")
 RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
 
 
@@ -26,6 +27,7 @@ def tool():
     return root / "bin" / TOOL
 
 
+@functools.cache
 def document(workspace):
     """Returns a folder with rustdoc's JSON. Left to itself, the tool would compile the AWS SDK for each crate and version."""
     workspace = replace(workspace, target=TARGET / "compat" / workspace.name)
@@ -48,12 +50,13 @@ def keep_promised_testkit(file):
     file.with_stem("testkit").write_text(json.dumps(crate))
 
 
-class Semver(unittest.TestCase):
+class Semver(ReleaseTest):
     def test_no_change_needs_a_major_version(self):
-        old, new = document(RELEASE), document(TODAY)
-        keep_promised_testkit(old / "testkit.json")
-        keep_promised_testkit(new / "tailcar_testkit.json")
-        for crate in CRATES:
+        old, new = document(self.old), document(TODAY)
+        if self.release == FIRST:
+            keep_promised_testkit(old / "testkit.json")
+            keep_promised_testkit(new / "tailcar_testkit.json")
+        for crate in ("tailcar", "testkit" if self.release == FIRST else "tailcar_testkit"):
             with self.subTest(crate):
                 files = ["--baseline-rustdoc", old / f"{crate}.json", "--current-rustdoc", new / f"{crate}.json"]
                 self.assertEqual(subprocess.call([tool(), "semver-checks", "--release-type=minor", *files]), 0, "see above")

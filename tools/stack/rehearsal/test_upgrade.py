@@ -7,8 +7,9 @@ from tools.stack import aws, rehearse, sam, servers
 from tools.stack.paths import PROJECT
 from tools.stack.say import Failed
 
-from . import release, session
+from . import session
 from .deployment import Deployment
+from .release import LAST
 
 TODAY = rehearse.BUILT
 UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", "port": 1}
@@ -17,7 +18,7 @@ UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", 
 class Upgrade(unittest.TestCase):
     def test_upgrade_and_rollback_lose_nothing_and_do_nothing_twice(self):
         with servers.temporary() as (now, path):
-            session.put(now, release.source())
+            session.put(now, LAST.source())
             stack = Deployment(now, path.parent)
             self.last_release_leaves_messages_in_flight(stack)
             nobody = aws.keep_secret(now, "nobody", UNREACHABLE)
@@ -30,8 +31,8 @@ class Upgrade(unittest.TestCase):
             self.deleting_keeps_the_artifacts_and_nothing_else(stack)
 
     def last_release_leaves_messages_in_flight(self, stack):
-        stack.deploy(release.build(), log="last-release")
-        self.schema_is_that_of(stack, release.source())
+        stack.deploy(LAST.build(), log="last-release")
+        self.schema_is_that_of(stack, LAST.source())
         stack.listen(False)
         stack.do("collector", session.replay(0, 19))
         stack.do("relay")
@@ -65,7 +66,7 @@ class Upgrade(unittest.TestCase):
         stack.do("collector", session.replay(20, session.LENGTH_MIN - 1))
         stack.do("relay")
         self.assertGreaterEqual(stack.waiting(), 20)
-        stack.deploy(release.build(), log="rollback")
+        stack.deploy(LAST.build(), log="rollback")
         self.assertEqual(json.loads(stack.do("migrator"))["applied"], [])
         stack.listen(True)
         stack.finish()
