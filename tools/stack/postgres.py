@@ -19,9 +19,9 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from . import process, sql, tools
+from . import conda, process, sql, tools
 from .paths import HOME, REQUIREMENTS_POSTGRES
-from .say import Failed, run_logged, say, step
+from .say import Failed, say, step
 
 SETTINGS = {
     "listen_addresses": "127.0.0.1",
@@ -96,15 +96,7 @@ def programs() -> Path:
 def from_conda_forge(version: str) -> Path:
     """Installs a major version unless that was done before; returns the folder of its programs."""
     prefix = _reachable(HOME / "postgres-versions") / version
-    if not (prefix / "complete").exists():
-        if not shutil.which("micromamba"):
-            raise Failed(f"install micromamba, or name the bin folder of PostgreSQL {version}: POSTGRES=folder")
-        shutil.rmtree(prefix, ignore_errors=True)
-        create = ["micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge"]
-        with step(f"Installing PostgreSQL {version} from conda-forge"):
-            run_logged([*create, f"postgresql={version}"], HOME / "logs/postgres-conda.log")
-        (prefix / "complete").touch()
-    return prefix / "bin"
+    return conda.install(f"postgresql={version}", prefix, f"name the bin folder of PostgreSQL {version}: POSTGRES=folder")
 
 
 def _find():

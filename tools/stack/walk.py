@@ -28,7 +28,7 @@ def walk(*pages):
         folder = Path(tempfile.mkdtemp(prefix="tailcar-walk-"))
         folder.chmod(0o755)  # PostgreSQL may have to run as another user
         try:
-            _copy(folder)
+            copy_project(folder)
             follow(Path(page), folder, environment)
         finally:
             subprocess.call(["python3", "-m", "tools.stack", "down"], cwd=folder, env=environment)
@@ -63,7 +63,7 @@ def _run(script, **options):
     return ended.stdout
 
 
-def _copy(folder):
+def copy_project(folder):
     """Copies the project's files without build results, and links the tools."""
     listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.run(listed, cwd=PROJECT, capture_output=True, text=True, check=True).stdout

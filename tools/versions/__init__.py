@@ -1,0 +1,1 @@
+"""Builds with what users may have: the oldest Rust that Cargo.toml allows, and the newest crates."""
