@@ -2,18 +2,60 @@
 
 TOOL := python3 -m tools.stack
 
+# The crates are compiled in two ways: by default, and so, with the clients of workflow services and the fault points.
+ALL_FEATURES := --workspace --features tailcar/fault-points
+# No feature changes the market's unit tests, which take long to compile.
+ALL_LIBRARIES := $(ALL_FEATURES) --exclude intraday --lib
+
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ /{print "\n" substr($$0, 5)} /^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: check
-check: ## Check format, lints, types, prepared statements, documentation, the template, the local stack, and the build without Lambda
-	cargo fmt --all --check
-	$(TOOL) prepare --check
-	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-	$(TOOL) check-template
-	python3 -m tools.checks
+##@ Use
+
+.PHONY: demo
+demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone)
+	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(DEMO_ARGS)
+
+.PHONY: experiment
+experiment: ## Store requests and die before anybody is told: without the outbox, and with it
+	$(TOOL) experiment
+
+.PHONY: dev
+dev: ## Start the stack, deploy to it, leave it running and show how to use it
+	$(TOOL) dev
+
+.PHONY: deploy-local
+deploy-local: ## Build the functions and deploy template.yaml to the running stack
+	$(TOOL) deploy
+
+.PHONY: watch
+watch: ## Serve every function by name with cargo lambda watch (FUNCTION=… for its QUEUE_URL)
+	$(TOOL) watch $(FUNCTION)
+
+.PHONY: stop
+stop: ## Stop the stack but keep its data
+	$(TOOL) down
+
+.PHONY: clean-local
+clean-local: ## Stop the stack and remove its data and tools
+	$(TOOL) down
+	rm -rf .tailcar .aws-sam
+
+.PHONY: try-config
+try-config: ## Fetch each source of a configuration once and show what would be stored (CONFIG=file or s3://bucket/key)
+	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin collector -- --try
+
+.PHONY: score
+score: ## Measure how well rules and model read a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
+	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin news-consumer -- --score "$(DATA)" $(PRICES)
+
+.PHONY: smoke
+smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your AWS account; without it, that of `make dev`)
+	$(TOOL) smoke $(STACK)
+
+##@ Develop
 
 # Parts of the names of tests that try many cases, fill tables, wait for timeouts or start servers of their own.
 LONG_TESTS := _ends_in_the_ every_bar_arrives ten_times_the_symbols endless_ pages_cost:: whatever_the_interleaving \
@@ -26,60 +68,65 @@ test: export RUST_TEST_THREADS ?= 4
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 	$(TOOL) run -- cargo test -- $(addprefix --skip ,$(LONG_TESTS))
 
+.PHONY: check
+check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, and the build without Lambda
+	cargo fmt --all --check
+	$(TOOL) prepare --check
+	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
+	$(TOOL) check-template
+	python3 -m tools.checks
+
+.PHONY: prepare
+prepare: ## Update schema/ and .sqlx/ after editing SQL or a migration
+	$(TOOL) prepare
+	python3 -m tools.compat.checksums
+
+.PHONY: proofs
+proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
+	$(TOOL) run -- cargo test --tests -- $(LONG_TESTS)
+	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test faults --test chaos
+	MODEL_CASES=200 MODEL_SEED=2 $(TOOL) run -- cargo test --test model
+	ORDER_EVENTS=100 $(TOOL) run -- cargo test --test relay sqs::
+
+.PHONY: faults
+faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, ONLY="words")
+	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
+		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
+
+.PHONY: chaos
+chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
+	MINUTES=$(or $(MINUTES),5) SEED=$(SEED) \
+		$(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos
+
 .PHONY: test-samples
 test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
 	$(if $(DATA),,$(error name the folder: make test-samples DATA=folder))
 	TAILCAR_SAMPLES="$(abspath $(DATA))" TAILCAR_SAMPLE_BARS="$(abspath $(DATA))/bars/us8_2018-04-04_long_naive_et.csv" \
 		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
 
-.PHONY: compat-quick
-compat-quick: ## Upgrade from the last release and roll back; check its examples, migrations, template and commands (ONLY="words")
-	python3 -m tools.compat --quick $(ONLY)
+.PHONY: test-own-schema
+test-own-schema: ## Run the store's tests on an outbox in its own schema; `make test` uses the market's layout
+	python3 -m tools.database own-schema
 
-.PHONY: compat
-compat: ## The same, and also run cargo-semver-checks and the last release's tutorial (ONLY="words")
-	python3 -m tools.compat $(ONLY)
+.PHONY: database-tls
+database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
+	python3 -m tools.database tls
 
-.PHONY: proofs
-proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
-	$(TOOL) run -- cargo test --tests -- $(LONG_TESTS)
-	$(TOOL) run -- $(TOOL) with-temporal cargo test --package system-tests
-	ORDER_EVENTS=100 MODEL_CASES=200 MODEL_SEED=2 $(TOOL) run -- cargo test --test model --test relay_sqs
-
-.PHONY: test-all
-test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of compat, PostgreSQL 14 and 18, a pooler, fuzzing
-	$(MAKE) --jobs=1 --keep-going test-adoption test-postgres database-pooler experiment test-extending watch-test compat \
-		rehearse test-model fuzz-short bench-build
-
-.PHONY: test-workflows
-test-workflows: ## Test the clients of workflow services, with a real Temporal server
-	$(TOOL) run -- $(TOOL) with-temporal cargo test --workspace --exclude system-tests --lib --test workflow -- workflow
-
-.PHONY: test-model
-test-model: ## Test the deployed functions with llama.cpp and a small language model, both downloaded once (ONLY="words")
-	python3 -m tools.model $(ONLY)
+.PHONY: test-deploy
+test-deploy: ## Deploy the orders example to the emulator, and run jobs through it over TLS
+	python3 -m tools.deployed test_orders
 
 .PHONY: test-pages
 test-pages: ## Test the pages in Chromium (apt-get install chromium npm; ONLY="words")
 	$(TOOL) test-pages $(ONLY)
 
-.PHONY: test-extending
-test-extending: ## Run all commands of the example's README
-	$(TOOL) walk examples/orders/README.md
+.PHONY: test-workflows
+test-workflows: ## Test the clients of workflow services, with a real Temporal server
+	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test workflow -- workflow
 
-.PHONY: test-adoption
-test-adoption: ## Use the last commit from a service outside the workspace: package, git, tutorial, kills, drivers, deploy (needs npm; ONLY="words")
-	python3 -m tools.adoption $(ONLY)
-
-.PHONY: faults
-faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, ONLY="words")
-	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
-		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet --package system-tests --test faults -- $(ONLY)
-
-.PHONY: chaos
-chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
-	MINUTES=$(or $(MINUTES),5) SEED=$(SEED) \
-		$(TOOL) run -- cargo test --quiet --package system-tests --test chaos
+.PHONY: compat-quick
+compat-quick: ## Upgrade from the last release and roll back; check its programs, templates and commands (ONLY="words")
+	python3 -m tools.compat --quick $(ONLY)
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
 FUZZ_TRIPLE = $(shell rustc -vV | sed -n 's/^host: //p')
@@ -93,56 +140,6 @@ fuzz: ## Fuzz a parser, guided by coverage, on stable Rust (PARSER=message|recor
 		--target $(FUZZ_TRIPLE) --bin $(or $(PARSER),records) -- target/fuzz/corpus/$(or $(PARSER),records) \
 		-artifact_prefix=target/fuzz/ -max_total_time=$(FUZZ_SECONDS)
 
-.PHONY: fuzz-short
-fuzz-short: ## Fuzz each parser for ten seconds
-	for parser in $(basename $(notdir $(wildcard fuzz/targets/*.rs))); do $(MAKE) fuzz PARSER=$$parser FUZZ_SECONDS=10 || exit; done
-
-.PHONY: rehearse
-rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
-	$(TOOL) rehearse $(ONLY)
-
-.PHONY: demo
-demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone)
-	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(DEMO_ARGS)
-
-.PHONY: experiment
-experiment: ## Store requests and die before anybody is told: without the outbox, and with it
-	$(TOOL) experiment
-
-.PHONY: try-config
-try-config: ## Fetch each source of a configuration once and show what would be stored (CONFIG=file or s3://bucket/key)
-	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin collector -- --try
-
-.PHONY: calendars
-calendars: ## Generate the built-in exchange calendars again, from the newest exchange_calendars
-	python3 -m venv .tailcar/calendars
-	.tailcar/calendars/bin/pip install --quiet --upgrade exchange_calendars
-	.tailcar/calendars/bin/python -m tools.calendars
-
-.PHONY: score
-score: ## Measure how well rules and model read a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
-	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin news-consumer -- --score "$(DATA)" $(PRICES)
-
-.PHONY: picture
-picture: ## Take the README's screenshot of the console (needs Chromium)
-	$(TOOL) picture
-
-.PHONY: smoke
-smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your AWS account; without it, that of `make dev`)
-	$(TOOL) smoke $(STACK)
-
-.PHONY: dev
-dev: ## Start the stack, deploy to it, leave it running and show how to use it
-	$(TOOL) dev
-
-.PHONY: stop
-stop: ## Stop the stack but keep its data
-	$(TOOL) down
-
-.PHONY: bench
-bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, ONLY="words"; Linux)
-	python3 -m tools.bench $(ONLY)
-
 # What the goals at the end of the report compare.
 BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-rust/$(queue) enqueue-sql/$(queue) row-own/$(queue)) \
 	$(foreach queue,tailcar graphile,enqueue-bulk/$(queue) finish-100/$(queue) finish-1000/$(queue))
@@ -150,6 +147,71 @@ BENCH_GOALS := finish-recommended/graphile $(foreach queue,tailcar pgmq,enqueue-
 .PHONY: bench-short
 bench-short: ## Measure only what the speed goals compare, in about two minutes once built (ONLY="words" for others)
 	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
+
+##@ Release
+
+ALL_TESTS := test-adoption test-postgres database-pooler experiment test-extending watch-test test-aws-tools compat rehearse \
+	test-model test-oldest-rust test-newest-crates fuzz-short bench-build
+
+.PHONY: test-all
+test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of compat, other versions of everything, fuzzing
+	$(MAKE) --jobs=1 --keep-going $(ALL_TESTS)
+
+.PHONY: compat
+compat: ## Do what compat-quick does for every release, and run cargo-semver-checks (ONLY="words")
+	python3 -m tools.compat $(ONLY)
+
+.PHONY: rehearse
+rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
+	$(TOOL) rehearse $(ONLY)
+
+.PHONY: test-adoption
+test-adoption: ## Use the last commit from a service outside the workspace: package, git, tutorial, kills, drivers, deploy (needs npm; ONLY="words")
+	python3 -m tools.adoption $(ONLY)
+
+.PHONY: test-extending
+test-extending: ## Run all commands of the example's README
+	$(TOOL) walk examples/orders/README.md
+
+.PHONY: watch-test
+watch-test: ## Invoke every function under cargo lambda watch with its event from docs/events
+	$(TOOL) watch-test
+
+.PHONY: test-aws-tools
+test-aws-tools: ## Try templates and functions with AWS's own validator and runtime interface emulator (Linux)
+	python3 -m tools.deployed test_validator test_runtime
+
+.PHONY: test-postgres
+test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge (POSTGRES="other versions or bin folders")
+	python3 -m tools.database versions $(POSTGRES)
+
+.PHONY: database-pooler
+database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
+	python3 -m tools.database pooler
+
+.PHONY: test-citus
+test-citus: ## Crash the nodes of a Citus cluster and check for losses (POSTGRES_BIN=folder of a PostgreSQL with Citus, ONLY="words")
+	python3 -m tools.database citus $(ONLY)
+
+.PHONY: test-model
+test-model: ## Test the deployed functions with llama.cpp and a small language model, both downloaded once (ONLY="words")
+	python3 -m tools.model $(ONLY)
+
+.PHONY: test-oldest-rust
+test-oldest-rust: ## Check that the lock file builds with the oldest supported Rust, from conda-forge
+	python3 -m tools.versions oldest-rust
+
+.PHONY: test-newest-crates
+test-newest-crates: ## Run the tests with the newest crates, which users get, in place of the lock file
+	python3 -m tools.versions newest-crates
+
+.PHONY: fuzz-short
+fuzz-short: ## Fuzz each parser for ten seconds
+	for parser in $(basename $(notdir $(wildcard fuzz/targets/*.rs))); do $(MAKE) fuzz PARSER=$$parser FUZZ_SECONDS=10 || exit; done
+
+.PHONY: bench
+bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, ONLY="words"; Linux)
+	python3 -m tools.bench $(ONLY)
 
 .PHONY: bench-build
 bench-build: ## Only compile that benchmark
@@ -163,48 +225,16 @@ bench-market: ## Measure the market's functions late in a session and in a drop 
 bench-growth: ## Time pages, repair, retention and gauges with millions of jobs (BENCH_JOBS, BENCH_FINISHED for the sizes)
 	$(TOOL) run -- cargo bench --profile dev --bench growth
 
-.PHONY: database-tls
-database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
-	python3 -m tools.database tls
-
-.PHONY: test-postgres
-test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge (POSTGRES="other versions or bin folders")
-	python3 -m tools.database versions $(POSTGRES)
-
-.PHONY: test-own-schema
-test-own-schema: ## Run the store's tests on an outbox in its own schema; `make test` uses the market's layout
-	python3 -m tools.database own-schema
-
-.PHONY: test-citus
-test-citus: ## Crash the nodes of a Citus cluster and check for losses (POSTGRES_BIN=folder of a PostgreSQL with Citus, ONLY="words")
-	python3 -m tools.database citus $(ONLY)
-
-.PHONY: database-pooler
-database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
-	python3 -m tools.database pooler
-
-.PHONY: prepare
-prepare: ## Update .sqlx/ after editing SQL or a migration
-	$(TOOL) prepare
-	python3 -m tools.compat.checksums
-
-.PHONY: deploy-local
-deploy-local: ## Build the functions and deploy template.yaml to the running stack
-	$(TOOL) deploy
-
 .PHONY: measure-functions
 measure-functions: ## Measure the size, start-up time and memory of each built function (BUILT=folder)
 	$(TOOL) bootstraps $(or $(BUILT),.aws-sam/build)
 
-.PHONY: watch
-watch: ## Serve every function by name with cargo lambda watch (FUNCTION=… for its QUEUE_URL)
-	$(TOOL) watch $(FUNCTION)
+.PHONY: calendars
+calendars: ## Generate the built-in exchange calendars again, from the newest exchange_calendars
+	python3 -m venv .tailcar/calendars
+	.tailcar/calendars/bin/pip install --quiet --upgrade exchange_calendars
+	.tailcar/calendars/bin/python -m tools.calendars
 
-.PHONY: watch-test
-watch-test: ## Invoke every function under cargo lambda watch with its event from docs/events
-	$(TOOL) watch-test
-
-.PHONY: clean-local
-clean-local: ## Stop the stack and remove its data and tools
-	$(TOOL) down
-	rm -rf .tailcar .aws-sam
+.PHONY: picture
+picture: ## Take the README's screenshot of the console (needs Chromium)
+	$(TOOL) picture

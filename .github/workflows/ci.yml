@@ -16,27 +16,48 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # A job for each part of .ci/run, and for each target of `make test-all`.
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      commands: ${{ steps.list.outputs.commands }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          {
+            sed -n 's|^part_\(.*\)() {$|.ci/run \1|p' .ci/run
+            make --eval "list: ; @echo \$(ALL_TESTS)" list | xargs -n 1 echo make
+          } | jq --raw-input . | jq --slurp --raw-output '"commands=\(.)"' >>"$GITHUB_OUTPUT"
+
   test:
+    needs: plan
     name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
     container:
       image: rust:1.95-bookworm
       # The tests kill processes, and somebody has to reap them. PostgreSQL and Chromium need shared memory.
       options: --init --shm-size=1g
-    timeout-minutes: ${{ matrix.minutes }}
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { command: .ci/run, minutes: 60 }
-          - { command: make test-all, minutes: 150 }
+        command: ${{ fromJSON(needs.plan.outputs.commands) }}
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the last release is built from git
+          fetch-depth: 0 # the releases are built from git
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
+      # A cache for each job would exceed GitHub's quota, so only the parts of .ci/run save theirs.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: ${{ startsWith(matrix.command, '.ci/run') && matrix.command || '.ci/run deploys' }}
+          save-if: ${{ startsWith(matrix.command, '.ci/run') && github.ref == 'refs/heads/main' }}
       - run: .ci/install
       - uses: mamba-org/setup-micromamba@v2
         with:
