@@ -1,0 +1,34 @@
+"""The metrics and outputs in docs/reference.md, and the handler in docs/jobs.md, are those of the code."""
+
+import re
+import unittest
+
+from tools.stack.paths import PROJECT
+
+from .test_reference_page import BASE, MARKET, code, rows
+
+
+def documented(heading):
+    return set(re.findall(r"`(\w+)`", " ".join(rows(heading))))
+
+
+def outputs(template):
+    """Its outputs, with `NAME` for the destination in those that each destination has."""
+    text = (PROJECT / template).read_text().split("\nOutputs:\n")[1]
+    destinations = "|".join(re.findall(r"(?m)^  (\w+)ConsumerFunctionName:", text))
+    return {re.sub(f"^(?:{destinations})", "NAME", name) for name in re.findall(r"(?m)^  (\w+):", text)}
+
+
+class ManualLists(unittest.TestCase):
+    def test_metrics_are_those_that_are_emitted(self):
+        emitted = re.findall(r'\.(?:count|seconds|distribution)\(\s*"([A-Z][a-z]\w+)"', code(BASE, MARKET, "functions/src"))
+        self.assertEqual(documented("Metrics"), set(emitted))
+
+    def test_outputs_are_those_of_the_templates(self):
+        self.assertEqual(documented("Outputs"), outputs("examples/orders/template.yaml") | outputs("template.yaml"))
+
+    def test_whole_handler_is_quoted_from_the_orders_example(self):
+        blocks = re.findall(r"(?ms)^```rust\n(.*?)^```", (PROJECT / "docs/jobs.md").read_text())
+        (handler,) = (block for block in blocks if "type Prepared" in block)
+        for paragraph in handler.split("\n\n"):
+            self.assertIn(paragraph, (PROJECT / "examples/orders/src/receipt.rs").read_text())
