@@ -19,6 +19,7 @@ class MarketStack(Stack):
         self.install(first, template=first)
         self.admit_functions("tailcar_")
         self.rows("grant execute on function tailcar_enqueue, tailcar_publish to service")
+        self.install(first, template=first)
 
     def install(self, code: Workspace, template: Workspace) -> None:
         arns = ",".join(self.arn(url) for url in self.event_queues.values())

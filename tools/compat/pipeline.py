@@ -31,11 +31,9 @@ class PipelineStack(Stack):
     def __init__(self, now: dict[str, Any], folder: Path, first: Workspace) -> None:
         super().__init__(now, folder, ("audit.fifo",))
         self.parameters |= {"DatabaseName": servers.DATABASE, "AuditFifoQueueArn": self.arn(self.event_queues["audit.fifo"])}
-        login = self.parameters.pop("FunctionSecretArn")  # the deploy would try it before it has its roles
         self.install(first, template=first)
         self.admit_functions(f"tailcar_{servers.DATABASE}_")
         self.rows(f"grant tailcar_{servers.DATABASE}_writer to service")
-        self.parameters["FunctionSecretArn"] = login
         self.install(first, template=first)
 
     def install(self, code: Workspace, template: Workspace) -> None:

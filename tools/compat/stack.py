@@ -38,11 +38,9 @@ class Stack(Deployment):
         self.event_queues = {name: self._create_queue(name) for name in event_queues}
         # Neither logs in as the owner, so that a lost permission shows.
         self.rows("create role functions login; create role service login")
-        login = {**postgres.secret(now["postgres"], servers.DATABASE), "username": "functions"}
         self.parameters = {
             "Profile": "economy",  # production's timeouts, and a relay that returns when it has sent everything
             "DatabaseSecretArn": now["database_secret"],
-            "FunctionSecretArn": aws.keep_secret(now, "functions", login),
         }
 
     def rows(self, statement: str) -> Any:
@@ -60,8 +58,10 @@ class Stack(Deployment):
         self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
 
     def admit_functions(self, prefix: str) -> None:
-        """After the first deploy, which creates the roles."""
+        """Gives the functions their own login in the next deploy. The first one has to create the roles."""
         self.rows(f"grant {', '.join(prefix + role for role in ROLES.split())} to functions")
+        login = {**postgres.secret(self.now["postgres"], servers.DATABASE), "username": "functions"}
+        self.parameters["FunctionSecretArn"] = aws.keep_secret(self.now, "functions", login)
 
     def kill_in_handler(self, destination: str, table: str, is_claimed: Callable[[], bool]) -> None:
         """Delivers what is due, and kills the consumer while its handler waits for a lock on `table`."""
