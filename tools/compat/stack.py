@@ -44,7 +44,7 @@ class Stack(Deployment):
         }
 
     def rows(self, statement: str) -> Any:
-        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")
+        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")  # type: ignore[no-untyped-call]
 
     def put(self, code: Workspace, template: str) -> None:
         """Deploys without schedules and event source mappings."""

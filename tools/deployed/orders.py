@@ -28,8 +28,8 @@ def deployed() -> Iterator[Deployment]:
         [[members]] = sql.execute(server, roles, servers.DATABASE)
         sql.execute(server, f"create role functions login password '{server['password']}' in role {members}")
         login = aws.keep_secret(now, "functions", owner | {"username": "functions"})
-        now = deploy.deploy(path.parent, now, {"Profile": "manual", "FunctionSecretArn": login}, TEMPLATE)
-        yield Deployment(now, path.parent)
+        parameters = {"Profile": "manual", "FunctionSecretArn": login}
+        yield Deployment(deploy.deploy(path.parent, now, parameters, TEMPLATE), path.parent)
 
 
 def place(stack: Deployment, count: int) -> None:
