@@ -145,7 +145,9 @@ class Upgrade(ReleaseTest):
 
     def each_effect_is_there_once(self, backlog):
         count = self.stack.count
-        mentions = count("select count(*) from news_revision where title like 'Apple Inc %'")
+        # The release has read the feed, and the first one does not find the company in "Apple announces …".
+        name = "Apple Inc" if self.release == FIRST else "Apple"
+        mentions = count(f"select count(*) from news_revision where title like '{name} %'")
         self.assertEqual(count("select sum(mentions) from mention_bucket"), mentions)
         price_jobs = count("select count(*) from job where job_type = 'price' and status = 'SUCCEEDED'")
         self.assertEqual(price_jobs, len(backlog.minutes))
