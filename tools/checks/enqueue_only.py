@@ -1,4 +1,4 @@
-"""Builds `tailcar` without its default features, as a service that only enqueues does.
+"""Checks `tailcar` without its default features, as a service that only enqueues does.
 
 It takes a package outside the workspace: inside, the resolver keeps the features on that other members need.
 """
@@ -25,14 +25,14 @@ SOURCE = "pub use tailcar::{JobType, NewEvent, NewJob, Payload, enqueue, enqueue
 
 
 def check() -> None:
-    with step("Building tailcar without default features"), tempfile.TemporaryDirectory(prefix="tailcar-") as folder:
+    with step("Checking tailcar without default features"), tempfile.TemporaryDirectory(prefix="tailcar-") as folder:
         service = Path(folder)
         (service / "src").mkdir()
         (service / "src/lib.rs").write_text(SOURCE)
         (service / "Cargo.toml").write_text(MANIFEST)
         shutil.copy(PROJECT / "Cargo.lock", service)
         environment = {**os.environ, "DATABASE_URL": "postgres://127.0.0.1:1/service", "CARGO_PROFILE_DEV_DEBUG": "false"}
-        build = ["cargo", "build", "--target-dir", str(PROJECT / "target/enqueue-only")]
+        build = ["cargo", "check", "--target-dir", str(PROJECT / "target/enqueue-only")]
         run_logged(build, HOME / "logs/enqueue-only.log", cwd=service, env=environment)
         if unwanted := re.findall(r'name = "((?:aws|lambda)[-_].*)"', (service / "Cargo.lock").read_text()):
             raise Failed(f"a service that only enqueues must not need {', '.join(unwanted)}")
