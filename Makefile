@@ -71,6 +71,7 @@ test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 .PHONY: check
 check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, and the build without Lambda
 	cargo fmt --all --check
+	rustfmt --check --edition 2024 tools/compat/ledger/src/main.rs
 	$(TOOL) prepare --check
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
