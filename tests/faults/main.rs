@@ -67,8 +67,8 @@ async fn main() -> Result<()> {
         .chain(workflow::all(&servers, extent))
         .chain(points::all(&servers, extent, &passed))
         .chain(artifacts::all(&servers, extent, &passed))
-        .filter(|(name, _)| chosen.is_empty() || chosen.iter().any(|word| name.contains(word.as_str())))
         .collect();
+    let scenarios = select(scenarios, &chosen)?;
     let mut findings = run::all(scenarios).await;
     if chosen.is_empty() {
         findings.push(points::left_out(&passed)?.named("points: every one was passed", Duration::ZERO));
@@ -77,4 +77,18 @@ async fn main() -> Result<()> {
     eprintln!("{}", report::table(&findings));
     println!("{}", report::json(&findings));
     std::process::exit(i32::from(findings.iter().any(Finding::is_violated)));
+}
+
+/// The scenarios whose names contain one of `words`, or all if there is no word.
+fn select<'a>(
+    mut scenarios: Vec<(&'static str, Scenario<'a>)>,
+    words: &[String],
+) -> Result<Vec<(&'static str, Scenario<'a>)>> {
+    let names: Vec<&str> = scenarios.iter().map(|(name, _)| *name).collect();
+    if let Some(word) = words.iter().find(|word| !names.iter().any(|name| name.contains(*word))) {
+        eprintln!("{}", names.join("\n"));
+        return Err(format!("none of these scenarios matches {word}").into());
+    }
+    scenarios.retain(|(name, _)| words.is_empty() || words.iter().any(|word| name.contains(word)));
+    Ok(scenarios)
 }

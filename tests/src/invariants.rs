@@ -46,8 +46,9 @@ const SUBJECT: [Invariant; 4] = [
              when 0 then not exists (select from subject_call call where call.job_id = job.job_id) else true end",
     ),
     (
-        "every effect is that of the handler of its job's type",
-        "select count(*) from subject_effect join job using (job_id) where handled_as <> job_type",
+        "a job is dead only if it was meant to fail, or for what a fault or a person did to it",
+        "select count(*) from job where dead_reason not in ('ATTEMPTS_EXHAUSTED', 'CANCELLED', 'UNSENDABLE') \
+         and payload ->> 'behave' not in ('panic', 'refuse', 'stale')",
     ),
     (
         "no job that failed had an effect",

@@ -7,8 +7,8 @@ use tailcar::workflow::{Starter, Temporal, TemporalSettings};
 use tailcar::{Failed, Pipeline};
 
 /// Prevents no second effect, as in all test jobs.
-const RECORD: &str = "insert into subject_effect (job_id, handled_as) \
-                      select split_part($1, '-', 1), job_type from tailcar_outbox.job where payload = $2";
+const RECORD: &str = "insert into subject_effect (job_id) \
+                      select split_part($1, '-', 1) from tailcar_outbox.job where payload = $2";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Failed> {

@@ -66,9 +66,8 @@ impl Handler for Subject {
     }
 
     async fn apply(&self, tx: &mut PgConnection, job: &Job<Value>, (): ()) -> Result<(), Failure> {
-        sqlx::query("insert into subject_effect (job_id, handled_as) values ($1, $2)")
+        sqlx::query("insert into subject_effect (job_id) values ($1)")
             .bind(job.id().as_str())
-            .bind(self.job_type.name)
             .execute(&mut *tx)
             .await?;
         if text(job, "behave") == "apply-fails" && job.attempt() == 1 {

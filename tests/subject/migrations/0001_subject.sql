@@ -1,6 +1,6 @@
 -- Runs, effects, and calls, which stand for effects outside. No key prevents a duplicate row: only the claim does.
 create table subject_run (job_id text not null, attempt integer not null);
-create table subject_effect (job_id text not null, handled_as text not null);
+create table subject_effect (job_id text not null);
 create table subject_call (job_id text not null);
 create index on subject_run (job_id);
 create index on subject_effect (job_id);
