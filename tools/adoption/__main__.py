@@ -1,16 +1,8 @@
 """Runs the tests whose names contain one of the arguments, or all. They use the last commit, not the working tree."""
 
-import signal
 import sys
-import unittest
 
-from tools.stack import tools
-from tools.stack.paths import PROJECT
+from tools.stack import testing
 
 if __name__ == "__main__":
-    # Treated like Ctrl-C, so that the servers are stopped too.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    tools.enter("tools.adoption", sys.argv[1:], with_sam=True)
-    patterns = [f"-k{name}" for name in sys.argv[1:]]
-    folders = ["-s", str(PROJECT / "tools/adoption"), "-t", str(PROJECT)]
-    unittest.main(None, argv=["adoption", "discover", "-v", *folders, *patterns], warnings="ignore")
+    sys.exit(testing.main("tools.adoption"))
