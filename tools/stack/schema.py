@@ -15,16 +15,22 @@ from .paths import MIGRATIONS, PROJECT
 from .say import Failed, say
 
 FOLDER = PROJECT / "schema"
+QUERY = Path(__file__).with_suffix(".sql")
 HEADER = "-- Written by `make prepare`. To change it, add a migration.\n"
 WIDTH = 120
 
 UNQUOTED = re.compile(
     r"""^create\ (?:or\ replace\ )?(?:view|function)\ (?P<name>\w+)
-        (?:\ as\n | \((?P<parameters>[^;$]*?)\)\s+(?:returns|language)\ [^;$]*?\n(?=\ *return\ ))
-        (?P<body>.*?);\n""",
-    re.VERBOSE | re.IGNORECASE | re.MULTILINE | re.DOTALL,
+        (?:\ as\s+ | \((?P<parameters>[^;$]*?)\)\s+(?:returns|language)\ [^;$]*?\s(?=return\ ))
+        (?P<body>[^;]*)""",
+    re.VERBOSE | re.IGNORECASE | re.MULTILINE,
 )
 """The definition of a view, or of a function whose body is a `return`."""
+
+NOT_FOUND = (
+    "cannot read the body of {} from its migration. Begin the line with `create`, name the parameters (differently in each "
+    "overload), and use no semicolon inside the body; or put a function's body between $$"
+)
 
 Files = dict[Path, str]
 
@@ -59,15 +65,23 @@ def check(files: Files) -> None:
 
 
 def _objects(server: dict[str, Any], database: str, schema: str) -> Files:
-    query = f"set search_path = {schema}; {Path(__file__).with_suffix('.sql').read_text()}"
+    def execute(statement: str) -> Any:
+        return sql.execute(server, f"set search_path = {schema}; {statement}", database)
+
     files: Files = {}
-    for folder, name, comment, statement in sql.execute(server, query, database):
-        file = Path(folder, f"{name}.sql")
-        head = f"{_wrap('-- ', comment)}\n" if comment else ""
-        if statement.startswith("CREATE TABLE"):
-            body = re.sub(r"(?m)^( +-- )(.*)", lambda found: _wrap(found[1], found[2]), statement)
+    for folder, name, comment, statement in (found := execute(QUERY.read_text())):
+        if not folder:
+            raise Failed(f"schema/ cannot show {name} yet: add its kind to {QUERY.relative_to(PROJECT)}")
+        if parsed := UNQUOTED.match(statement):
+            body = _as_written(parsed)
+            # PostgreSQL confirms that this is the right text, by parsing it into what it has.
+            if execute(f"{body.replace('CREATE', 'CREATE OR REPLACE', 1)}; {QUERY.read_text()}") != found:
+                raise Failed(NOT_FOUND.format(name))
+        elif statement.startswith("CREATE TABLE"):
+            body = re.sub(r"(?m)^( +-- )(.*)", lambda line: _wrap(line[1], line[2]), statement)
         else:
-            body = _as_written(statement)
+            body = statement
+        file, head = Path(folder, f"{name}.sql"), f"{_wrap('-- ', comment)}\n" if comment else ""
         files[file] = f"{files.get(file, HEADER)}\n{head}{body};\n"
     return files
 
@@ -76,19 +90,17 @@ def _wrap(start: str, comment: str) -> str:
     return textwrap.fill(comment, WIDTH, initial_indent=start, subsequent_indent=start, break_on_hyphens=False)
 
 
-def _as_written(statement: str) -> str:
+def _as_written(parsed: re.Match[str]) -> str:
     """Takes the body of a view or of a function without quotes from its last migration.
 
     PostgreSQL keeps only the parsed form of those, which it prints without comments, and differently in each version.
     """
-    parsed = UNQUOTED.match(f"{statement};\n")
-    if not parsed:
-        return statement
-    history = "".join(file.read_text() for file in sorted(MIGRATIONS.glob("*.sql")))
+    history = "\n".join(file.read_text() for file in sorted(MIGRATIONS.glob("*.sql")))
     bodies = {_signature(found): found["body"] for found in UNQUOTED.finditer(history)}
     if _signature(parsed) not in bodies:
-        raise Failed(f"cannot find the migration that defines {parsed['name']}")
-    return statement[: parsed.start("body")] + bodies[_signature(parsed)]
+        raise Failed(NOT_FOUND.format(parsed["name"]))
+    indent = "" if parsed["parameters"] is None else "    "
+    return f"{parsed.string[: parsed.start('body')].rstrip()}\n{indent}{bodies[_signature(parsed)]}"
 
 
 def _signature(definition: re.Match[str]) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ lines (relation, place, name, comment, text) as (
 statements (folder, name, place, comment, text) as (
     select 'tables', relname, '', obj_description(oid, 'pg_class'),
            format(e'CREATE TABLE %I (\n%s\n)%s', relname,
-                  (select string_agg(concat('    -- ' || comment || e'\n', '    ', text), e',\n' order by place, name)
+                  (select string_agg(concat('    -- ' || translate(comment, e'\n', ' ') || e'\n', '    ', text), e',\n' order by place, name)
                      from lines where relation = relations.oid),
                   ' WITH (' || array_to_string(reloptions, ', ') || ')')
       from relations where relkind = 'r'
@@ -49,6 +49,15 @@ statements (folder, name, place, comment, text) as (
     select 'functions', proname, oidvectortypes(proargtypes), obj_description(oid, 'pg_proc'),
            replace(rtrim(pg_get_functiondef(oid), e'\n'), 'OR REPLACE FUNCTION ' || current_schema() || '.', 'FUNCTION ')
       from pg_proc
-     where pronamespace = current_schema()::regnamespace
+     where pronamespace = current_schema()::regnamespace and prokind = 'f'
+    union all
+    -- Without a folder: what this query cannot show yet.
+    select null, pg_describe_object(classid, objid, 0)::name, '', null, null
+      from pg_depend
+     where (refclassid, refobjid) = ('pg_namespace'::regclass, current_schema()::regnamespace)
+       and not exists (select from pg_proc where oid = objid and prokind = 'f')
+       and not exists (select from pg_class
+                        where oid = objid and relkind in ('r', 'v') and relpersistence = 'p' and not relrowsecurity)
+       and not exists (select from pg_depend as of_column where of_column.objid = pg_depend.objid and deptype = 'i')
 )
-select folder, name::text, comment, text from statements order by place collate "C"
+select folder, name::text, comment, text from statements order by place collate "C", name
