@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tools.stack import process, tools
+from tools.stack import conda, process, tools
 from tools.stack.paths import HOME
-from tools.stack.say import Failed, run_logged, step
+from tools.stack.say import run_logged, step
 
 REPOSITORY = "HuggingFaceTB/SmolLM2-135M-Instruct"
 HERE = Path(__file__).parent
@@ -35,15 +35,8 @@ def serve() -> Iterator[str]:
 
 
 def _program() -> str:
-    prefix = HOME / "llama.cpp"
-    if found := shutil.which("llama-server") or shutil.which("llama-server", path=prefix / "bin"):
-        return found
-    if not shutil.which("micromamba"):
-        raise Failed("install micromamba, or put llama.cpp's llama-server on the PATH")
-    create = ["micromamba", "create", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge"]
-    with step("Installing llama.cpp from conda-forge"):
-        run_logged([*create, "llama.cpp=*=cpu*"], LOG)
-    return str(prefix / "bin/llama-server")
+    otherwise = "put llama.cpp's llama-server on the PATH"
+    return shutil.which("llama-server") or str(conda.install("llama.cpp=*=cpu*", HOME / "llama.cpp", otherwise) / "llama-server")
 
 
 def _weights() -> str:
