@@ -16,7 +16,7 @@ use super::Answer;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
-use crate::job::{DeadReason, JobId, Part, WindowRef};
+use crate::job::{JobId, Part, WindowRef};
 use crate::process::telemetry::Chain;
 
 /// Proof that this process holds a job. Each statement that ends the claim compares `job_id`, `claimed_by`,
@@ -233,7 +233,7 @@ async fn claim_new(
     asked.iter().map(answer).map(Option::transpose).collect()
 }
 
-/// Runs `claim.sql`; `alone` says whether a suspect may be claimed.
+/// `alone` says whether a suspect may be claimed.
 async fn claim(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -251,9 +251,6 @@ async fn claim(
         &generations,
         interval(lease),
         alone,
-        DeadReason::Stale.as_str(),
-        DeadReason::Expired.as_str(),
-        DeadReason::AttemptsExhausted.as_str(),
     )
     .fetch_all(db)
     .fault_point("claim::claim")
@@ -330,7 +327,7 @@ impl Row {
     }
 }
 
-/// A bug: `claim.sql` and this module disagree.
+/// A bug: `tailcar_claim_jobs` and this module disagree.
 fn unreadable() -> Error {
     Error::Database(sqlx::Error::Decode("the claim statement returned an answer without its job".into()))
 }

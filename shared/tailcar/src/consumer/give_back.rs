@@ -1,6 +1,6 @@
 //! Ends a claim whose job was not done: the job is claimed again later, or is DEAD.
 //!
-//! Each end is one statement with the same guards as in [`finish`](super::finish).
+//! Each end is one statement, that of `tailcar_give_back`, with the same guards as in [`finish`](super::finish).
 //!
 //! The claim has already counted the attempt. After a failure of the job itself [`retry`] leaves it counted;
 //! [`release`], [`defer`] and [`skip`] subtract it. So an attempt's number can repeat. `claimed_by` never does,
@@ -17,9 +17,6 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{error_text, interval, milliseconds};
-
-/// Every 20th blocked claim in a row counts as an attempt, so that a job that is always blocked ends.
-const BLOCKED_MAX: u32 = 20;
 
 /// What happened when a job was given back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,12 +35,6 @@ pub enum ClaimEnd {
     Lost,
 }
 
-impl ClaimEnd {
-    fn retry(wait_ms: i64, is_in_outbox: bool) -> Self {
-        if is_in_outbox { Self::InOutbox } else { Self::Waiting { wait: milliseconds(wait_ms) } }
-    }
-}
-
 /// Gives back a job that could not be done because of time, a lock or a connection: RETRY after `delay`.
 ///
 /// This costs no attempt, except every 20th time in a row, when it does the same as [`retry`].
@@ -53,10 +44,7 @@ pub async fn release(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    if claim.blocked_count() + 1 >= BLOCKED_MAX {
-        return retry(db, claim, delay, why).await;
-    }
-    give_back(db, claim, delay, why, Cause::Blocked).await
+    give_back(db, claim, delay, why, Ending::Block).await
 }
 
 /// Gives back a job whose handler said *later* or *busy*: RETRY after `delay`. Only the job's `max_age`
@@ -67,7 +55,7 @@ pub async fn defer(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, Cause::Deferred).await
+    give_back(db, claim, delay, why, Ending::Defer).await
 }
 
 /// Gives back a job that was not started, such as in a pause: RETRY after `delay`, and nothing is counted.
@@ -77,58 +65,7 @@ pub async fn skip(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, Cause::Skipped).await
-}
-
-/// Selects which counter rises.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Cause {
-    Blocked,
-    Deferred,
-    Skipped,
-}
-
-async fn give_back(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-    cause: Cause,
-) -> Result<ClaimEnd, Error> {
-    let moved = sqlx::query!(
-        r#"
-        -- give_back::give_back
-        update tailcar_outbox.job
-           set status          = 'RETRY',
-               attempt_count   = attempt_count - 1,
-               blocked_count   = blocked_count + $7::boolean::integer,
-               deferred_count  = deferred_count + $8::boolean::integer,
-               next_attempt_at = clock_timestamp() + $5,
-               last_error      = $6,
-               claimed_by      = null,
-               lease_until     = null
-         where job_id = $1
-           and claimed_by = $2
-           and status = 'CLAIMED'
-           and attempt_count = $3
-           and redrive_generation = $4
-        returning ceil(extract(epoch from next_attempt_at - clock_timestamp()) * 1000)::bigint as "wait_ms!",
-                  tailcar_outbox.tailcar_wait_in_outbox(job_type, job_id, redrive_generation, destination, next_attempt_at)
-                      as "is_in_outbox!"
-        "#,
-        claim.job_id().as_str(),
-        claim.claimed_by(),
-        claim.attempt_count(),
-        claim.redrive_generation(),
-        interval(delay),
-        error_text(why),
-        cause == Cause::Blocked,
-        cause == Cause::Deferred,
-    )
-    .fetch_optional(db)
-    .fault_point("give_back::give_back")
-    .await?;
-    Ok(moved.map_or(ClaimEnd::Lost, |row| ClaimEnd::retry(row.wait_ms, row.is_in_outbox)))
+    give_back(db, claim, delay, why, Ending::Skip).await
 }
 
 /// Gives back a job whose handler failed: RETRY, due after `delay`, or DEAD(`ATTEMPTS_EXHAUSTED`) if that was
@@ -139,45 +76,7 @@ pub async fn retry(
     delay: Duration,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    let moved = sqlx::query!(
-        r#"
-        -- give_back::retry
-        update tailcar_outbox.job
-           set status          = case when attempt_count < max_attempts then 'RETRY' else 'DEAD' end,
-               dead_reason     = case when attempt_count < max_attempts then null else $7 end,
-               finished_at     = case when attempt_count < max_attempts then null else clock_timestamp() end,
-               next_attempt_at = clock_timestamp() + $5,
-               last_error      = $6,
-               blocked_count   = 0,
-               claimed_by      = null,
-               lease_until     = null
-         where job_id = $1
-           and claimed_by = $2
-           and status = 'CLAIMED'
-           and attempt_count = $3
-           and redrive_generation = $4
-        returning status = 'DEAD' as "is_dead!",
-                  ceil(extract(epoch from next_attempt_at - clock_timestamp()) * 1000)::bigint as "wait_ms!",
-                  case when status = 'DEAD' then false
-                       else tailcar_outbox.tailcar_wait_in_outbox(job_type, job_id, redrive_generation, destination, next_attempt_at)
-                  end as "is_in_outbox!"
-        "#,
-        claim.job_id().as_str(),
-        claim.claimed_by(),
-        claim.attempt_count(),
-        claim.redrive_generation(),
-        interval(delay),
-        error_text(last_error),
-        DeadReason::AttemptsExhausted.as_str(),
-    )
-    .fetch_optional(db)
-    .fault_point("give_back::retry")
-    .await?;
-    Ok(match moved {
-        Some(row) if row.is_dead => ClaimEnd::Dead,
-        Some(row) => ClaimEnd::retry(row.wait_ms, row.is_in_outbox),
-        None => ClaimEnd::Lost,
-    })
+    give_back(db, claim, delay, last_error, Ending::Retry).await
 }
 
 /// Gives the job up: DEAD with `reason`, until an operator redrives it.
@@ -187,31 +86,54 @@ pub async fn bury(
     reason: &DeadReason,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    let buried = sqlx::query!(
+    give_back(db, claim, Duration::ZERO, last_error, Ending::Bury(reason)).await
+}
+
+#[derive(Clone, Copy)]
+enum Ending<'a> {
+    Block,
+    Defer,
+    Skip,
+    Retry,
+    Bury(&'a DeadReason),
+}
+
+async fn give_back(
+    db: impl PgExecutor<'_>,
+    claim: &Claim,
+    delay: Duration,
+    why: &str,
+    ending: Ending<'_>,
+) -> Result<ClaimEnd, Error> {
+    let (ending, reason) = match ending {
+        Ending::Block => ("block", None),
+        Ending::Defer => ("defer", None),
+        Ending::Skip => ("skip", None),
+        Ending::Retry => ("retry", None),
+        Ending::Bury(reason) => ("bury", Some(reason.as_str())),
+    };
+    let ended = sqlx::query!(
         r#"
-        -- give_back::bury
-        update tailcar_outbox.job
-           set status      = 'DEAD',
-               dead_reason = $5,
-               last_error  = $6,
-               claimed_by  = null,
-               lease_until = null,
-               finished_at = clock_timestamp()
-         where job_id = $1
-           and claimed_by = $2
-           and status = 'CLAIMED'
-           and attempt_count = $3
-           and redrive_generation = $4
+        -- give_back::give_back
+        select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
+          from tailcar_outbox.tailcar_give_back($1, $2, $3, $4, $5, $6, $7, $8)
         "#,
         claim.job_id().as_str(),
         claim.claimed_by(),
         claim.attempt_count(),
         claim.redrive_generation(),
-        reason.as_str(),
-        error_text(last_error),
+        ending,
+        interval(delay),
+        error_text(why),
+        reason,
     )
-    .execute(db)
-    .fault_point("give_back::bury")
+    .fetch_one(db)
+    .fault_point("give_back::give_back")
     .await?;
-    Ok(if buried.rows_affected() == 1 { ClaimEnd::Dead } else { ClaimEnd::Lost })
+    Ok(match ended.outcome.as_str() {
+        "waiting" => ClaimEnd::Waiting { wait: milliseconds(ended.wait_ms.unwrap_or(0)) },
+        "in_outbox" => ClaimEnd::InOutbox,
+        "dead" => ClaimEnd::Dead,
+        _ => ClaimEnd::Lost,
+    })
 }

@@ -9,7 +9,7 @@ use sqlx::PgExecutor;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::Backoff;
-use crate::job::values::milliseconds;
+use crate::job::values::{interval, milliseconds};
 
 /// The longest wait that a handler can ask for: enough for a daily quota, and a limit to a wrong `Retry-After`.
 const ASKED_MAX: Duration = Duration::from_hours(24);
@@ -33,20 +33,12 @@ pub async fn pause(db: impl PgExecutor<'_>, destination: &str, backoff: Backoff)
     let wait = sqlx::query_scalar!(
         r#"
         -- pause::pause
-        insert into tailcar_outbox.lane as known (destination, pause_count, paused_until)
-        values ($1, 1, now() + make_interval(secs => least($2::double precision, $3::double precision)))
-            on conflict (destination) do update
-           set pause_count  = known.pause_count + (known.paused_until is null or known.paused_until <= now())::integer,
-               paused_by    = case when known.paused_until > now() then known.paused_by end,
-               paused_until = case
-                                  when known.paused_until > now() then greatest(known.paused_until, excluded.paused_until)
-                                  else now() + make_interval(secs => least($2 * power(2, least(known.pause_count, 30)), $3))
-                              end
-        returning ceil(extract(epoch from paused_until - now()) * 1000)::bigint as "wait_ms!"
+        select ceil(extract(epoch from paused_until - now()) * 1000)::bigint as "wait_ms!"
+          from tailcar_outbox.tailcar_pause($1, $2, $3) as paused_until
         "#,
         destination,
-        backoff.base.as_secs_f64(),
-        backoff.cap.as_secs_f64(),
+        interval(backoff.base),
+        interval(backoff.cap),
     )
     .fetch_one(db)
     .fault_point("pause::pause")

@@ -33,7 +33,7 @@ use crate::seen::Seen;
 const CASES: u32 = 24;
 const STEPS: usize = 40;
 /// A seed whose cases reach every interesting place; [`Seen`] lists those.
-const SEED: u64 = 1;
+const SEED: u64 = 4;
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn store_moves_every_row_as_the_reference_says_whatever_the_interleaving(db: PgPool) {

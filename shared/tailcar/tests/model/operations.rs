@@ -50,6 +50,11 @@ pub enum Operation {
     ClaimSuspect(usize),
     /// The newest message, alone.
     ClaimLast,
+    /// A consumer in another language asks about a message. Its claim then ends through SQL too.
+    ClaimInSql {
+        message: usize,
+        has_time: bool,
+    },
     /// A worker extends its claim.
     Renew(usize),
     Complete(usize),
@@ -110,6 +115,18 @@ pub enum Operation {
     Pass(i64),
 }
 
+impl Operation {
+    /// The number of the claim that it acts on.
+    pub fn claim(&self) -> Option<usize> {
+        use Operation::{Bury, Complete, Conflict, Defer, Pause, Release, Renew, Retry, Skip};
+        match *self {
+            Renew(claim) | Complete(claim) | Retry(claim) | Release(claim) | Defer(claim) | Pause(claim)
+            | Skip(claim) | Bury(claim) | Conflict(claim) => Some(claim),
+            _ => None,
+        }
+    }
+}
+
 /// One operation, or a few that seldom occur together by chance.
 fn some_operations() -> impl Strategy<Value = Vec<Operation>> {
     use Step::{BackOff, Mark, Read, Refuse, Release, Send, Take};
@@ -125,6 +142,7 @@ fn some_operations() -> impl Strategy<Value = Vec<Operation>> {
         1 => relay(vec![Take, BackOff, Take]),
         2 => relay(vec![Step::Receive, Step::Hide]),
         2 => twice,
+        3 => (0..4_usize, consumer_end()).prop_map(|(message, end)| vec![Operation::ClaimInSql { message, has_time: true }, end]),
         2 => seldom::run_twice(),
         2 => seldom::frozen_relays(),
         3 => seldom::claimed(),
@@ -156,6 +174,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         10 => (0..2_usize, step()).prop_map(|(relay, step)| Op::Relay(relay, step)),
         5 => vec(number(), 1..4).prop_map(Op::ClaimBatch),
         5 => number().prop_map(Op::ClaimSuspect),
+        2 => (number(), prop::bool::weighted(0.7)).prop_map(|(message, has_time)| Op::ClaimInSql { message, has_time }),
         4 => consumer_end(),
         5 => vec(number(), 1..3).prop_map(Op::DeadLetter),
         1 => number().prop_map(Op::Duplicate),

@@ -20,6 +20,8 @@ pub enum Outcome {
     Opened(Opened),
     Corrected(Correction),
     Answers(Vec<Answer>),
+    /// What `tailcar_claim` says to do.
+    Action(String),
     Ended(Ended),
     Released(Ended),
     /// The destination is paused, for the given number of times since the last success.

@@ -8,7 +8,10 @@ use tailcar::job::JobStatus;
 use crate::outcome::Outcome;
 
 /// What every run with the default settings must reach, as outcomes are written.
-const WANTED: [&str; 40] = [
+const WANTED: [&str; 43] = [
+    "Action(\"RUN",
+    "Action(\"DELETE",
+    "Action(\"KEEP",
     "Cancelled { was: Scheduled }",
     "Cancelled { was: Running }",
     "Cancelled { was: Dead }",

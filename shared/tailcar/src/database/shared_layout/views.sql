@@ -34,5 +34,6 @@ select format('create function tailcar_outbox.%I(%s) returns %s language sql %s 
                    'tailcar_schema', 'tailcar_role', 'tailcar_state', 'tailcar_job_state', 'tailcar_cancel_job',
                    'tailcar_write_job', 'tailcar_claim_new', 'tailcar_complete', 'tailcar_complete_unless_locked',
                    'tailcar_wait_in_outbox', 'tailcar_reschedule_job', 'tailcar_try_enqueue_job', 'tailcar_write_request',
-                   'tailcar_forget_job_types', 'tailcar_receive', 'tailcar_hide', 'tailcar_renew')
+                   'tailcar_forget_job_types', 'tailcar_receive', 'tailcar_hide', 'tailcar_renew', 'tailcar_claim_jobs',
+                   'tailcar_give_back', 'tailcar_pause', 'tailcar_claim', 'tailcar_finish', 'tailcar_fail')
    and to_regprocedure(signature) is null

@@ -11,7 +11,7 @@ use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};
 use tailcar::{Backoff, DeadReason, Enqueued, WindowRef, enqueue};
 use testkit::windows::{digest, empty, first_minute};
 
-use super::{CLAIM_LEASE, PAUSE, PAUSE_MAX, RETRY_DELAY, Real};
+use super::{CLAIM_LEASE, Held, PAUSE, PAUSE_MAX, RETRY_DELAY, Real};
 use crate::outcome::{Ended, Outcome};
 use crate::reference::Message;
 use crate::subject::{DESTINATION, LAST_GENERATION, Slot, hours};
@@ -74,11 +74,15 @@ impl Real {
 
     fn keep(&mut self, answered: Vec<Answered>) -> Outcome {
         let answers: Vec<Answer> = answered.iter().map(|answered| answered.answer).collect();
-        self.claims.extend(answered.into_iter().filter_map(|answered| Some(answered.job?.claim)));
+        self.claims.extend(answered.into_iter().filter_map(|answered| Some(Held::Rust(answered.job?.claim))));
         Outcome::Answers(answers)
     }
 
     fn claim(&self, number: usize) -> Option<&Claim> {
+        if let Held::Rust(claim) = self.held(number)? { Some(claim) } else { None }
+    }
+
+    pub(super) fn held(&self, number: usize) -> Option<&Held> {
         self.claims.iter().rev().nth(number.checked_rem(self.claims.len())?)
     }
 
@@ -175,6 +179,6 @@ fn given_back(retried: ClaimEnd) -> Ended {
     }
 }
 
-fn ended(is_done: bool) -> Outcome {
+pub(super) fn ended(is_done: bool) -> Outcome {
     Outcome::Ended(if is_done { Ended::Done } else { Ended::Lost })
 }

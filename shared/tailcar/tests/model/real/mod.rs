@@ -8,13 +8,16 @@ mod relay;
 mod repair;
 mod retention;
 mod rows;
+mod sql_consumer;
 mod steer;
 
 use sqlx::PgPool;
+use sqlx::types::Uuid;
 use tailcar::consumer::claim::Claim;
 use tailcar::relay::lease::{self, Lease};
 use tailcar::relay::outbox::EventKey;
 
+use self::sql_consumer::SqlClaim;
 use crate::operations::Operation;
 use crate::outcome::Outcome;
 use crate::reference::Reference;
@@ -53,11 +56,26 @@ struct Relay {
     sent: Vec<EventKey>,
 }
 
+/// A claim, as its consumer has it.
+enum Held {
+    Rust(Claim),
+    Sql(SqlClaim),
+}
+
+impl Held {
+    fn token(&self) -> Uuid {
+        match self {
+            Self::Rust(claim) => claim.claimed_by(),
+            Self::Sql(claim) => claim.token,
+        }
+    }
+}
+
 /// The processes of one case, and their database.
 pub struct Real {
     db: PgPool,
     relays: [Relay; 2],
-    claims: Vec<Claim>,
+    claims: Vec<Held>,
 }
 
 impl Real {
@@ -78,6 +96,9 @@ impl Real {
 
     /// Runs `operation`; `world` is the state before it.
     pub async fn run(&mut self, operation: &Operation, world: &Reference) -> Outcome {
+        if let Some(Held::Sql(claim)) = operation.claim().and_then(|number| self.held(number)) {
+            return self.end_in_sql(claim, operation).await;
+        }
         match operation {
             Operation::Enqueue(slot) => self.enqueue(*slot).await,
             Operation::Relay(relay, step) => self.step(*relay, *step).await,
@@ -86,6 +107,9 @@ impl Real {
                 self.claim_suspect(&world.distinct_messages(&[*message])).await
             }
             Operation::ClaimLast => self.claim_suspect(&world.distinct_messages(&world.last_message())).await,
+            Operation::ClaimInSql { message, has_time } => {
+                self.claim_in_sql(world.distinct_messages(&[*message]).pop(), *has_time).await
+            }
             Operation::Renew(claim) => self.renew(*claim).await,
             Operation::Complete(claim) => self.complete(*claim).await,
             Operation::Retry(claim) => self.retry(*claim).await,

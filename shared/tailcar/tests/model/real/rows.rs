@@ -66,7 +66,7 @@ impl Real {
     }
 
     fn job(&self, job: Job) -> (String, String) {
-        let name_of = |held| self.claims.iter().position(|claim| claim.claimed_by() == held).unwrap();
+        let name_of = |held| self.claims.iter().position(|claim| claim.token() == held).unwrap();
         let row = JobRow {
             status: JobStatus::parse(&job.status).unwrap(),
             attempts: job.attempt_count,

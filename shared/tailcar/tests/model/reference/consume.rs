@@ -98,7 +98,7 @@ impl Reference {
         }
     }
 
-    fn answer(&self, asked: &[Message], position: usize, alone: bool) -> Answer {
+    pub(super) fn answer(&self, asked: &[Message], position: usize, alone: bool) -> Answer {
         let message = asked[position];
         let Some(job) = self.jobs.get(&message.slot).filter(|_| message.slot != Slot::Stray) else {
             return Answer::Unmatched;
@@ -127,7 +127,7 @@ impl Reference {
         }
     }
 
-    fn obey(&mut self, message: Message, answer: Answer) {
+    pub(super) fn obey(&mut self, message: Message, answer: Answer) {
         let is_open = self.jobs.get(&message.slot).is_some_and(|job| !job.status.is_terminal());
         match answer {
             Answer::Stale if is_open => self.kill(message.slot, "STALE"),
@@ -140,9 +140,9 @@ impl Reference {
     }
 
     /// Every wait here is longer than a minute.
-    fn waits_in_outbox(&self, slot: Slot) -> bool {
+    pub(super) fn waits_in_outbox(&self, slot: Slot) -> bool {
         let job = &self.jobs[&slot];
-        (job.due > self.now || self.lane.is_paused(self.now))
+        (job.due > self.now || self.is_in_sql || self.lane.is_paused(self.now))
             && self.events.contains_key(&(slot, job.generation))
     }
 
@@ -157,10 +157,11 @@ impl Reference {
 
     fn hold(&mut self, slot: Slot) {
         let (name, end) = (self.claims.len(), self.now.plus(CLAIM_LEASE));
+        let is_in_sql = self.is_in_sql;
         let job = self.make(slot, Transition::Claim);
         job.attempts += 1;
         (job.holder, job.lease) = (Some(name), Some(end));
-        let held = Held { slot, attempt: job.attempts, generation: job.generation };
+        let held = Held { slot, attempt: job.attempts, generation: job.generation, is_in_sql };
         self.claims.push(held);
     }
 
@@ -233,6 +234,7 @@ impl Reference {
     pub(super) fn release(&mut self, claim: usize) -> Outcome {
         let outcome = match self.holding(claim) {
             Ok(slot) if self.jobs[&slot].blocked + 1 == BLOCKED_MAX => self.fail(claim, 0),
+            Ok(Slot::Frail) if self.is_in_sql => self.fail(claim, 0),
             Ok(slot) => {
                 self.give_back(slot, self.now).blocked += 1;
                 self.wait(slot)
@@ -262,15 +264,19 @@ impl Reference {
         }
     }
 
-    /// Any claim may pause the destination, even a lost one. A pause that has not ended does not double.
+    /// In Rust any claim may pause the destination, even a lost one. A pause that has not ended does not double.
     pub(super) fn pause(&mut self, claim: usize) -> Outcome {
         if self.claims.is_empty() {
             return Outcome::Nothing;
         }
+        if self.is_in_sql && self.holding(claim).is_err() {
+            return Outcome::Paused { pauses: self.lane.pauses };
+        }
         if self.lane.is_paused(self.now) {
             self.lane.paused = self.lane.paused.max(Some(self.now.plus(PAUSE)));
         } else {
-            let length = (PAUSE << self.lane.pauses.min(30)).min(PAUSE_MAX);
+            let length =
+                (PAUSE << self.lane.pauses.min(30)).min(if self.is_in_sql { PAUSE } else { PAUSE_MAX });
             (self.lane.pauses, self.lane.paused) = (self.lane.pauses + 1, Some(self.now.plus(length)));
         }
         if let Ok(slot) = self.holding(claim) {

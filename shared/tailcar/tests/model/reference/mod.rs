@@ -8,6 +8,7 @@ mod relay;
 mod repair;
 mod retention;
 mod rows;
+mod sql_consumer;
 mod steer;
 
 use std::collections::BTreeMap;
@@ -122,6 +123,7 @@ pub struct Held {
     pub slot: Slot,
     pub attempt: i32,
     pub generation: i32,
+    pub is_in_sql: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,18 +147,23 @@ pub struct Reference {
     effects: BTreeMap<Slot, i64>,
     /// How often each removed job had succeeded.
     earlier: BTreeMap<Slot, i64>,
+    /// The operation that is running is that of a consumer in another language.
+    is_in_sql: bool,
 }
 
 impl Reference {
     /// Runs `operation` and returns what its caller would see.
     pub fn run(&mut self, operation: &Operation) -> Outcome {
         self.now.step += 1;
+        self.is_in_sql = self.is_of_sql_consumer(operation);
         match operation {
             Operation::Enqueue(slot) => self.enqueue(*slot),
             Operation::Relay(relay, step) => self.step(*relay, *step),
             Operation::ClaimBatch(messages) => self.claim(messages, false),
             Operation::ClaimSuspect(message) => self.claim(&[*message], true),
             Operation::ClaimLast => self.claim(&self.last_message(), true),
+            Operation::ClaimInSql { message, has_time } => self.claim_in_sql(*message, *has_time),
+            Operation::Renew(_) | Operation::Skip(_) if self.is_in_sql => Outcome::Nothing,
             Operation::Renew(claim) => self.renew(*claim),
             Operation::Complete(claim) => self.complete(*claim),
             Operation::Retry(claim) => self.retry(*claim),

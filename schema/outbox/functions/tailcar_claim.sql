@@ -1,0 +1,53 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Claims the job of a message. The action is RUN, or else what to do with the message: DELETE or KEEP. docs/protocol.md
+-- explains it.
+CREATE FUNCTION tailcar_claim(destination text, message text, lease interval, job_types text[] DEFAULT NULL::text[], OUT action text, OUT job_id text, OUT token uuid, OUT job_type text, OUT payload jsonb, OUT key text, OUT attempt integer, OUT max_attempts integer, OUT deferrals integer, OUT enqueued_at timestamp with time zone)
+ RETURNS record
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    asked    constant record := tailcar_read_message(message);
+    answered record;
+    won      job;
+    age      interval;
+begin
+    if lease not between interval '1 microsecond' and interval '1 day' then
+        raise invalid_parameter_value using message = 'lease is not above zero and at most a day';
+    end if;
+    select * into answered from tailcar_claim_jobs(destination, array[asked.job_id], array[asked.generation], lease, true);
+    job_id := asked.job_id;
+    won := answered.claimed;
+    age := now() - won.enqueued_at;
+
+    if answered.answer = 'early' then
+        -- `make smoke` needs the messages of its jobs in the queue, to purge them.
+        select case when job.job_type = 'tailcar-smoke' then 'KEEP'
+                    when tailcar_resend(job.job_type, job.job_id, redrive_generation, next_attempt_at) then 'DELETE'
+                    else 'KEEP'
+               end
+          into action
+          from job
+         where job.job_id = asked.job_id;
+    elsif answered.answer in ('unmatched', 'held') then
+        action := 'KEEP';
+    elsif answered.answer <> 'won' then
+        action := 'DELETE';
+    elsif won.job_type = 'tailcar-smoke' then
+        perform tailcar_complete(array[won.job_id], array[won.claimed_by], array[won.attempt_count], array[won.redrive_generation]);
+        action := 'DELETE';
+    elsif won.job_type <> all(job_types) then
+        -- A deploy that knows the type may be on its way.
+        action := (tailcar_fail(won.job_id, won.claimed_by, case when age < interval '1 hour' then 'later' else 'permanent' end,
+                                pg_catalog.format('the pipeline has no handler for %s jobs in %s', won.job_type, won.destination),
+                                least(greatest(age, interval '10 seconds'), interval '5 minutes'), 'UNKNOWN_JOB_TYPE')).action;
+    else
+        select 'RUN', won.claimed_by, won.job_type, won.payload, won.job_key, won.attempt_count, won.max_attempts,
+               won.deferred_count, won.enqueued_at
+          into action, token, job_type, payload, key, attempt, max_attempts, deferrals, enqueued_at;
+    end if;
+end
+$function$;

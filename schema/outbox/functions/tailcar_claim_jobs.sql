@@ -1,0 +1,106 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Answers messages, each of which names a job and a generation, and claims the jobs that may run. One that must run
+-- alone is claimed only with alone, and none without a lease.
+CREATE FUNCTION tailcar_claim_jobs(queue text, job_ids text[], generations integer[], lease interval, alone boolean)
+ RETURNS TABLE(place bigint, job_id text, answer text, wait interval, claimed job)
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_column
+begin
+    return query
+    with asked as (
+        select job_id, generation, place,
+               row_number() over (partition by job_id, generation order by place) as turn
+          from unnest(job_ids, generations) with ordinality as asked (job_id, generation, place)
+    ), locked as (
+        select job_id, job_type, status, redrive_generation, attempt_count, blocked_count, max_attempts, next_attempt_at,
+               lease_until, enqueued_at + max_age as expires_at,
+               dataset, window_start, window_generation
+          from job
+         where job_id = any(job_ids)
+           and destination = queue
+         order by job_id
+           for no key update skip locked
+    ), answered as (
+        select asked.place, asked.job_id,
+               case
+                   when locked.job_id is null then
+                       -- Safe without a lock: a job's destination never changes.
+                       case when exists (select from job where job_id = asked.job_id and destination = queue)
+                            then 'held' else 'unmatched' end
+                   when asked.generation > locked.redrive_generation then 'unmatched'
+                   when asked.generation < locked.redrive_generation then 'superseded'
+                   when locked.status in ('SUCCEEDED', 'DEAD') then 'finished'
+                   when locked.status = 'CLAIMED' and locked.lease_until > now() then 'held'
+                   when locked.status <> 'CLAIMED' and locked.next_attempt_at > now() then 'early'
+                   when collection_window.generation > locked.window_generation then 'stale'
+                   when locked.expires_at <= now() then 'expired'
+                   when locked.attempt_count >= locked.max_attempts then 'exhausted'
+                   -- After the checks that end a job, so that jobs still expire during a pause.
+                   when lane.paused_until > now() or lease is null then 'early'
+                   -- These run alone, because a job may kill the process: one whose last attempt never ended; one with a
+                   -- single attempt left, which a neighbour could use up; one that was blocked twice, which may be the cause.
+                   when (locked.status = 'CLAIMED' or locked.attempt_count + 1 = locked.max_attempts or locked.blocked_count > 1)
+                        and not alone
+                   then 'suspect'
+                   when asked.turn > 1 then 'held'
+                   else 'won'
+               end as answer,
+               greatest(case locked.status
+                            when 'CLAIMED' then locked.lease_until - now()
+                            else locked.next_attempt_at - now()
+                        end,
+                        lane.paused_until - now()) as remaining
+          from asked
+          left join locked on locked.job_id = asked.job_id
+          left join collection_window
+            on collection_window.dataset = locked.dataset
+           and collection_window.window_start = locked.window_start
+          left join lane on lane.destination = queue
+    ), verdict as (
+        select distinct job_id, answer
+          from answered
+         where answer in ('stale', 'expired', 'exhausted', 'won')
+    ), in_outbox as materialized (
+        select job_id,
+               tailcar_wait_in_outbox(job_type, job_id, redrive_generation, queue, next_attempt_at) as is_renewed
+          from locked
+         where job_id = any(array(select job_id from answered where answer = 'early'))
+    ), moved as (
+        update job
+           set status        = case when answer = 'won' then 'CLAIMED' else 'DEAD' end,
+               -- `least`, since PostgreSQL may check the constraint on the row as it was before the lock.
+               attempt_count = least(attempt_count + (answer = 'won')::integer, max_attempts),
+               claimed_by    = case when answer = 'won' then gen_random_uuid() end,
+               lease_until   = case when answer = 'won' then now() + lease end,
+               finished_at   = case when answer <> 'won' then now() end,
+               dead_reason   = case answer when 'stale' then 'STALE'
+                                           when 'expired' then 'EXPIRED'
+                                           when 'exhausted' then 'ATTEMPTS_EXHAUSTED'
+                               end,
+               -- Its process died without storing an error, so we write one.
+               last_error    = case when answer = 'exhausted' and status = 'CLAIMED'
+                                    then 'the last attempt never ended: its function was killed, ran out of time or of memory'
+                                    else last_error
+                               end,
+               keeps_workflow = keeps_workflow or redrive_generation > 0 and attempt_count + blocked_count + deferred_count = 0
+          from verdict
+         where job.job_id = verdict.job_id
+        returning job.job_id, job.lease_until, job
+    )
+    select answered.place, answered.job_id,
+           case when answered.answer = 'early' and in_outbox.is_renewed then 'in_outbox' else answered.answer end,
+           case when answered.answer not in ('held', 'early') then null
+                when answered.remaining > interval '0' then answered.remaining
+                when moved.lease_until is not null then lease
+           end,
+           moved.job
+      from answered
+      left join moved on moved.job_id = answered.job_id
+      left join in_outbox on in_outbox.job_id = answered.job_id;
+end
+$function$;

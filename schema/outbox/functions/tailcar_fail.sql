@@ -1,0 +1,65 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Ends a claim whose job was not done. The action says whether to DELETE or KEEP the message. docs/protocol.md explains
+-- it.
+CREATE FUNCTION tailcar_fail(job_id text, token uuid, kind text, error text, wait interval DEFAULT NULL::interval, reason text DEFAULT NULL::text, OUT action text, OUT state text)
+ RETURNS record
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    base   constant interval := '2 seconds';
+    cap    constant interval := '5 minutes';
+    -- So that jobs which failed together do not retry together.
+    jitter constant double precision := 0.5 + random() / 2;
+    held   record;
+    ending text;
+    ended  record;
+begin
+    if kind is null or kind not in ('transient', 'permanent', 'later', 'busy', 'blocked') then
+        raise invalid_parameter_value using message = 'kind is none of transient, permanent, later, busy and blocked';
+    end if;
+    select job.job_type, job.destination, job.max_attempts, attempt_count, redrive_generation, blocked_count, deferred_count,
+           backoff_base, backoff_cap
+      into held
+      from job
+      left join tailcar_job_type as known on known.job_type = job.job_type collate "C"
+     where job.job_id = $1 collate "C" and claimed_by = token
+       for no key update of job;
+    if not found then
+        action := 'KEEP';
+        return;
+    end if;
+
+    ending := case when kind = 'permanent' then 'bury'
+                   when kind in ('later', 'busy') then 'defer'
+                   -- A job with a single attempt must not start twice.
+                   when kind = 'blocked' and held.max_attempts > 1 then 'block'
+                   else 'retry'
+              end;
+    if kind = 'busy' then
+        -- Enough for a daily quota, and a limit to a wrong Retry-After.
+        wait := least(greatest(wait, base), interval '24 hours');
+        perform tailcar_pause(held.destination, wait, greatest(wait, cap));
+    elsif wait is not null then
+        wait := least(greatest(wait, interval '0'), interval '1000 years');
+    else
+        wait := jitter * case ending
+            when 'defer' then tailcar_backoff(base, cap, held.deferred_count)
+            when 'block' then tailcar_backoff(base, '1 minute', held.blocked_count)
+            else tailcar_backoff(coalesce(held.backoff_base, base), coalesce(held.backoff_cap, cap), held.attempt_count - 1)
+        end;
+    end if;
+    ended := tailcar_give_back(job_id, token, held.attempt_count, held.redrive_generation, ending, wait,
+                               left(coalesce(error, 'unknown'), 2000),
+                               case when reason collate "C" ~ '^[A-Z][A-Z0-9_]*$' then reason else 'UNNAMED' end);
+
+    state := case ended.outcome when 'dead' then 'dead' else 'retrying' end;
+    action := case when ended.outcome <> 'waiting' then 'DELETE'
+                   when tailcar_resend(held.job_type, job_id, held.redrive_generation, ended.due) then 'DELETE'
+                   else 'KEEP'
+              end;
+end
+$function$;

@@ -1,0 +1,42 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Ends a claim whose job was not done. With the ending retry the attempt counts; with block, defer and skip it does
+-- not; with bury the job is DEAD of reason. The outcome is waiting, in_outbox, dead or lost.
+CREATE FUNCTION tailcar_give_back(id text, holder uuid, attempt integer, generation integer, ending text, delay interval, error text, reason text, OUT outcome text, OUT due timestamp with time zone)
+ RETURNS record
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    update job
+       set (status, dead_reason, finished_at, attempt_count, blocked_count) = (
+               select case when death is null then 'RETRY' else 'DEAD' end,
+                      death,
+                      case when death is not null then clock_timestamp() end,
+                      attempt_count - (not counts and ending <> 'bury')::integer,
+                      case when counts then 0 else blocked_count + (ending = 'block')::integer end
+                 -- Every 20th blocked claim in a row counts, so that a job that is always blocked ends.
+                 from (select ending = 'retry' or ending = 'block' and blocked_count + 1 >= 20) as attempt (counts),
+                      lateral (select case when ending = 'bury' then reason
+                                           when counts and attempt_count >= max_attempts then 'ATTEMPTS_EXHAUSTED'
+                                      end) as verdict (death)),
+           deferred_count  = deferred_count + (ending = 'defer')::integer,
+           next_attempt_at = case when ending = 'bury' then next_attempt_at else clock_timestamp() + delay end,
+           last_error      = error,
+           claimed_by      = null,
+           lease_until     = null
+     where job_id = id
+       and claimed_by = holder
+       and status = 'CLAIMED'
+       and attempt_count = attempt
+       and redrive_generation = generation
+    returning case when status = 'DEAD' then 'dead'
+                   when tailcar_wait_in_outbox(job_type, job_id, redrive_generation, destination, next_attempt_at) then 'in_outbox'
+                   else 'waiting'
+              end,
+              next_attempt_at
+         into outcome, due;
+    outcome := coalesce(outcome, 'lost');
+end
+$function$;

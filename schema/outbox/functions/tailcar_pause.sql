@@ -1,0 +1,22 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Pauses a destination for base. Until a job succeeds each further pause doubles, up to cap. One that has not ended
+-- only grows to last base from now.
+CREATE FUNCTION tailcar_pause(queue text, base interval, cap interval, OUT paused_until timestamp with time zone)
+ RETURNS timestamp with time zone
+ LANGUAGE plpgsql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_column
+begin
+    insert into lane as known (destination, pause_count, paused_until)
+    values (queue, 1, now() + least(base, cap))
+        on conflict (destination) do update
+       set pause_count  = known.pause_count + (known.paused_until is null or known.paused_until <= now())::integer,
+           paused_by    = case when known.paused_until > now() then known.paused_by end,
+           paused_until = case when known.paused_until > now() then greatest(known.paused_until, excluded.paused_until)
+                               else now() + tailcar_backoff(base, cap, known.pause_count)
+                          end
+    returning known.paused_until into paused_until;
+end
+$function$;

@@ -1,0 +1,22 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The job that a message names. The id is null unless tailcar_message could have written it.
+CREATE FUNCTION tailcar_read_message(message text, OUT job_id text, OUT generation integer)
+ RETURNS record
+ LANGUAGE plpgsql
+ STABLE PARALLEL SAFE
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    fields jsonb;
+begin
+    fields := message::jsonb;
+    job_id := fields ->> 'job_id';
+    generation := fields ->> 'redrive_generation';
+    if fields is distinct from tailcar_message(1, fields ->> 'event_type', job_id, generation)::jsonb or generation < 0 then
+        job_id := null;
+    end if;
+exception when data_exception or program_limit_exceeded then
+    job_id := null;
+end
+$function$;

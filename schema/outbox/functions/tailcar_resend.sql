@@ -1,0 +1,26 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Makes a job's event NEW again. Only if it returns true may the message be deleted. The caller has locked the job.
+CREATE FUNCTION tailcar_resend(job_type text, job_id text, generation integer, due timestamp with time zone)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    -- Also raises the round of an event that is still NEW, so that the relay which has just sent it cannot mark it.
+    update outbox_event
+       set status          = 'NEW',
+           send_round      = send_round + 1,
+           published_at    = null,
+           attempt_count   = 0,
+           next_attempt_at = due,
+           last_error      = null
+     where event_id = (select event_id
+                         from outbox_event
+                        where event_id = tailcar_event_id($1, $2, generation)
+                          and dead_reason is null
+                          for no key update skip locked);
+    return found;
+end
+$function$;
