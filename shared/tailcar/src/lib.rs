@@ -97,6 +97,9 @@ pub mod monitor;
 #[cfg(feature = "worker")]
 #[doc(hidden)]
 pub mod periodic;
+#[cfg(feature = "pipeline")]
+#[doc(hidden)]
+pub use pipeline::foreign;
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod process;

@@ -1,5 +1,6 @@
 //! The command `tailcar`: what the pages show and do, for terminals and scripts.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -13,6 +14,7 @@ use crate::database::{Database, without_server_line};
 use crate::init::Init;
 use crate::jobs::{self, Search};
 use crate::output::{self, Format};
+use crate::python::{self, App, bundle};
 use crate::stack::Stack;
 use crate::target::{DEFAULT_STACK, Target};
 use crate::{Error, open, smoke, table};
@@ -43,6 +45,7 @@ struct Arguments {
 }
 
 #[derive(Subcommand)]
+#[expect(clippy::doc_markdown, reason = "these comments are the help text")]
 enum Command {
     #[command(about = "Install or upgrade the outbox in the database of DATABASE_URL")]
     Migrate {
@@ -50,6 +53,14 @@ enum Command {
         #[arg(long)]
         print: bool,
     },
+    /// Run a Python pipeline on the database of DATABASE_URL, for development, until you press Ctrl-C.
+    Run {
+        /// Its module, such as shop.jobs. Add :NAME unless it is called pipeline there.
+        pipeline: App,
+    },
+    /// For `sam build`: write the code of a Python pipeline's relay and other functions.
+    #[command(hide = true)]
+    Bundle { pipeline: App, folder: PathBuf },
     /// Write template.yaml and samconfig.toml for the pipeline in this folder, or update the template.
     Init(Init),
     /// Send jobs without effects through each destination of a stack.
@@ -90,7 +101,11 @@ enum Operation {
 /// Runs the command that the process's arguments name.
 #[tokio::main(flavor = "current_thread")]
 pub async fn main() -> ExitCode {
-    match run(Arguments::parse()).await {
+    let ended = match bundle::own_description() {
+        Some(description) => serve(&description).await.map(|()| true),
+        None => run(Arguments::parse()).await,
+    };
+    match ended {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
@@ -100,6 +115,11 @@ pub async fn main() -> ExitCode {
     }
 }
 
+/// In Lambda: the function that `TAILCAR_FUNCTION` names.
+async fn serve(description: &str) -> Result<(), Error> {
+    tailcar::foreign::pipeline(description, None)?.run().await
+}
+
 /// Returns `false` if something needs a person.
 async fn run(Arguments { stack, database, json, command }: Arguments) -> Result<bool, Error> {
     match command {
@@ -107,6 +127,11 @@ async fn run(Arguments { stack, database, json, command }: Arguments) -> Result<
             return operate(Target::choose(stack, database).await?, operation, Format::choose(json)).await;
         }
         Command::Init(init) => return init.run(stack),
+        Command::Run { .. } if stack.is_some() => {
+            return Err("run is for development; leave out --stack to use DATABASE_URL".into());
+        }
+        Command::Run { pipeline } => python::run(pipeline).await?,
+        Command::Bundle { pipeline, folder } => bundle::write(&pipeline, &folder)?,
         Command::Smoke if database => return Err("smoke tests a stack: give --stack, not --database".into()),
         Command::Smoke => {
             return smoke::run(&Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK)).await?).await;

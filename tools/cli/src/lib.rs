@@ -7,6 +7,7 @@ mod init;
 mod jobs;
 mod open;
 mod output;
+mod python;
 mod smoke;
 mod stack;
 mod table;

@@ -44,7 +44,11 @@
       # >>> properties of {{ name }}
       # <<<
 {% elif part == "environment" %}
+          {% if python %}
+          TAILCAR_APP: {{ python.app }}
+          {% else %}
           QUEUE_URL: !Ref {{ id }}Queue
+          {% endif %}
           {% if artifacts and kind == "pipeline" %}
           ARTIFACT_BUCKET: !Ref ArtifactBucket
           {% endif %}

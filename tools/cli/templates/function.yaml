@@ -5,8 +5,15 @@
   {{ id }}Function:
     Type: AWS::Serverless::Function
     DependsOn: Schema
-    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: {{ binary(name) }} } }
+    {% if python and login == "consumer" %}
     Properties:
+      Runtime: *python-runtime
+      Handler: tailcar.function.handler
+      CodeUri: {{ code_uri }}
+    {% else %}
+    Metadata: {{ build(name) }}
+    Properties:
+    {% endif %}
       FunctionName: !Sub ${AWS::StackName}-{{ name }}
       Description: {{ description }}
       Role: !GetAtt {{ id }}Role.Arn

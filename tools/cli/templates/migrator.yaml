@@ -2,7 +2,7 @@
 
   MigratorFunction:
     Type: AWS::Serverless::Function
-    Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: {{ binary("migrator") }} } }
+    Metadata: {{ build("migrator") }}
     Properties:
       FunctionName: !Sub ${AWS::StackName}-migrator
       Description: Applies the migrations that are not applied yet

@@ -35,6 +35,12 @@ Metadata:
   EventQueues: &event-queues ""
   {% endif %}
   # <<<
+  {% if python %}
+  # `sam build` needs the same version of Python on the path.
+  # >>> runtime of the consumers
+  PythonRuntime: &python-runtime {{ python.runtime }}
+  # <<<
+  {% endif %}
 
 {% include "parameters.yaml" %}
 
@@ -79,9 +85,15 @@ Globals:
   Function: # what every function has; each adds its own
     Runtime: provided.al2023
     Handler: bootstrap
+    {% if python %}
+    CodeUri: tailcar-functions # built for x86_64, so set Architectures only in the properties of a destination
+    {% else %}
     CodeUri: {{ code_uri }}
+    {% endif %}
     # >>> properties of all functions
+    {% if not python %}
     Architectures: [x86_64]
+    {% endif %}
     MemorySize: 512
     # <<<
     Timeout: !FindInMap [Times, !Ref Profile, RepairTimeout]

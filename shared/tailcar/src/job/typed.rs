@@ -128,6 +128,12 @@ impl JobRequest {
         Self { refusal, ..NewJob::new(&P::TYPE, identity, payload).into() }
     }
 
+    /// For a payload that no Rust type stands for.
+    pub(crate) fn untyped(job_type: &JobType, key: &str, payload: serde_json::Value) -> Self {
+        let job = NewJob::new(job_type, job_type.identity().text("key", key), payload);
+        Self { key: Some(key.to_owned()), ..job.into() }
+    }
+
     /// The id that the job will have. For the same type and key it is the same everywhere, in SQL too.
     pub fn id(&self) -> JobId {
         self.job.id()

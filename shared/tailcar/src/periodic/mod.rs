@@ -28,10 +28,20 @@ impl PeriodicJobs {
         schedule: Schedule,
         payload: impl Fn(DateTime<FixedOffset>) -> P + 'static,
     ) {
-        let schedules = self.0.entry(P::TYPE.name).or_default();
+        self.add_with(P::TYPE, schedule, move |tick, key| payload(tick).key(key));
+    }
+
+    /// `make` gets each tick with its key.
+    pub(crate) fn add_with(
+        &mut self,
+        job_type: JobType,
+        schedule: Schedule,
+        make: impl Fn(DateTime<FixedOffset>, &str) -> JobRequest + 'static,
+    ) {
+        let schedules = self.0.entry(job_type.name).or_default();
         let suffix = if schedules.is_empty() { String::new() } else { format!("#{}", schedules.len() + 1) };
-        let make = Box::new(move |tick, key: &str| payload(tick).key(key).run_at(tick));
-        schedules.push(Periodic { job_type: P::TYPE, schedule, suffix, make });
+        let make = Box::new(move |tick, key: &str| make(tick, key).run_at(tick));
+        schedules.push(Periodic { job_type, schedule, suffix, make });
     }
 
     pub fn job_types(&self) -> impl Iterator<Item = &'static str> {

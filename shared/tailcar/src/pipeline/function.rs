@@ -69,7 +69,7 @@ pub(super) async fn cannot_start(cause: Failed) -> Result<(), Failed> {
     }
 }
 
-fn needs(pipeline: &Pipeline) -> Needs {
+pub(super) fn needs(pipeline: &Pipeline) -> Needs {
     Needs::new(&pipeline.job_types(), &pipeline.event_queues, pipeline.artifacts)
         .leaving_to_workers(&pipeline.for_workers)
 }

@@ -1,6 +1,8 @@
 //! The front door: a service's handlers in one value, and its hosts: Lambda, a worker, and a local run.
 
 #[cfg(feature = "pipeline")]
+pub mod foreign;
+#[cfg(feature = "pipeline")]
 mod function;
 #[cfg(feature = "pipeline")]
 mod local;
@@ -56,6 +58,9 @@ pub struct Pipeline {
     for_workers: BTreeSet<String>,
     periodic: PeriodicJobs,
     bad_schedules: Vec<String>,
+    /// They run the jobs of a local run, in place of `handlers`.
+    #[cfg(feature = "pipeline")]
+    foreign: Option<std::rc::Rc<dyn foreign::Consumers>>,
 }
 
 type MakeHandler = Box<dyn FnOnce(&Start) -> LocalBoxFuture<'_, Result<Box<dyn AnyHandler>, Failed>>>;

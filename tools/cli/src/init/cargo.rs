@@ -1,7 +1,7 @@
 //! The user's Cargo package: which binary is its pipeline, and what that needs.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use serde::Deserialize;
@@ -99,11 +99,8 @@ impl Package {
         Ok(messages.lines().rev().find_map(executable).ok_or("cargo built no executable")?)
     }
 
-    /// The package's folder as seen from `folder`, with forward slashes.
-    pub fn path_from(&self, folder: &Path) -> Result<String, Error> {
-        let path = pathdiff::diff_paths(self.manifest.with_file_name(""), folder);
-        let path = path.ok_or("give --template without `..`")?.to_string_lossy().replace('\\', "/");
-        Ok(if path.is_empty() { ".".to_owned() } else { path })
+    pub fn folder(&self) -> PathBuf {
+        self.manifest.with_file_name("")
     }
 
     /// Adds `panic = "unwind"` to the release profile, unless the user has chosen.

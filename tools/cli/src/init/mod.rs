@@ -2,6 +2,7 @@
 
 mod cargo;
 mod check;
+mod python;
 mod render;
 mod template_file;
 
@@ -12,9 +13,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use self::cargo::Package;
+use self::python::Python;
 pub use self::render::logical;
 use self::render::{Description, Kind};
 use self::template_file::TemplateFile;
+use crate::python::App;
 use crate::{Error, output};
 
 /// Lambda's names have 64 characters: the stack's, a hyphen and the function's.
@@ -22,6 +25,9 @@ const FUNCTION_NAME_MAX: usize = 64;
 
 #[derive(Args)]
 pub struct Init {
+    /// The module of a Python pipeline, such as shop.jobs. Add :NAME unless it is called pipeline there.
+    #[arg(conflicts_with = "bin")]
+    pipeline: Option<App>,
     /// The binary whose main runs the Pipeline, if the package has several. It is built, and run up to that line.
     #[arg(long)]
     bin: Option<String>,
@@ -54,7 +60,8 @@ impl Init {
         if !lost.is_empty() && !self.force {
             return Err(self.would_lose(&format!("no longer has a place for your {}", lost.join(", "))));
         }
-        let is_current = old.is_some_and(|old| old == new);
+        let is_current = old.is_some_and(|old| old == new)
+            && (description.python.is_none() || Python::has_makefile(&self.template));
         let shown = self.template.display();
         check::check(&new.to_string(), description.needs.destinations.keys())
             .map_err(|mistake| format!("{shown}: {mistake}; nothing was written"))?;
@@ -66,8 +73,14 @@ impl Init {
             return Ok(is_current);
         }
         if let Some(package) = package {
-            self.write_samconfig(stack, &package, &description)?;
+            self.write_samconfig(stack, &package.name, &description)?;
             package.keep_unwinding()?;
+        } else if let Some(python) = &description.python {
+            self.write_samconfig(stack, &description.name, &description)?;
+            python.write_makefile(&self.template)?;
+            if !description.needs.destinations.is_empty() {
+                Python::check_requirements();
+            }
         }
         write(&self.template, &new.to_string())?;
         output::line(format_args!("{shown} is up to date. Next: sam build && sam deploy --guided"))?;
@@ -100,15 +113,23 @@ impl Init {
 
     /// Asks the program. Only a `Pipeline` can answer; other kinds keep the description that their template has.
     fn describe(&self, old: Option<&Description>) -> Result<(Description, Option<Package>), Error> {
+        let old_app =
+            old.and_then(|old| old.python.as_ref()).filter(|_| self.bin.is_none()).map(|old| &old.app);
+        if let Some(app) = self.pipeline.as_ref().or(old_app) {
+            return Ok((Python::describe(app.clone(), old, &self.template)?, None));
+        }
+        if old.is_none() && self.bin.is_none() && Python::is_here() {
+            return Err("name the module that has the pipeline, as in `tailcar init shop.jobs`".into());
+        }
         if let Some(old) = old.filter(|old| old.kind != Kind::Pipeline && self.bin.is_none()) {
             return Ok((old.clone(), None));
         }
         let package = Package::with_binary(self.bin.as_deref().or(old.map(|old| &*old.name)))?;
-        let code_uri = package.path_from(&std::path::absolute(&self.template)?.with_file_name(""))?;
         let description = Description {
             kind: Kind::Pipeline,
             name: package.binary.clone(),
-            code_uri,
+            code_uri: path_from(&package.folder(), &self.template)?,
+            python: None,
             needs: package.needs()?,
         };
         Ok((description, Some(package)))
@@ -118,7 +139,7 @@ impl Init {
     fn write_samconfig(
         &self,
         stack: Option<String>,
-        package: &Package,
+        project: &str,
         description: &Description,
     ) -> Result<(), Error> {
         let path = self.template.with_file_name("samconfig.toml");
@@ -133,7 +154,7 @@ impl Init {
             }
             return Ok(());
         }
-        let stack = stack.unwrap_or_else(|| format!("{}-jobs", package.name.replace('_', "-")));
+        let stack = stack.unwrap_or_else(|| format!("{}-jobs", project.replace('_', "-")));
         let consumers = description.needs.destinations.keys().map(|name| format!("-{name}-consumer").len());
         let longest = FUNCTION_NAME_MAX - consumers.fold("-dead-letter".len(), usize::max);
         let is_valid = stack.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -148,6 +169,13 @@ impl Init {
         output::line(format_args!("{} names the stack {stack}", path.display()))?;
         Ok(())
     }
+}
+
+/// `folder` as `template` has to name it, with forward slashes.
+fn path_from(folder: &Path, template: &Path) -> Result<String, Error> {
+    let path = pathdiff::diff_paths(folder, std::path::absolute(template)?.with_file_name(""));
+    let path = path.ok_or("give --template without `..`")?.to_string_lossy().replace('\\', "/");
+    Ok(if path.is_empty() { ".".to_owned() } else { path })
 }
 
 /// Replaces the file in one step, so that an interruption leaves the user's text whole.

@@ -6,6 +6,7 @@ use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 use serde::{Deserialize, Serialize};
 use tailcar::deploy::Needs;
 
+use super::python::Python;
 use crate::Error;
 
 macro_rules! parts {
@@ -29,6 +30,9 @@ pub(super) struct Description {
     pub kind: Kind,
     pub name: String,
     pub code_uri: String,
+    /// Of a pipeline whose consumers run Python. Its other functions are this command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub python: Option<Python>,
     #[serde(flatten)]
     pub needs: Needs,
 }
@@ -57,11 +61,23 @@ impl Description {
             parts.add_template(name, text)?;
         }
         let description = self.clone();
-        parts.add_function("binary", move |function: &str| description.binary(function));
+        parts.add_function("build", move |function: &str| description.build(function));
         parts.add_function("heading", |title: &str| format!("# ── {:─<104}", format!("{title} ")));
         parts.add_filter("logical", logical);
-        let values = context! { needs => serde_json::to_string(&self.needs)?, ..Value::from_serialize(self) };
+        let values = context! { needs => serde_json::to_string(&self.needs)?, python => self.python, ..Value::from_serialize(self) };
         Ok(parts.get_template("template.yaml")?.render(values)?)
+    }
+
+    /// How SAM builds a function that is no Python.
+    fn build(&self, function: &str) -> String {
+        if self.python.is_some() {
+            format!("{{ BuildMethod: makefile, WorkingDirectory: {} }}", self.code_uri)
+        } else {
+            format!(
+                "{{ BuildMethod: rust-cargolambda, BuildProperties: {{ Binary: {} }} }}",
+                self.binary(function)
+            )
+        }
     }
 
     fn binary(&self, function: &str) -> String {

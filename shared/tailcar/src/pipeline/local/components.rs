@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::convert::Infallible;
-use std::error::Error;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -10,17 +9,16 @@ use futures::future::{join, join_all};
 use sqlx::PgPool;
 use tokio::time::sleep;
 
+use super::consumer::Consumer;
 use super::queue::{MemoryQueue, MemorySender};
-use crate::consumer::Engine;
 use crate::consumer::Start;
 use crate::database::runner;
 use crate::job::job_type::destinations;
 use crate::pipeline::Pipeline;
-use crate::pipeline::router::{Router, UNKNOWN_GRACE};
+use crate::pipeline::router::UNKNOWN_GRACE;
 use crate::pipeline::upkeep::{STEP, Upkeep};
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
-use crate::process::time_left::TimeLeft;
 use crate::relay::{self, Relay, burial};
 use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
@@ -34,7 +32,7 @@ pub(super) struct Components {
     pub db: PgPool,
     relay: Relay<MemorySender>,
     lanes: Vec<String>,
-    consumers: Vec<Engine<Router, MemoryQueue>>,
+    consumers: Vec<Consumer>,
     consumer_timeout: Duration,
     upkeep: Upkeep,
     takes_over: bool,
@@ -49,8 +47,7 @@ impl Components {
         let sender = MemorySender(destinations.iter().map(|&name| (name, MemoryQueue::default())).collect());
         let mut consumers = Vec::new();
         for (destination, queue) in &sender.0 {
-            let router = pipeline.router(destination, start).await?;
-            consumers.push(Engine::new(db.clone(), queue.clone(), router, start.settings.limits));
+            consumers.push(Consumer::new(&mut pipeline, destination, queue.clone(), start).await?);
         }
         let lanes: Vec<_> =
             destinations.into_iter().map(str::to_owned).chain(pipeline.event_queues).collect();
@@ -91,7 +88,7 @@ impl Components {
             ended
         };
         let consumers =
-            self.consumers.iter().flat_map(|engine| (0..CONCURRENCY).map(|_| self.consume(engine)));
+            self.consumers.iter().flat_map(|consumer| (0..CONCURRENCY).map(|_| self.consume(consumer)));
         tokio::join!(until_stopped, self.relay(), join_all(consumers)).0
     }
 
@@ -100,7 +97,7 @@ impl Components {
         while !self.is_stopping.get() {
             // A run returns at once after an error.
             let (run, ()) = join(self.relay.run(STEP), sleep(TICK)).await;
-            logged("relay", run);
+            logged("relay", run.map_err(Failed::from));
             // Here it is more likely a mistake than a deploy, so say it at once.
             for event in burial::find_unroutable(&self.db, &seen, Duration::ZERO, 1).await.unwrap_or_default()
             {
@@ -114,10 +111,10 @@ impl Components {
         }
     }
 
-    async fn consume(&self, engine: &Engine<Router, MemoryQueue>) {
+    async fn consume(&self, consumer: &Consumer) {
         while !self.is_stopping.get() {
-            if let Some(event) = engine.queue().receive() {
-                logged("consumer", engine.consume(event, TimeLeft::lasting(self.consumer_timeout)).await);
+            if let Some(event) = consumer.receive() {
+                logged("consumer", consumer.invoke(event, self.consumer_timeout).await);
             } else {
                 sleep(POLL_INTERVAL).await;
             }
@@ -129,7 +126,7 @@ impl Components {
         let pace = Pace { safe_delay: 2 * TICK, longest_delay: 2 * TICK, ..Pace::default() };
         let (position, mut last_run) = (Mutex::default(), Instant::now());
         loop {
-            let has_backlog = self.consumers.iter().any(|engine| engine.queue().has_backlog());
+            let has_backlog = self.consumers.iter().any(|consumer| consumer.queue().has_backlog());
             if !has_backlog || last_run.elapsed() >= STEP {
                 self.upkeep.reconcile(&pace, &position).await;
                 last_run = Instant::now();
@@ -161,8 +158,8 @@ impl Components {
     }
 }
 
-fn logged<T>(component: &str, outcome: Result<T, impl Error + 'static>) {
+fn logged<T>(component: &str, outcome: Result<T, Failed>) {
     if let Err(error) = outcome {
-        tracing::warn!(error = %Chain(&error), "the {component} failed and will try again");
+        tracing::warn!(error = %Chain(&*error), "the {component} failed and will try again");
     }
 }

@@ -3,6 +3,7 @@
 //! Those queues die with the process. That is the same as SQS losing messages, and the reconciler repairs it.
 
 mod components;
+mod consumer;
 mod pages;
 mod queue;
 mod settings;

@@ -11,7 +11,6 @@ use crate::process::Failed;
 use crate::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 
 /// As in a stack.
-const BATCH_SIZE: usize = 10;
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The queue of one destination. A message's body is also its receipt handle, so no body is in it twice.
@@ -28,9 +27,9 @@ struct Messages {
 
 impl MemoryQueue {
     /// Lambda's event for the next batch; `None` if no message is visible.
-    pub fn receive(&self) -> Option<Value> {
+    pub fn receive(&self, most: usize) -> Option<Value> {
         let mut messages = self.messages();
-        let bodies = std::iter::from_fn(|| messages.pop_visible()).take(BATCH_SIZE).enumerate();
+        let bodies = std::iter::from_fn(|| messages.pop_visible()).take(most).enumerate();
         let record = |(id, body): (usize, String)| json!({ "messageId": id.to_string(), "receiptHandle": body, "body": body });
         let records: Vec<Value> = bodies.map(record).collect();
         (!records.is_empty()).then(|| json!({ "Records": records }))

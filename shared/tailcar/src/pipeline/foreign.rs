@@ -1,0 +1,141 @@
+//! A pipeline whose handlers are written in another language. Its library describes it in JSON, and the command
+//! `tailcar` is all the rest: the stack's other functions, and the local run.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::{MakeHandler, Pipeline, function};
+use crate::job::payload;
+use crate::lambda::deploy::Needs;
+use crate::process::Failed;
+use crate::{Backoff, JobRequest, JobType};
+
+/// Of the description. It rises when this code could not honour a newer one.
+const VERSION: u32 = 1;
+
+/// Stands for Lambda in a local run.
+pub trait Consumers {
+    /// Has the consumer of `destination` work on an event of SQS, and ends it after `timeout`.
+    fn invoke(
+        &self,
+        destination: &str,
+        event: Value,
+        timeout: Duration,
+    ) -> LocalBoxFuture<'_, Result<(), Failed>>;
+}
+
+#[derive(Deserialize)]
+struct Versioned {
+    version: u32,
+}
+
+#[derive(Deserialize)]
+struct Description {
+    job_types: Vec<DescribedType>,
+    schedules: Vec<DescribedSchedule>,
+    event_queues: Vec<String>,
+}
+
+/// Its times are seconds.
+#[derive(Deserialize)]
+struct DescribedType {
+    name: String,
+    destination: String,
+    max_attempts: i32,
+    max_age: Option<u64>,
+    backoff_base: u64,
+    backoff_cap: u64,
+}
+
+#[derive(Deserialize)]
+struct DescribedSchedule {
+    schedule: String,
+    job_type: String,
+    payload: Box<RawValue>,
+    /// File and line.
+    place: String,
+}
+
+/// The pipeline of `description`. It leaks the names, so call it once.
+pub fn pipeline(description: &str, consumers: Option<Rc<dyn Consumers>>) -> Result<Pipeline, Failed> {
+    if serde_json::from_str::<Versioned>(description)?.version > VERSION {
+        return Err("the library is newer than this command: upgrade tailcar-cli".into());
+    }
+    let Description { job_types, schedules, event_queues } = serde_json::from_str(description)?;
+    let handlers = job_types.into_iter().map(|described| (described.into(), no_handler())).collect();
+    let mut pipeline = Pipeline { handlers, event_queues, foreign: consumers, ..Pipeline::new() };
+    for DescribedSchedule { schedule, job_type: name, payload, place } in schedules {
+        let job_type = pipeline.job_types().into_iter().find(|known| known.name == name);
+        let job_type =
+            job_type.ok_or(format!("{place}: the job type {name} has a schedule but no handler"))?;
+        let schedule = schedule
+            .parse()
+            .map_err(|error| format!("{place}: the schedule {schedule:?} is wrong: {error}"))?;
+        let payload: Value = payload::read(payload.get())?;
+        pipeline
+            .periodic
+            .add_with(job_type, schedule, move |_, key| JobRequest::untyped(&job_type, key, payload.clone()));
+    }
+    pipeline.check()?;
+    Ok(pipeline)
+}
+
+/// What the pipeline of `description` needs of its stack.
+pub fn needs(description: &str) -> Result<Needs, Failed> {
+    Ok(function::needs(&pipeline(description, None)?))
+}
+
+fn no_handler() -> MakeHandler {
+    Box::new(|_| Box::pin(async { Err("it is not written in Rust".into()) }))
+}
+
+impl From<DescribedType> for JobType {
+    fn from(described: DescribedType) -> Self {
+        let seconds = Duration::from_secs;
+        Self {
+            name: described.name.leak(),
+            destination: described.destination.leak(),
+            max_attempts: described.max_attempts,
+            max_age: described.max_age.map(seconds),
+            backoff: Backoff { base: seconds(described.backoff_base), cap: seconds(described.backoff_cap) },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn refusal(version: u32, destination: &str, schedule: &str, scheduled: &str) -> Option<String> {
+        let description = json!({
+            "version": version,
+            "job_types": [{ "name": "mail", "destination": destination, "max_attempts": 9, "backoff_base": 2, "backoff_cap": 60 }],
+            "schedules": [{ "schedule": schedule, "job_type": scheduled, "payload": {}, "place": "jobs.py:7" }],
+            "event_queues": [],
+        });
+        needs(&description.to_string()).err().map(|error| error.to_string())
+    }
+
+    #[test]
+    fn description_that_cannot_run_is_refused_with_its_cause() {
+        assert_eq!(refusal(1, "mail", "0 3 * * *", "mail"), None);
+        for (refusal, cause) in [
+            (refusal(2, "mail", "0 3 * * *", "mail"), "upgrade tailcar-cli"),
+            (refusal(1, "a.b", "0 3 * * *", "mail"), "cannot name an SQS queue"),
+            (refusal(1, "mail", "0 25 * * *", "mail"), "jobs.py:7: the schedule"),
+            (
+                refusal(1, "mail", "0 3 * * *", "fax"),
+                "jobs.py:7: the job type fax has a schedule but no handler",
+            ),
+        ] {
+            assert!(refusal.as_ref().is_some_and(|text| text.contains(cause)), "{refusal:?}");
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The consumer of one destination in a local run.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::queue::MemoryQueue;
+use crate::consumer::{Engine, Start};
+use crate::pipeline::router::Router;
+use crate::pipeline::{Pipeline, foreign};
+use crate::process::Failed;
+use crate::process::time_left::TimeLeft;
+
+/// As in a stack.
+const BATCH_SIZE: usize = 10;
+
+pub(super) enum Consumer {
+    Rust(Engine<Router, MemoryQueue>),
+    Foreign { consumers: Rc<dyn foreign::Consumers>, destination: &'static str, queue: MemoryQueue },
+}
+
+impl Consumer {
+    pub async fn new(
+        pipeline: &mut Pipeline,
+        destination: &'static str,
+        queue: MemoryQueue,
+        start: &Start,
+    ) -> Result<Self, Failed> {
+        if let Some(consumers) = pipeline.foreign.clone() {
+            return Ok(Self::Foreign { consumers, destination, queue });
+        }
+        let router = pipeline.router(destination, start).await?;
+        Ok(Self::Rust(Engine::new(start.pools.main.clone(), queue, router, start.settings.limits)))
+    }
+
+    pub fn queue(&self) -> &MemoryQueue {
+        match self {
+            Self::Rust(engine) => engine.queue(),
+            Self::Foreign { queue, .. } => queue,
+        }
+    }
+
+    pub fn receive(&self) -> Option<Value> {
+        // A foreign one runs its jobs in turn, so those of a batch would wait while other consumers are idle.
+        self.queue().receive(if matches!(self, Self::Rust(_)) { BATCH_SIZE } else { 1 })
+    }
+
+    pub async fn invoke(&self, event: Value, timeout: Duration) -> Result<(), Failed> {
+        match self {
+            Self::Rust(engine) => Ok(engine.consume(event, TimeLeft::lasting(timeout)).await.map(drop)?),
+            Self::Foreign { consumers, destination, .. } => {
+                consumers.invoke(destination, event, timeout).await
+            }
+        }
+    }
+}

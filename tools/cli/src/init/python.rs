@@ -1,0 +1,71 @@
+//! The user's Python project, which is the current folder.
+
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::render::{Description, Kind};
+use crate::Error;
+use crate::python::App;
+
+/// Beside the template. SAM copies a function's whole folder before it builds it, so this one holds nothing else.
+const MAKEFILE: &str = "tailcar-functions/Makefile";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Python {
+    pub app: App,
+    /// Lambda's name for it.
+    runtime: String,
+}
+
+#[derive(Deserialize)]
+struct Interpreter {
+    runtime: String,
+}
+
+impl Python {
+    /// Imports the pipeline. A template keeps its name and runtime, whoever updates it in whichever folder.
+    pub fn describe(app: App, old: Option<&Description>, template: &Path) -> Result<Description, Error> {
+        let (described, here) = (app.describe()?, std::env::current_dir()?);
+        let (name, runtime) = if let Some(Description { name, python: Some(old), .. }) = old {
+            (name.clone(), old.runtime.clone())
+        } else {
+            let folder = here.file_name().unwrap_or_default().to_string_lossy();
+            let name = folder.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+            (name, serde_json::from_str::<Interpreter>(&described)?.runtime)
+        };
+        Ok(Description {
+            kind: Kind::Pipeline,
+            name,
+            code_uri: super::path_from(&here, template)?,
+            python: Some(Self { app, runtime }),
+            needs: tailcar::foreign::needs(&described)?,
+        })
+    }
+
+    pub fn write_makefile(&self, template: &Path) -> Result<(), Error> {
+        let text = include_str!("../../templates/Makefile").replace("@PIPELINE@", &self.app.to_string());
+        super::write(&template.with_file_name(MAKEFILE), &text)
+    }
+
+    pub fn has_makefile(template: &Path) -> bool {
+        template.with_file_name(MAKEFILE).exists()
+    }
+
+    /// Without its packages `sam build` succeeds, and then no consumer starts.
+    pub fn check_requirements() {
+        let listed = fs::read_to_string("requirements.txt").unwrap_or_default();
+        if !listed.contains("tailcar") {
+            eprintln!(
+                "warning: `sam build` installs what requirements.txt lists: name tailcar and your handlers' packages there"
+            );
+        }
+    }
+
+    /// Whether the current folder is rather Python's than Cargo's.
+    pub fn is_here() -> bool {
+        let has = |name: &&str| Path::new(name).exists();
+        !has(&"Cargo.toml") && ["pyproject.toml", "requirements.txt", "manage.py"].iter().any(has)
+    }
+}

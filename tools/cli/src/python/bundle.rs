@@ -1,0 +1,69 @@
+//! The code of a stack's functions other than its consumers: this program for Lambda, beside the pipeline's description.
+
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use tailcar::foreign;
+
+use super::App;
+use crate::Error;
+
+/// The name that Lambda starts.
+const PROGRAM: &str = "bootstrap";
+/// A file, since Lambda allows only 4 KB of variables.
+const DESCRIPTION: &str = "pipeline.json";
+/// The wheels for other systems install the program for Lambda under this name, beside the command.
+const PROGRAM_IN_WHEEL: &str = "tailcar-bootstrap";
+/// `provided.al2023` has glibc 2.34.
+const GLIBC_MINOR_MAX: u32 = 34;
+
+/// `tailcar bundle`.
+pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
+    let description = app.describe()?;
+    foreign::needs(&description)?;
+    let program = program()?;
+    fs::create_dir_all(folder)?;
+    fs::copy(program, folder.join(PROGRAM))?;
+    Ok(fs::write(folder.join(DESCRIPTION), description)?)
+}
+
+/// The description, if this process was started from a bundle.
+pub fn own_description() -> Option<String> {
+    let own = env::current_exe().ok().filter(|own| own.ends_with(PROGRAM))?;
+    fs::read_to_string(own.with_file_name(DESCRIPTION)).ok()
+}
+
+fn program() -> Result<PathBuf, Error> {
+    let own = fs::canonicalize(env::current_exe()?)?;
+    let fitting = [own.with_file_name(PROGRAM_IN_WHEEL), own]
+        .into_iter()
+        .find(|path| fs::read(path).is_ok_and(|bytes| runs_in_lambda(&bytes)));
+    Ok(fitting.ok_or("this build of tailcar would not run in Lambda: install the Python package tailcar-cli, which has one that does")?)
+}
+
+fn runs_in_lambda(program: &[u8]) -> bool {
+    const MACHINE_AT: usize = 18;
+    const X86_64: [u8; 2] = [0x3e, 0];
+    /// The names of the versions that it needs are among the tables at its start.
+    const TABLES_END: usize = 1 << 16;
+    let minor = |name: &[u8]| str::from_utf8(name.strip_prefix(b"GLIBC_2.")?).ok()?.parse::<u32>().ok();
+    let mut needed = program[..program.len().min(TABLES_END)].split(|byte| *byte == 0).filter_map(minor);
+    program.starts_with(b"\x7fELF")
+        && program.get(MACHINE_AT..MACHINE_AT + 2) == Some(&X86_64)
+        && needed.all(|minor| minor <= GLIBC_MINOR_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_for_another_processor_or_a_newer_c_library_does_not_run_in_lambda() {
+        let elf = |machine: u8, versions: &[u8]| [b"\x7fELF", &[0; 14][..], &[machine, 0], versions].concat();
+
+        assert!(runs_in_lambda(&elf(0x3e, b"GLIBC_2.2.5\0GLIBC_2.34\0")));
+        assert!(!runs_in_lambda(&elf(0x3e, b"GLIBC_2.34\0GLIBC_2.39\0")));
+        assert!(!runs_in_lambda(&elf(0xb7, b"GLIBC_2.17\0")));
+        assert!(!runs_in_lambda(b"\xcf\xfa\xed\xfe"));
+    }
+}

@@ -1,0 +1,92 @@
+//! The Python processes of a local run. Like a sandbox of Lambda, each takes one event at a time, and is ended at the timeout.
+//!
+//! A request is a line on its standard input, and its response a line on its standard output. It exits when that input
+//! closes, so none outlives this process.
+
+use std::cell::RefCell;
+use std::pin::Pin;
+use std::process::Stdio;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tailcar::foreign;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::time::timeout;
+
+use super::App;
+use crate::Error;
+
+/// For importing the pipeline. Lambda does not count that against an invocation either.
+const START_MAX: Duration = Duration::from_mins(1);
+
+pub(super) struct Consumers {
+    app: App,
+    idle: RefCell<Vec<Process>>,
+}
+
+impl Consumers {
+    pub fn of(app: App) -> Self {
+        Self { app, idle: RefCell::default() }
+    }
+
+    async fn take(&self) -> Result<Process, Error> {
+        self.idle.borrow_mut().retain_mut(Process::is_running);
+        if let Some(process) = self.idle.borrow_mut().pop() {
+            return Ok(process);
+        }
+        Process::start(&self.app).await
+    }
+}
+
+impl foreign::Consumers for Consumers {
+    fn invoke(
+        &self,
+        destination: &str,
+        event: Value,
+        limit: Duration,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Error>> + '_>> {
+        let request = json!({ "destination": destination, "event": event, "seconds": limit.as_secs_f64() });
+        Box::pin(async move {
+            let mut process = self.take().await?;
+            process.requests.write_all(format!("{request}\n").as_bytes()).await?;
+            process.response(limit).await?;
+            self.idle.borrow_mut().push(process);
+            Ok(())
+        })
+    }
+}
+
+struct Process {
+    child: Child,
+    requests: ChildStdin,
+    responses: BufReader<ChildStdout>,
+}
+
+impl Process {
+    async fn start(app: &App) -> Result<Self, Error> {
+        let mut command = Command::from(app.command("consume"));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let (requests, responses) =
+            child.stdin.take().zip(child.stdout.take()).ok_or("Python has no pipes")?;
+        let mut process = Self { child, requests, responses: BufReader::new(responses) };
+        process.response(START_MAX).await?;
+        Ok(process)
+    }
+
+    fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
+    async fn response(&mut self, limit: Duration) -> Result<(), Error> {
+        let read = async {
+            match self.responses.read_line(&mut String::new()).await? {
+                0 => Err(format!("its Python process ended with {}", self.child.wait().await?).into()),
+                _ => Ok(()),
+            }
+        };
+        timeout(limit, read)
+            .await
+            .map_err(|_| format!("its Python process was killed after {} s", limit.as_secs()))?
+    }
+}
