@@ -1,0 +1,166 @@
+"""One message: claims its job, runs the handler, and finishes or fails the job, with the three functions of the protocol."""
+
+import asyncio
+import inspect
+import logging
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from functools import cached_property
+from typing import Any, Literal, NamedTuple
+from uuid import UUID
+
+from ._database import Database
+from ._deadline import Deadline, OutOfTime
+from ._driver import Connection, libpq
+from ._errors import Permanent, sqlstate
+from ._failure import Failure
+from ._pipeline import Handler, Job, Pipeline
+
+log = logging.getLogger("tailcar")
+
+CLAIM = """select action, job_id, token::text, job_type, payload::text, key, attempt, max_attempts, deferrals,
+                  date_part('epoch', enqueued_at)
+             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
+FAIL = "select action, state from tailcar_outbox.tailcar_fail(%s, %s::uuid, %s, %s, %s::interval, %s)"
+FINISH_ALONE = "select tailcar_outbox.tailcar_finish(%s, set_config('tailcar.claim', %s, true)::uuid)"
+# Each script is one round trip, and so can have no parameters.
+# A handler may wait for another service within its transaction. If it is frozen, its locks last no longer than its claim.
+OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {lease_ms};
+          savepoint tailcar_handler"""
+# Deferred triggers run first, while a role that the handler has assumed still holds.
+FINISH = "set constraints all immediate; set local role to default; select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"
+PROBE = "rollback to savepoint tailcar_handler"
+NO_TRANSACTION, NO_SAVEPOINT, CLAIM_LOST = "25P01", "3B001", "TC001"
+
+# A timed-out coroutine gets this long for its `finally` blocks.
+CANCEL_SECONDS = 0.1
+
+End = Literal["unclaimed", "done", "retried", "deferred", "released", "dead", "lost"]
+ENDS: Mapping[str, End] = {"transient": "retried", "later": "deferred", "busy": "deferred", "blocked": "released"}
+
+
+class Claim(NamedTuple):
+    job_id: str
+    token: str
+    job_type: str
+    payload: str
+    key: str | None
+    attempt: int
+    max_attempts: int
+    deferrals: int
+    enqueued_at: float
+
+
+@dataclass(frozen=True)
+class Delivered:
+    keeps_message: bool
+    end: End
+    error: BaseException | None = None
+
+
+class Consumer:
+    def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
+        self.database = Database(pipeline._driver, parameters)
+        self._handlers = pipeline._handlers
+
+    def deliver(self, destination: str, message: str, deadline: Deadline, *, may_start: bool = True) -> Delivered:
+        """Raises if the database could not be asked or told. The message must stay then."""
+        known = [name for name, handler in self._handlers.items() if handler.job_type.destination == destination]
+        arguments = [destination, message, deadline.lease() if may_start else None, known]
+        # The handler must still have most of the invocation.
+        action, *fields = self.database.call(CLAIM, arguments, patience=deadline.remaining() / 3)
+        if action != "RUN":
+            return Delivered(action == "KEEP", "unclaimed")
+        claim = Claim(*fields)
+        try:
+            self._run(self._handlers[claim.job_type], claim, deadline)
+        except (Exception, SystemExit, OutOfTime, asyncio.CancelledError) as error:
+            return self._fail(claim, error, deadline)
+        return Delivered(False, "done")
+
+    def _run(self, handler: Handler, claim: Claim, deadline: Deadline) -> None:
+        payload = handler.job_type._codec.decode(claim.payload)
+        enqueued_at = datetime.fromtimestamp(claim.enqueued_at, timezone.utc)
+        job = Job(claim.job_id, payload, claim.key, claim.attempt, claim.max_attempts, claim.deferrals, enqueued_at)
+        if handler.has_transaction:
+            self._run_in_transaction(handler, job, claim, deadline)
+            return
+        with deadline.enforced():
+            self.wait_for(handler.function(job))
+        # Work that is done is not done again because the database is away for a moment.
+        self.database.call(FINISH_ALONE, [claim.job_id, claim.token], patience=deadline.remaining())
+
+    def _run_in_transaction(self, handler: Handler, job: Job[Any], claim: Claim, deadline: Deadline) -> None:
+        connection = self.database.connection()
+        # Parsed, since they become part of a script.
+        job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
+        with connection.transaction():
+            connection.execute(OPEN.format(token=token, lease_ms=max(int(deadline.lease().total_seconds() * 1000), 1000)))
+            try:
+                with deadline.enforced(), connection.lend() as db:
+                    if inspect.isawaitable(handler.function(job, db)):
+                        raise TypeError("a handler with a transaction cannot be async")
+                connection.execute(FINISH.format(job_id=job_id, token=token))
+            except BaseException as error:
+                if _has_ended(connection):
+                    advice = "fix the handler, check which rows exist, then redrive or dismiss the job"
+                    raise Permanent(
+                        "TRANSACTION_ENDED", f"its handler committed or rolled back the transaction: {advice}"
+                    ) from error
+                raise
+
+    def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> Delivered:
+        failure = Failure.of(error)
+        fields = {"job.id": claim.job_id, "job.type": claim.job_type, "job.attempt": claim.attempt}
+        if sqlstate(error) == CLAIM_LOST:
+            log.warning("%s job %s: the claim was lost; nothing was written", claim.job_type, claim.job_id, extra=fields)
+            return Delivered(True, "lost")
+        # First, since the database may not take it.
+        is_expected = failure.kind != "transient"
+        level = logging.INFO if failure.kind in ("later", "busy", "blocked") else logging.WARNING
+        log.log(
+            level,
+            "%s job %s: %s",
+            claim.job_type,
+            claim.job_id,
+            failure.text,
+            exc_info=None if is_expected else error,
+            extra=fields,
+        )
+        arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
+        action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
+        if state == "dead":
+            log.error("%s job %s is dead", claim.job_type, claim.job_id, extra=fields)
+        end: End = "lost" if state is None else "dead" if state == "dead" else ENDS[failure.kind]
+        return Delivered(action == "KEEP", end, error)
+
+    @cached_property
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        # One for all jobs, since clients that handlers share are bound to it.
+        return asyncio.new_event_loop()
+
+    def wait_for(self, returned: object) -> None:
+        """Runs what an async handler has returned."""
+        if not inspect.isawaitable(returned):
+            return
+        task = asyncio.ensure_future(returned, loop=self._loop)
+        try:
+            self._loop.run_until_complete(task)
+        finally:
+            if task.cancel():
+                self._loop.run_until_complete(asyncio.wait([task], timeout=CANCEL_SECONDS))
+
+    def close(self) -> None:
+        self.database.close()
+        if "_loop" in vars(self):
+            self._loop.close()
+
+
+def _has_ended(connection: Connection[Any]) -> bool:
+    """Whether a handler has committed or rolled back. It can tell even after a failed statement."""
+    try:
+        connection.execute(PROBE)
+    except libpq().Error as error:
+        return sqlstate(error) in (NO_TRANSACTION, NO_SAVEPOINT)
+    return False

@@ -1,0 +1,54 @@
+"""A consumer's one connection, which is opened when it is needed and replaced when it is broken or old."""
+
+import random
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Generic, TypeVar
+
+from ._driver import Connection, Driver, Parameters
+from ._errors import explaining_old_schema
+from ._failure import is_obstacle
+
+Db = TypeVar("Db")
+
+# Below the 350 s after which network paths drop an idle flow. It also makes a new address or password count.
+LIFETIME_SECONDS = 240
+# Between two tries. Short at first, since a deadlock is over by then.
+FIRST_PAUSE_SECONDS = 0.05
+LONGEST_PAUSE_SECONDS = 1.0
+
+
+class Database(Generic[Db]):
+    def __init__(self, driver: Driver[Db], parameters: Callable[[], Mapping[str, str]]) -> None:
+        self._driver, self._parameters = driver, parameters
+        self._connection: Connection[Db] | None = None
+        self._opened_at = 0.0
+
+    def connection(self) -> Connection[Db]:
+        # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
+        if self._connection is None or not self._connection.is_ready() or time.time() - self._opened_at > LIFETIME_SECONDS:
+            self.close()
+            self._connection, self._opened_at = self._driver._connect(self._parameters()), time.time()
+        return self._connection
+
+    def call(self, sql: str, parameters: Parameters, *, patience: float) -> Sequence[Any]:
+        """Commits one statement. It is repeated for `patience` seconds while the database is unavailable."""
+        until, pause = time.monotonic() + patience, FIRST_PAUSE_SECONDS
+        while True:
+            try:
+                with explaining_old_schema():
+                    return self.connection().execute(sql, parameters)
+            except Exception as error:
+                # It may be read-only, or have a setting that a handler left behind.
+                self.close()
+                if not is_obstacle(error) or time.monotonic() + pause > until:
+                    raise
+            time.sleep(random.uniform(pause / 2, pause))
+            pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
+
+    def close(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            with suppress(Exception):
+                connection.close()

@@ -1,0 +1,69 @@
+"""When a handler is stopped, and whose fault that is.
+
+If Lambda ended the invocation, the whole batch would wait for its visibility timeout. So the handler is stopped a moment
+earlier, and its job is given back.
+"""
+
+import signal
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+
+# The end of an invocation is kept for giving jobs back.
+RESERVE_SECONDS = 1.0
+# A job that had this share of the time is too slow by itself. With less, the jobs before it may be why.
+OWN_SHARE = 0.9
+# A job may take this much longer than those before it.
+MARGIN = 1.5
+
+
+class OutOfTime(KeyboardInterrupt):
+    """Raised within a handler. `except Exception` lets it pass, and for this base class psycopg cancels its statement."""
+
+    def __init__(self, worked: float, *, is_own_fault: bool) -> None:
+        super().__init__(f"the handler was stopped: the function's time ran out after {worked:.1f} s for this job")
+        self.is_own_fault = is_own_fault
+
+
+class Deadline:
+    def __init__(self, seconds: float, lease_margin: float) -> None:
+        self._ends = time.monotonic() + seconds
+        self._length = max(seconds - RESERVE_SECONDS, 0)
+        self._lease_margin = lease_margin
+
+    def remaining(self) -> float:
+        """Until the invocation ends."""
+        return max(self._ends - time.monotonic(), 0)
+
+    def lease(self) -> timedelta:
+        """It outlasts the invocation, so nobody takes over a job that is still running."""
+        return timedelta(seconds=self.remaining() + self._lease_margin)
+
+    def has_room_for(self, slowest: float) -> bool:
+        """Whether a job may start that perhaps gets no other attempt, if the slowest before it took so many seconds."""
+        return self._for_handlers() > max(MARGIN * slowest, self._length / 2)
+
+    @contextmanager
+    def enforced(self) -> Iterator[None]:
+        if threading.current_thread() is not threading.main_thread():
+            # Only that gets signals.
+            yield
+            return
+        seconds = self._for_handlers()
+
+        def stop(*_: object) -> None:
+            raise OutOfTime(seconds, is_own_fault=seconds >= OWN_SHARE * self._length)
+
+        former = signal.signal(signal.SIGALRM, stop)
+        try:
+            # Zero would turn the timer off.
+            signal.setitimer(signal.ITIMER_REAL, max(seconds, 0.001))
+            yield
+        finally:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            signal.signal(signal.SIGALRM, former)
+
+    def _for_handlers(self) -> float:
+        return self.remaining() - RESERVE_SECONDS

@@ -1,0 +1,62 @@
+"""The Python half of the command `tailcar`: describes a pipeline, or is a consumer of its local run."""
+
+import json
+import logging
+import os
+import signal
+import sys
+import threading
+from queue import SimpleQueue
+from typing import Any, TextIO
+
+from . import _app, _batch
+from ._consumer import Consumer
+from ._deadline import Deadline
+from ._errors import Error
+from ._login import Login
+
+# Short, since a job that a killed run had claimed waits for its lease.
+LEASE_MARGIN_SECONDS = 1.0
+
+
+def main(task: str, app: str) -> None:
+    # What the user's code prints goes to the terminal, not to the command.
+    responses = os.fdopen(os.dup(1), "w", buffering=1)
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+    if task == "describe":
+        print(json.dumps(_app.load(app)._describe()), file=responses)
+    else:
+        _consume(app, responses)
+
+
+def _consume(app: str, responses: TextIO) -> None:
+    # Ctrl-C reaches this process too, but the command decides when it ends.
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: None)
+    requests: SimpleQueue[Any] = SimpleQueue()
+    threading.Thread(target=_receive, args=(os.fdopen(os.dup(0)), requests), daemon=True).start()
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+
+    consumer = Consumer(_app.load(app), Login(os.environ).parameters)
+    # After the import, in which the user may have set logging up.
+    logging.basicConfig(level=logging.INFO, format="%(levelname)5s %(message)s")
+    print("ready", file=responses)
+    while True:
+        request = requests.get()
+        _batch.consume(consumer, request["destination"], request["event"], Deadline(request["seconds"], LEASE_MARGIN_SECONDS))
+        print("ready", file=responses)
+
+
+def _receive(lines: TextIO, requests: SimpleQueue[Any]) -> None:
+    for line in lines:
+        requests.put(json.loads(line))
+    # The command has ended or was killed. A running handler ends with it, as one in its own process would.
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    try:
+        main(*sys.argv[1:])
+    except Error as error:
+        sys.exit(f"tailcar: {error}")

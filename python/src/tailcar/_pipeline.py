@@ -1,0 +1,135 @@
+"""The job types of a service, each with its handler."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import sys
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+
+from ._driver import Driver, Psycopg
+from ._job_type import JobType
+
+if TYPE_CHECKING:
+    import psycopg
+
+P = TypeVar("P")
+Db = TypeVar("Db")
+
+DESCRIPTION_VERSION = 1
+
+
+@dataclass(frozen=True)
+class Job(Generic[P]):
+    """What a handler gets."""
+
+    id: str
+    """The same in every attempt, so it is a good idempotency key for other services."""
+    payload: P
+    key: str | None
+    """Its first 256 characters."""
+    attempt: int
+    """From 1."""
+    max_attempts: int
+    deferrals: int
+    """How often the handler has raised `Later` or `Busy` for it."""
+    enqueued_at: datetime
+    """When it was enqueued or redriven; for a scheduled or periodic job, when it was due."""
+
+
+External = Callable[[Job[P]], Awaitable[None] | None]
+Transactional = Callable[[Job[P], Db], None]
+
+
+@dataclass(frozen=True)
+class Handler:
+    job_type: JobType[Any]
+    function: Callable[..., object]
+    has_transaction: bool
+
+
+class Pipeline(Generic[Db]):
+    """The job types of a service, each with its handler. `tailcar run` runs it, and `tailcar init` writes its stack.
+
+    `driver` decides what a handler writes its rows with: by default a psycopg connection. `event_queues` names the queues that
+    the service publishes to.
+    """
+
+    @overload
+    def __init__(self: Pipeline[psycopg.Connection[tuple[Any, ...]]], *, event_queues: Iterable[str] = ()) -> None: ...
+
+    @overload
+    def __init__(self, driver: Driver[Db], *, event_queues: Iterable[str] = ()) -> None: ...
+
+    def __init__(self, driver: Driver[Any] | None = None, *, event_queues: Iterable[str] = ()) -> None:
+        if not isinstance(driver, Driver | None):
+            raise TypeError(f"the driver must be tailcar.sqlalchemy.SQLAlchemy(…) or tailcar.django.Django(…), not {driver!r}")
+        if isinstance(event_queues, str):
+            raise TypeError("event_queues must be a list of names")
+        self._driver: Driver[Db] = driver or Psycopg()
+        self._event_queues = list(event_queues)
+        self._handlers: dict[str, Handler] = {}
+        self._schedules: list[dict[str, object]] = []
+
+    def transaction(self, job_type: JobType[P]) -> Callable[[Transactional[P, Db]], Transactional[P, Db]]:
+        """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all."""
+
+        def add(function: Transactional[P, Db]) -> Transactional[P, Db]:
+            if inspect.iscoroutinefunction(function):
+                raise TypeError(f"the handler of {job_type.name} jobs gets a synchronous connection, so it cannot be async")
+            self._add(Handler(job_type, function, has_transaction=True))
+            return function
+
+        _require_job_type(job_type)
+        return add
+
+    def external(self, job_type: JobType[P]) -> Callable[[External[P]], External[P]]:
+        """Decorates a handler `(job)` whose effects are outside the database, and happen at least once. It may be async."""
+
+        def add(function: External[P]) -> External[P]:
+            self._add(Handler(job_type, function, has_transaction=False))
+            return function
+
+        _require_job_type(job_type)
+        return add
+
+    def every(self, schedule: str, job_type: JobType[P], payload: P) -> None:
+        """Enqueues a job at each tick of a cron expression, such as `0 3 * * *` or `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`."""
+        caller = sys._getframe(1)
+        self._schedules.append(
+            {
+                "schedule": schedule,
+                "job_type": job_type.name,
+                "payload": json.loads(job_type._codec.encode(payload)),
+                # No path, or the stack's code would differ with the folder that it was built in.
+                "place": f"{caller.f_globals['__name__']}, line {caller.f_lineno}",
+            }
+        )
+
+    def _add(self, handler: Handler) -> None:
+        name, parameters = handler.job_type.name, ("job", "db") if handler.has_transaction else ("job",)
+        if name in self._handlers:
+            raise ValueError(f"the job type {name} has two handlers")
+        try:
+            inspect.signature(handler.function, follow_wrapped=False).bind(*parameters)
+        except TypeError:
+            raise TypeError(f"the handler of {name} jobs must take ({', '.join(parameters)})") from None
+        self._handlers[name] = handler
+
+    def _describe(self) -> dict[str, object]:
+        """For the command, which is all of the pipeline but its handlers."""
+        return {
+            "version": DESCRIPTION_VERSION,
+            "runtime": f"python{sys.version_info.major}.{sys.version_info.minor}",
+            "job_types": [handler.job_type._describe() for handler in self._handlers.values()],
+            "schedules": self._schedules,
+            "event_queues": self._event_queues,
+        }
+
+
+def _require_job_type(given: object) -> None:
+    if not isinstance(given, JobType):
+        raise TypeError(f"the decorator takes the handler's JobType, not {given!r}")

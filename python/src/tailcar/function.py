@@ -1,0 +1,69 @@
+"""A consumer in Lambda. The template of `tailcar init` names `tailcar.function.handler`, and sets its variables."""
+
+import logging
+import os
+from contextlib import closing
+from typing import Any
+
+from . import _app, _batch, _metrics
+from ._consumer import Consumer
+from ._database import Database
+from ._deadline import Deadline
+from ._driver import Psycopg
+from ._failure import explain, is_obstacle
+from ._login import Login
+
+__all__ = ["handler"]
+
+log = logging.getLogger("tailcar")
+
+RECORD_FAILURE = """insert into tailcar_outbox.tailcar_start_failure (destination, error) values (%s, %s)
+                        on conflict (destination) do update set error = excluded.error, failed_at = excluded.failed_at"""
+CLEAR_FAILURE = "delete from tailcar_outbox.tailcar_start_failure where destination = %s"
+
+
+class _Function:
+    """A consumer that cannot start fails no attempt, so its jobs would only grow old. It tells the alarm and the console."""
+
+    def __init__(self) -> None:
+        self._destination = os.environ["TAILCAR_FUNCTION"].removesuffix("-consumer")
+        self._has_started = False
+        try:
+            self._lease_margin = float(os.environ["LEASE_MARGIN_SECONDS"])
+            self._consumer = Consumer(_app.load(os.environ["TAILCAR_APP"]), Login(os.environ).parameters)
+        except (Exception, SystemExit) as error:
+            self._report(error)
+            raise
+
+    def __call__(self, event: Any, context: Any) -> dict[str, Any]:
+        deadline = Deadline(context.get_remaining_time_in_millis() / 1000, self._lease_margin)
+        report = _batch.consume(self._consumer, self._destination, event, deadline)
+        _metrics.of_batch(self._destination, report)
+        if report.error is not None and report.ends["unknown"] == report.ends.total():
+            if is_obstacle(report.error):
+                _metrics.of_failed_start()
+            else:
+                self._report(report.error)
+            raise report.error
+        if not self._has_started and report.error is None:
+            self._has_started = _try(self._consumer.database, CLEAR_FAILURE, self._destination)
+        return report.response()
+
+    def _report(self, error: BaseException) -> None:
+        _metrics.of_failed_start()
+        self._has_started = False
+        # Without the pipeline's driver, which may be what is wrong.
+        with closing(Database(Psycopg(), lambda: Login(os.environ).parameters())) as database:
+            _try(database, RECORD_FAILURE, self._destination, explain(error))
+
+
+def _try(database: Database[Any], sql: str, *parameters: str) -> bool:
+    try:
+        database.call(sql, parameters, patience=0)
+    except Exception as error:
+        log.warning("the consumer's start was not recorded: %s", explain(error))
+        return False
+    return True
+
+
+handler = _Function()

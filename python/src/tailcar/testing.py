@@ -1,0 +1,142 @@
+"""The pytest fixture `tailcar_jobs`, which runs handlers through the real consumer on a test database.
+
+def test_credit_is_given_once(tailcar_jobs, database_url):
+    jobs = tailcar_jobs(pipeline, database_url)
+    assert jobs.crash_and_retry(credit, Credit(cents=500)).state == "succeeded"
+"""
+
+import dataclasses
+import json
+import shutil
+import subprocess
+import sysconfig
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Protocol, TypeVar
+
+import pytest
+
+from ._consumer import Consumer
+from ._deadline import Deadline
+from ._driver import Psycopg
+from ._errors import Error
+from ._job_type import JobState, JobType
+from ._login import of_url
+from ._pipeline import Pipeline
+
+__all__ = ["Jobs", "JobsFactory", "Outcome"]
+
+P = TypeVar("P")
+
+# As in a stack.
+TIMEOUT_SECONDS = 45
+STATE = "select tailcar_outbox.tailcar_job_state(%s)"
+HAS_PROTOCOL = "select exists (select from pg_proc where proname = 'tailcar_claim')"
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What has become of a job."""
+
+    state: JobState
+    error: BaseException | None
+    """What its handler raised, if anything."""
+
+
+class Jobs:
+    """Each method enqueues one job and delivers it. Jobs that its handler enqueues stay queued."""
+
+    def __init__(self, pipeline: Pipeline[Any], parameters: Mapping[str, str]) -> None:
+        self._pipeline = pipeline
+        self._consumer = Consumer(pipeline, lambda: parameters)
+
+    def run(self, job_type: JobType[P], payload: P) -> Outcome:
+        """Delivers it once."""
+        return self._deliver(job_type, self._enqueue(job_type, payload))
+
+    def deliver_twice(self, job_type: JobType[P], payload: P) -> Outcome:
+        """Delivers its message twice, as SQS may."""
+        job_id = self._enqueue(job_type, payload)
+        first = self._deliver(job_type, job_id)
+        return dataclasses.replace(self._deliver(job_type, job_id), error=first.error)
+
+    def crash_and_retry(self, job_type: JobType[P], payload: P) -> Outcome:
+        """Crashes just after its handler has returned, and then delivers it again. So the handler runs twice."""
+        job_id, handler = self._enqueue(job_type, payload), self._pipeline._handlers[job_type.name]
+        crashing = dataclasses.replace(handler, function=_crashing(handler.function, self._consumer))
+        with pytest.MonkeyPatch.context() as patch, suppress(_Crash):
+            patch.setitem(self._pipeline._handlers, job_type.name, crashing)
+            return self._deliver(job_type, job_id, _Expiring(TIMEOUT_SECONDS, 0))
+        return self._deliver(job_type, job_id)
+
+    def _enqueue(self, job_type: JobType[P], payload: P) -> str:
+        if job_type.name not in self._pipeline._handlers:
+            raise Error(f"the pipeline has no handler for {job_type.name} jobs")
+        call = job_type._enqueue(payload, None, None, False)
+        return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0)).id
+
+    def _deliver(self, job_type: JobType[P], job_id: str, deadline: Deadline | None = None) -> Outcome:
+        ids = {"event_id": f"{job_type.name}:{job_id}:0", "event_type": job_type.name, "job_id": job_id}
+        message = json.dumps({"version": 1, **ids, "redrive_generation": 0})
+        delivered = self._consumer.deliver(job_type.destination, message, deadline or Deadline(TIMEOUT_SECONDS, 0))
+        [state] = self._consumer.database.call(STATE, [job_id], patience=0)
+        return Outcome(state, delivered.error)
+
+    def _close(self) -> None:
+        self._consumer.close()
+
+
+class JobsFactory(Protocol):
+    """The type of the fixture."""
+
+    def __call__(self, pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs: ...
+
+
+@pytest.fixture
+def tailcar_jobs() -> Iterator[JobsFactory]:
+    """Makes `Jobs` for a pipeline on a database, and installs the outbox there if it is missing.
+
+    A Django pipeline needs no URL: it uses Django's test database, in a test with `django_db(transaction=True)`.
+    """
+    with ExitStack() as cleanup:
+
+        def make(pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs:
+            parameters = of_url(database_url) if database_url else pipeline._driver._test_parameters()
+            _install(parameters)
+            # Django's test runner has to find its settings as it left them.
+            jobs = Jobs(pipeline, parameters if database_url else {})
+            cleanup.callback(jobs._close)
+            return jobs
+
+        yield make
+
+
+class _Crash(BaseException):
+    pass
+
+
+class _Expiring(Deadline):
+    """A lease that has ended still lets its holder finish, and the next delivery need not wait for it."""
+
+    def lease(self) -> timedelta:
+        return timedelta(microseconds=1)
+
+
+def _crashing(function: Callable[..., object], consumer: Consumer) -> Callable[..., object]:
+    def crash(*arguments: object) -> None:
+        consumer.wait_for(function(*arguments))
+        raise _Crash
+
+    return crash
+
+
+def _install(parameters: Mapping[str, str]) -> None:
+    with closing(Psycopg()._connect(parameters)) as connection:
+        if connection.execute(HAS_PROTOCOL)[0]:
+            return
+        command = shutil.which("tailcar", path=sysconfig.get_path("scripts")) or shutil.which("tailcar")
+        if command is None:
+            raise Error("the test database has no outbox: install tailcar-cli, or migrate it first")
+        connection.execute(subprocess.check_output([command, "migrate", "--print"], text=True))
