@@ -76,6 +76,7 @@ check: ## Check format, lints, types, schema/, .sqlx/, documentation, the templa
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
 	python3 -m tools.checks
+	python3 -m tools.python types
 
 .PHONY: prepare
 prepare: ## Update schema/ and .sqlx/ after editing SQL or a migration
@@ -98,6 +99,7 @@ faults: ## Kill, freeze or cut off components at every fault point and check for
 chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
 	MINUTES=$(or $(MINUTES),5) SEED=$(SEED) \
 		$(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos
+	JOBS=5000 SEED=$(SEED) python3 -m tools.python test -k chaos --capture=no
 
 .PHONY: test-samples
 test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
@@ -116,6 +118,14 @@ database-tls: ## Test certificates and changed secrets with a PostgreSQL that ha
 .PHONY: test-deploy
 test-deploy: ## Deploy the orders example to the emulator, and run jobs through it over TLS
 	python3 -m tools.deployed test_orders
+
+.PHONY: test-python
+test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
+	python3 -m tools.python test $(if $(ONLY),-k "$(ONLY)")
+
+.PHONY: test-wheels
+test-wheels: ## Install debug wheels without cargo, and follow the Python tutorial to a deploy
+	python3 -m tools.python.installed Debug
 
 .PHONY: test-pages
 test-pages: ## Test the pages in Chromium (apt-get install chromium npm; ONLY="words")
@@ -151,7 +161,7 @@ bench-short: ## Measure only what the speed goals compare, in about two minutes 
 
 ##@ Release
 
-ALL_TESTS := test-adoption test-postgres database-pooler experiment test-extending watch-test test-aws-tools compat rehearse \
+ALL_TESTS := test-adoption test-python-adoption test-postgres database-pooler experiment test-extending watch-test test-aws-tools compat rehearse \
 	test-model test-oldest-rust test-newest-crates fuzz-short bench-build
 
 .PHONY: test-all
@@ -169,6 +179,14 @@ rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
 .PHONY: test-adoption
 test-adoption: ## Use the last commit from a service outside the workspace: package, git, tutorial, kills, drivers, deploy (needs npm; ONLY="words")
 	python3 -m tools.adoption $(ONLY)
+
+.PHONY: wheels
+wheels: ## Build the two wheels for Python into target/wheels
+	python3 -m tools.python wheels
+
+.PHONY: test-python-adoption
+test-python-adoption: ## Deploy the Django example and a stack that only publishes; build optimised wheels from the last commit's git URL (ONLY="words")
+	python3 -m tools.python.installed $(or $(ONLY),More)
 
 .PHONY: test-extending
 test-extending: ## Run all commands of the example's README
@@ -217,6 +235,10 @@ bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, RO
 .PHONY: bench-build
 bench-build: ## Only compile that benchmark
 	cargo build --manifest-path tools/bench/Cargo.toml --target-dir target/bench --release --locked
+
+.PHONY: bench-python
+bench-python: ## Measure handlers in Python beside Procrastinate, with fsync on (JOBS=4000, ROUNDS=3)
+	python3 -m tools.python bench
 
 .PHONY: bench-market
 bench-market: ## Measure the market's functions late in a session and in a drop of all prices (SYMBOLS="80 800 8000"; Linux)

@@ -65,6 +65,34 @@ jobs:
           init-shell: none
       - run: ${{ matrix.command }}
 
+  # Each wheel of the command also holds the program for Lambda: see python/cli/backend.py.
+  wheels:
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.12"
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: pip wheel --no-deps --wheel-dir wheels ./python ./python/cli
+      - run: pip install wheels/*.whl
+      - name: Bundle a stack's functions, which fails without a program that fits Lambda
+        working-directory: ${{ runner.temp }}
+        run: |
+          echo 'import tailcar; pipeline = tailcar.Pipeline(event_queues=["audit"])' >events.py
+          tailcar bundle events bundle
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheels-${{ matrix.system }}
+          path: wheels/
+
   audit:
     runs-on: ubuntu-24.04
     timeout-minutes: 15

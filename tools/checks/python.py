@@ -16,7 +16,9 @@ HERE = Path(__file__).parent
 def check() -> None:
     files = _git("ls-files", "--cached", "--others", "--exclude-standard") - _git("ls-tree", "-r", "--name-only", BEFORE_THE_CHECK)
     new = sorted(file for file in files if file.suffix == ".py" and (PROJECT / file).exists())
-    sources = [file for file in new if not file.name.startswith("test_") and "tests" not in file.parts]
+    # The library's types are checked where its drivers are installed: see tools/python.
+    typed = (file for file in new if file.parts[0] != "python")
+    sources = [file for file in typed if not file.name.startswith("test_") and "tests" not in file.parts]
     log = HOME / "logs/python.log"
     with step(f"ruff on {len(new)} files, mypy on {len(sources)}"):
         tools.install(["--no-deps", "-r", HERE / "requirements.txt"], log)

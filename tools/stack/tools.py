@@ -20,16 +20,16 @@ def enter(module, arguments, with_sam=False):
     """Restarts `module` in the virtual environment, unless it already runs there."""
     if os.path.realpath(sys.prefix) != os.path.realpath(VENV):
         preflight.check()
-        _ensure(VENV, REQUIREMENTS, "Downloading Python packages and crates")
+        ensure(VENV, REQUIREMENTS, "Downloading Python packages and crates")
         if with_sam:
-            _ensure(VENV, REQUIREMENTS_SAM, "Installing SAM, cargo-lambda and the linters")
+            ensure(VENV, REQUIREMENTS_SAM, "Installing SAM, cargo-lambda and the linters")
         inside = tool("python")
         os.execve(inside, [inside, "-m", module, *arguments], {**os.environ, "PYTHONPATH": str(PROJECT)})
 
 
 def checkov():
     """The path of checkov. It has its own environment, because its pinned packages conflict with the other tools."""
-    _ensure(VENV_CHECKOV, REQUIREMENTS_CHECKOV, "Installing checkov")
+    ensure(VENV_CHECKOV, REQUIREMENTS_CHECKOV, "Installing checkov")
     return VENV_CHECKOV / "bin/checkov"
 
 
@@ -39,7 +39,7 @@ def install(arguments, log, venv=VENV):
     run_logged([venv / "bin/pip", "install", *options, *arguments], log)
 
 
-def _ensure(venv, requirements, title):
+def ensure(venv, requirements, title):
     """Installs the packages of a file, unless this Python already did and the file has not changed."""
     HOME.mkdir(exist_ok=True)
     with open(f"{venv}.lock", "w") as lock:

@@ -70,6 +70,7 @@ class ReferencePage(unittest.TestCase):
     def test_environment_variables_are_those_that_are_read(self):
         read = strings(code(BASE, MARKET, CLI, "functions/src"), after=r"(?:\benv\s*\.\w+|environment|env::var(?:_os)?)\(")
         read |= strings(code(*(PROJECT / BASE).rglob("settings.rs")))
+        read |= set(re.findall(f'"((?:DATABASE|LEASE|STACK|TAILCAR)_{WORD})"', code(*PROJECT.glob("python/src/tailcar/*.py"))))
         self.assertEqual(documented("Environment variables"), read - DEFINED_BY_AWS)
 
     def test_dead_reasons_are_those_that_are_written(self):

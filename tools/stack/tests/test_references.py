@@ -7,8 +7,8 @@ import unittest
 from tools.stack import __main__ as stack
 from tools.stack.paths import PROJECT
 
-PAGES = [*PROJECT.glob("*.md"), *PROJECT.glob("docs/**/*.md"), *PROJECT.glob("examples/*/*.md"), *PROJECT.glob("tools/**/*.md")]
-FOLDERS = ("docs/", "examples/", "functions/", "migrations/", "schema/", "shared/", "tests/", "tools/")
+PAGES = [page for pages in ("*", "docs/**/*", "examples/*/*", "python/*/*", "tools/**/*") for page in PROJECT.glob(f"{pages}.md")]
+FOLDERS = ("docs/", "examples/", "functions/", "migrations/", "python/", "schema/", "shared/", "tests/", "tools/")
 """Names that begin with one of these are files of the project."""
 
 MADE_BY_THE_READER = ("tests/jobs.rs",)

@@ -30,6 +30,8 @@ ONLY_EVENTS = written("events.yaml", scaffold.render("pipeline", "shop", [], eve
 DESTINATIONS = {"mail": {"max_receives": 20}, "video": {"max_receives": 20, "for_workers": True}}
 PIPELINE = {"kind": "pipeline", "name": "shop", "code_uri": ".", "destinations": DESTINATIONS, "artifacts": True}
 WITH_WORKERS = written("workers.yaml", scaffold.tailcar("init", "--print", json.dumps(PIPELINE)))
+PYTHON = {"app": "shop.jobs:pipeline", "runtime": "python3.13"}
+IN_PYTHON = written("python.yaml", scaffold.render("pipeline", "shop", ["mail"], python=PYTHON))
 
 
 def shared_tests():
@@ -40,7 +42,7 @@ def shared_tests():
 
 class Pipelines(unittest.TestCase):
     def test_every_template_passes_the_tests_of_the_market_s(self):
-        for file in (*EXAMPLES, BINARIES, FULL):
+        for file in (*EXAMPLES, BINARIES, FULL, IN_PYTHON):
             with self.subTest(file), patch.object(translated, "FILE", file):
                 result = unittest.TestSuite(shared_tests()).run(unittest.TestResult())
                 self.assertGreater(result.testsRun, 30)
@@ -48,7 +50,8 @@ class Pipelines(unittest.TestCase):
 
     @unittest.skipUnless(tools.tool("cfn-lint").exists(), "needs cfn-lint, which `make check` installs")
     def test_linter_finds_nothing(self):
-        command = [tools.tool("cfn-lint"), "--regions", "us-east-1", "--", *EXAMPLES, BINARIES, FULL, ONLY_EVENTS, WITH_WORKERS]
+        generated = [BINARIES, FULL, ONLY_EVENTS, WITH_WORKERS, IN_PYTHON]
+        command = [tools.tool("cfn-lint"), "--regions", "us-east-1", "--", *EXAMPLES, *generated]
         linted = subprocess.run(command, capture_output=True, text=True, check=False)
         self.assertEqual(linted.returncode, 0, linted.stdout)
 

@@ -1,0 +1,30 @@
+"""The pipeline of the tests that start processes. A job's name says what it does."""
+
+import os
+import signal
+import time
+from pathlib import Path
+
+import tailcar
+from subject import DRIVERS, WORK, Work
+
+driver = DRIVERS[os.environ.get("DRIVER", "psycopg")]
+pipeline = driver.pipeline()
+if schedule := os.environ.get("SCHEDULE"):
+    pipeline.every(schedule, WORK, Work("tick"))
+
+events = tailcar.Pipeline(event_queues=["audit"])
+
+
+@pipeline.transaction(WORK)
+def work(job, db):
+    driver.write(job, db)
+    name = job.payload.name
+    if name == "kill" and job.attempt == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+    if name.startswith("flaky") and job.attempt == 1:
+        raise ValueError("once")
+    if name.startswith("/"):
+        Path(name).write_text(str(os.getpid()))
+        while Path(name).exists() and job.attempt == 1:
+            time.sleep(0.01)

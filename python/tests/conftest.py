@@ -1,0 +1,47 @@
+"""Each test has a database of its own on the server of DATABASE_URL, and finds the programs `tailcar` and `orders` on the path."""
+
+import os
+import subprocess
+import uuid
+
+import psycopg
+import pytest
+from subject import DRIVERS, Outbox
+
+SERVER = os.environ["DATABASE_URL"]
+
+
+def create(template):
+    name = f"python_{uuid.uuid4().hex[:12]}"
+    with psycopg.connect(SERVER, autocommit=True) as server:
+        server.execute(f"create database {name} template {template}")
+    return f"{SERVER.rpartition('/')[0]}/{name}"
+
+
+@pytest.fixture(scope="session")
+def migrated():
+    url = create("template0")
+    subprocess.run(["tailcar", "migrate"], env=os.environ | {"DATABASE_URL": url}, check=True, capture_output=True)
+    with psycopg.connect(url) as db:
+        # No key prevents a second row: only the claim does.
+        db.execute("create table effect (id bigserial primary key, job_id text not null)")
+    return url.rpartition("/")[2]
+
+
+@pytest.fixture
+def empty_url():
+    return create("template0")
+
+
+@pytest.fixture
+def outbox(migrated):
+    outbox = Outbox(create(migrated))
+    yield outbox
+    outbox.close()
+    with psycopg.connect(SERVER, autocommit=True) as server:
+        server.execute(f"drop database {outbox.url.rpartition('/')[2]} with (force)")
+
+
+@pytest.fixture(params=DRIVERS)
+def driver(request):
+    return DRIVERS[request.param]

@@ -1,0 +1,134 @@
+"""Jobs that behave as their test says, with each driver, and a view of the outbox's rows."""
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+import django
+import psycopg
+import sqlalchemy.orm
+import tailcar
+from django.conf import settings
+from django.db import models
+from psycopg.rows import namedtuple_row
+from tailcar import _batch
+from tailcar._consumer import Consumer
+from tailcar._deadline import Deadline
+from tailcar._login import Login
+from tailcar.django import Django
+from tailcar.sqlalchemy import SQLAlchemy
+
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "replaced"}})
+django.setup()
+
+
+@dataclass
+class Work:
+    name: str = ""
+
+
+WORK = tailcar.JobType("work", Work)
+
+
+class DjangoEffect(models.Model):
+    job_id = models.TextField()
+
+    class Meta:
+        app_label = "subject"
+        db_table = "effect"
+
+
+class Base(sqlalchemy.orm.DeclarativeBase):
+    pass
+
+
+class Effect(Base):
+    __tablename__ = "effect"
+    id: sqlalchemy.orm.Mapped[int] = sqlalchemy.orm.mapped_column(primary_key=True)
+    job_id: sqlalchemy.orm.Mapped[str]
+
+
+@dataclass
+class Driver:
+    pipeline: Callable
+    write: Callable
+    """Writes a job's effect, through the ORM if there is one."""
+    execute: Callable
+
+
+DRIVERS = {
+    "psycopg": Driver(
+        tailcar.Pipeline,
+        lambda job, db: db.execute("insert into effect (job_id) values (%s)", [job.id]),
+        lambda db, sql: db.execute(sql),
+    ),
+    "sqlalchemy": Driver(
+        lambda: tailcar.Pipeline(SQLAlchemy()),
+        lambda job, db: db.add(Effect(job_id=job.id)),
+        lambda db, sql: (db.flush(), db.execute(sqlalchemy.text(sql))),
+    ),
+    "django": Driver(
+        lambda: tailcar.Pipeline(Django()),
+        lambda job, _: DjangoEffect.objects.create(job_id=job.id),
+        lambda db, sql: db.cursor().execute(sql),
+    ),
+}
+
+
+class Outbox:
+    def __init__(self, url):
+        self.url = url
+        self.db = psycopg.connect(url, autocommit=True, row_factory=namedtuple_row)
+        self._consumers = {}
+
+    def value(self, query, *parameters):
+        return self.db.execute(query, parameters or None).fetchone()[0]
+
+    def add(self, name="", job_type=WORK):
+        """A job whose message was sent."""
+        job_id = job_type.enqueue(self.db, Work(name), key=name or None).id
+        self.send(job_id)
+        return job_id
+
+    def send(self, job_id):
+        """As the relay, but at once. Returns whether there was anything to send."""
+        sent = "update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now()"
+        return self.db.execute(f"{sent} where job_id = %s and status = 'NEW'", [job_id]).rowcount > 0
+
+    def message(self, job_id):
+        return self.value("select body from tailcar_outbox.outbox_event where job_id = %s", job_id)
+
+    def job(self, job_id):
+        return self.db.execute(
+            """select job.*, event.status as event, extract(epoch from job.next_attempt_at - now()) as wait,
+                      (select count(*) from effect where effect.job_id = job.job_id) as effects
+                 from tailcar_outbox.job left join tailcar_outbox.outbox_event as event using (job_id) where job_id = %s""",
+            [job_id],
+        ).fetchone()
+
+    def pass_time(self):
+        """Ends every wait, pause and lease, except that of a job whose row is locked."""
+        self.db.execute("""update tailcar_outbox.job set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'
+                            where job_id in (select job_id from tailcar_outbox.job for no key update skip locked)""")
+        self.db.execute("""update tailcar_outbox.lane set paused_until = paused_until - interval '1 day'
+                            where destination in (select destination from tailcar_outbox.lane for no key update skip locked)""")
+
+    def consumer(self, pipeline):
+        return self._consumers.setdefault(pipeline, Consumer(pipeline, Login({"DATABASE_URL": self.url}).parameters))
+
+    def deliver(self, pipeline, *job_ids, seconds=45):
+        """Delivers one batch; returns the jobs whose messages stay."""
+        event = {"Records": [{"messageId": job_id, "body": self.message(job_id)} for job_id in job_ids]}
+        return _batch.consume(self.consumer(pipeline), "work", event, Deadline(seconds, 1)).kept
+
+    def close(self):
+        for consumer in self._consumers.values():
+            consumer.close()
+        self.db.close()
+
+
+def until(condition, seconds=60):
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, "it did not happen in time"
+        time.sleep(0.02)

@@ -1,0 +1,258 @@
+"""What a service does with jobs and events, in its own transaction."""
+
+import asyncio
+import hashlib
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+from uuid import UUID, uuid4
+
+import django.db
+import psycopg
+import pydantic
+import pytest
+import sqlalchemy.orm
+import tailcar
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from subject import WORK, Work
+from tailcar._login import of_url
+from tailcar.django import Django
+
+TOMORROW = datetime.now(timezone.utc) + timedelta(days=1)
+
+
+class Undo(Exception):
+    pass
+
+
+def url_for(driver, url):
+    return url.replace("postgres:", f"postgresql+{driver}:", 1)
+
+
+def plainly(db):
+    return lambda function, *arguments, **options: function(db, *arguments, **options)
+
+
+@contextmanager
+def awaiting(enter):
+    """Lets a plain test use an asynchronous transaction, through the `_async` twin of each function."""
+    loop = asyncio.new_event_loop()
+    transaction = enter()
+    db = loop.run_until_complete(anext(transaction))
+
+    def call(function, *arguments, **options):
+        twin = getattr(getattr(function, "__self__", tailcar), f"{function.__name__}_async")
+        return loop.run_until_complete(twin(db, *arguments, **options))
+
+    try:
+        yield call
+        loop.run_until_complete(anext(transaction, None))
+    finally:
+        loop.run_until_complete(transaction.aclose())
+        loop.close()
+
+
+@contextmanager
+def with_psycopg(url):
+    with psycopg.connect(url, row_factory=psycopg.rows.dict_row, cursor_factory=psycopg.RawCursor) as db:
+        yield plainly(db)
+
+
+def with_async_psycopg(url):
+    async def enter():
+        async with await psycopg.AsyncConnection.connect(url) as db:
+            yield db
+
+    return awaiting(enter)
+
+
+@contextmanager
+def with_session(url):
+    engine = sqlalchemy.create_engine(url_for("psycopg2", url), poolclass=sqlalchemy.NullPool)
+    db = sqlalchemy.orm.scoped_session(sqlalchemy.orm.sessionmaker(engine))
+    with db.begin():
+        yield plainly(db)
+
+
+@contextmanager
+def with_core(url):
+    with sqlalchemy.create_engine(url_for("psycopg", url), poolclass=sqlalchemy.NullPool).begin() as db:
+        yield plainly(db)
+
+
+def with_async_session(url):
+    async def enter():
+        async with AsyncSession(create_async_engine(url_for("asyncpg", url), poolclass=sqlalchemy.NullPool)) as db, db.begin():
+            yield db
+
+    return awaiting(enter)
+
+
+@contextmanager
+def with_django(url):
+    connection = Django()._connect(of_url(url))
+    try:
+        with django.db.transaction.atomic():
+            yield plainly(django.db.connection)
+    finally:
+        connection.close()
+
+
+each_way = pytest.mark.parametrize(
+    "transaction", [with_psycopg, with_async_psycopg, with_session, with_core, with_async_session, with_django]
+)
+
+
+@each_way
+def test_job_and_event_exist_if_and_only_if_the_transaction_commits(outbox, transaction):
+    def write(call, name):
+        call(WORK.enqueue, Work(name), key=name)
+        call(tailcar.publish, "audit.fifo", name, attributes={"kind": "100%"}, ordering_key="a", id=name)
+
+    with pytest.raises(Undo), transaction(outbox.url) as call:
+        write(call, "undone")
+        raise Undo
+    with transaction(outbox.url) as call:
+        write(call, "it's :kept %s")
+        assert outbox.value("select count(*) from tailcar_outbox.outbox_event") == 0
+
+    assert outbox.value("select json_object_agg(job_key, payload) from tailcar_outbox.job") == {
+        "it's :kept %s": {"name": "it's :kept %s"}
+    }
+    events = "select json_object_agg(body, attributes) from tailcar_outbox.outbox_event where job_id is null"
+    assert outbox.value(events) == {"it's :kept %s": {"kind": "100%"}}
+
+
+@each_way
+def test_key_finds_its_job_through_its_life(outbox, transaction):
+    brief = tailcar.JobType("brief", Work, destination="mail", max_attempts=3, max_age=timedelta(days=2))
+    with transaction(outbox.url) as call:
+        assert [call(brief.state, "a"), call(brief.cancel, "a"), call(brief.reschedule, "a", TOMORROW)] == [
+            None,
+            "unknown",
+            "unknown",
+        ]
+        first = call(brief.enqueue, Work(), key="a", run_at=TOMORROW)
+        assert call(brief.enqueue, Work(), key="a") == tailcar.Enqueued(first.id, is_new=False)
+        with pytest.raises(tailcar.Conflict):
+            call(brief.enqueue, Work("other"), key="a")
+        assert not call(brief.enqueue, Work("other"), key="a", ignore_conflict=True).is_new
+        assert [call(brief.state, "a"), call(brief.cancel, "a"), call(brief.cancel, "a")] == ["scheduled", "cancelled", "finished"]
+        assert [call(brief.reschedule, "a", TOMORROW - timedelta(days=2)), call(brief.state, "a")] == ["rescheduled", "queued"]
+
+    # The id that Rust and SQL give it.
+    assert first == tailcar.Enqueued(hashlib.sha256(b'{"job_type":"brief","key":"a"}').hexdigest(), is_new=True)
+    job = outbox.job(first.id)
+    assert (job.destination, job.max_attempts, job.max_age) == ("mail", 3, timedelta(days=2))
+
+
+@each_way
+def test_database_without_an_outbox_says_what_to_do(empty_url, transaction):
+    with pytest.raises(tailcar.SchemaTooOld, match="tailcar migrate"), transaction(empty_url) as call:
+        call(WORK.enqueue, Work())
+
+
+def test_connection_that_would_silently_write_nothing_is_refused(outbox):
+    engine = create_async_engine(url_for("asyncpg", outbox.url))
+    for db in (AsyncSession(engine), engine, engine.sync_engine, outbox.db.cursor(), outbox.url, None):
+        with pytest.raises(TypeError, match="_async"):
+            WORK.enqueue(db, Work())
+    with pytest.raises(TypeError, match="_async"):
+        asyncio.run(WORK.enqueue_async(outbox.db, Work()))
+
+
+def test_retries_last_a_day_by_default_and_are_derived_as_in_rust():
+    def retries(**options):
+        described = tailcar.JobType("mail", Work, **options)._describe()
+        return described["max_attempts"], described["backoff_cap"]
+
+    assert retries(retry_for=timedelta(hours=6)) == (42, 1350)
+    attempts, cap = retries()
+    shortest_waits = [min(2 << failed, cap) / 2 for failed in range(attempts - 1)]
+    assert sum(shortest_waits[:-1]) < 24 * 3600 <= sum(shortest_waits)
+
+
+@dataclass
+class Line:
+    price: Decimal
+    weight: float
+
+
+@dataclass
+class Order:
+    id: UUID
+    placed: datetime
+    lines: list[Line]
+    number: int
+    note: str | None = None
+
+
+class Profile(pydantic.BaseModel):
+    user_id: int = pydantic.Field(alias="userId")
+    extra: Any = None
+    token: pydantic.SecretStr | None = None
+
+
+@pytest.mark.parametrize(
+    "payload",
+    [
+        Order(
+            uuid4(), TOMORROW, [Line(Decimal("1.10"), weight) for weight in (0.1 + 0.2, 1e22, 5e-324, 1.0)], 2**63 + 1, "\\u0000 😀"
+        ),
+        Profile(userId=17, extra={"a": [None, True]}),
+    ],
+)
+def test_handler_gets_the_values_that_were_enqueued(outbox, payload):
+    job_type, pipeline, got = tailcar.JobType("work", type(payload)), tailcar.Pipeline(), []
+    pipeline.external(job_type)(lambda job: got.append(job.payload))
+
+    outbox.deliver(pipeline, job_type.enqueue(outbox.db, payload).id)
+
+    assert pydantic.TypeAdapter(type(payload)).dump_python(got[0]) == pydantic.TypeAdapter(type(payload)).dump_python(payload)
+
+
+@pytest.mark.parametrize(
+    ("payload", "cause"),
+    [
+        (Line(Decimal(1), float("nan")), "weight"),
+        (Line(Decimal(1), "heavy"), "weight"),
+        (Work("a\0"), "NUL"),
+        (Work("\ud800"), "JSON cannot hold"),
+        (Work("a" * 65536), "64 KiB"),
+        (Profile(userId=1, token="secret"), "another value for token"),
+        (Profile(userId=1, extra=TOMORROW), "another value for extra"),
+        (Profile(userId=1, extra=object()), "JSON cannot hold"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_payload_that_would_not_arrive_is_refused_and_the_transaction_goes_on(outbox, payload, cause):
+    with outbox.db.transaction():
+        with pytest.raises(tailcar.PayloadError, match=cause):
+            tailcar.JobType("work", type(payload)).enqueue(outbox.db, payload)
+        WORK.enqueue(outbox.db, Work())
+
+    assert outbox.value("select count(*) from tailcar_outbox.job") == 1
+
+
+@pytest.mark.parametrize(
+    ("mistake", "cause"),
+    [
+        (lambda db: WORK.enqueue(db, {"name": "a"}), "not a Work"),
+        (lambda db: WORK.enqueue(db, Work(), key=17), "key must be text"),
+        (lambda db: WORK.enqueue(db, Work(), run_at=datetime(2030, 1, 1)), "time zone"),
+        (lambda db: tailcar.publish(db, "audit", {"a": 1}), "must be text"),
+        (lambda _: tailcar.JobType("work", dict), "dataclass"),
+        (lambda _: tailcar.JobType("work", Work, retry_for=3600), "timedelta"),
+        (lambda _: tailcar.JobType("work", Work, max_attempts=0), "from 1"),
+        (lambda _: tailcar.Later(after=30), "timedelta"),
+        (lambda _: tailcar.Pipeline().transaction(WORK)(lambda job: None), r"must take \(job, db\)"),
+        (lambda _: tailcar.Pipeline().transaction(WORK)(asyncio.sleep), "cannot be async"),
+        (lambda _: tailcar.Pipeline().external(print), "JobType"),
+        (lambda _: tailcar.Pipeline(Django), "driver must be"),
+    ],
+)
+def test_mistake_is_named_at_once(outbox, mistake, cause):
+    with pytest.raises((TypeError, ValueError), match=cause):
+        mistake(outbox.db)

@@ -1,0 +1,98 @@
+"""A consumer as Lambda starts and invokes it."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from tailcar import Error
+from tailcar._login import RDS_ROOTS, Login
+
+INVOKE = """
+import json, sys, types
+from tailcar.function import handler
+print(json.dumps(handler(json.loads(sys.argv[1]), types.SimpleNamespace(get_remaining_time_in_millis=lambda: 3000))))
+"""
+
+
+def invoke(url, records, **variables):
+    """Returns the metrics, and the response or else the last line of the error."""
+    defaults = {
+        "TAILCAR_APP": "app:pipeline",
+        "TAILCAR_FUNCTION": "work-consumer",
+        "LEASE_MARGIN_SECONDS": "1",
+        "STACK_NAME": "shop",
+    }
+    environment = os.environ | defaults | {"DATABASE_URL": url} | variables
+    command = [sys.executable, "-c", INVOKE, json.dumps({"Records": records})]
+    ended = subprocess.run(command, cwd=Path(__file__).parent, env=environment, capture_output=True, text=True, check=False)
+    lines = [json.loads(line) for line in ended.stdout.splitlines()]
+    metrics = {name: value for line in lines if "_aws" in line for name, value in line.items()}
+    return metrics, ended.stderr if ended.returncode else lines[-1]
+
+
+def records(outbox, *names):
+    return [{"messageId": name, "body": outbox.message(outbox.add(name))} for name in names]
+
+
+def test_only_the_unreadable_messages_of_a_batch_stay_and_its_metrics_are_written(outbox):
+    odd = [{"messageId": "text", "body": "no\0\ud800"}, {"messageId": "none", "attributes": 7}]
+
+    metrics, response = invoke(outbox.url, odd + records(outbox, "a", "b"))
+
+    assert response == {"batchItemFailures": [{"itemIdentifier": "text"}, {"itemIdentifier": "none"}]}
+    assert (metrics["Stack"], metrics["Succeeded"], sum(metrics["ClaimToDoneMilliseconds"]["Counts"])) == ("shop", 2, 2)
+    assert outbox.value("select count(*) from effect") == 2
+
+
+def test_handler_that_kills_its_process_costs_no_neighbour_an_attempt(outbox):
+    invoke(outbox.url, records(outbox, "before", "kill", "after"))
+
+    jobs = outbox.value("select json_object_agg(job_key, status || attempt_count) from tailcar_outbox.job")
+    assert jobs == {"before": "SUCCEEDED1", "kill": "CLAIMED1", "after": "PENDING0"}
+
+
+def test_consumer_that_cannot_start_fires_the_alarm_and_tells_the_console_until_one_does(outbox):
+    recorded = "select json_object_agg(destination, error) from tailcar_outbox.tailcar_start_failure"
+
+    metrics, _ = invoke(outbox.url, [], TAILCAR_APP="missing:pipeline")
+
+    assert metrics["FailingDestinations"] == 1
+    assert outbox.value(recorded) == {"work": "ModuleNotFoundError: No module named 'missing'"}
+    invoke(outbox.url, records(outbox, "a"))
+    assert outbox.value(recorded) is None
+
+
+def test_library_that_is_newer_than_the_schema_says_so(outbox):
+    outbox.db.execute("drop function tailcar_outbox.tailcar_claim")
+
+    metrics, error = invoke(outbox.url, records(outbox, "a"))
+
+    assert metrics["FailingDestinations"] == 1
+    assert "older than this library" in error
+    assert "older than this library" in outbox.value("select error from tailcar_outbox.tailcar_start_failure")
+
+
+def test_login_with_iam_signs_a_token_and_verifies_the_server(monkeypatch):
+    aws = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_DEFAULT_REGION": "eu-central-1"}
+    for name, value in (aws | {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_EC2_METADATA_DISABLED": "true"}).items():
+        monkeypatch.setenv(name, value)
+    variables = {"DATABASE_IAM_USER": "consumer", "DATABASE_HOST": "db.example", "DATABASE_NAME": "shop", "DATABASE_SECRET_ARN": ""}
+
+    login = Login(variables).parameters()
+
+    assert login["password"].startswith("db.example:5432/?Action=connect&DBUser=consumer&")
+    assert (login["sslmode"], login["sslrootcert"], login["dbname"]) == ("verify-full", str(RDS_ROOTS), "shop")
+    assert "BEGIN CERTIFICATE" in RDS_ROOTS.read_text()
+    assert "statement_timeout" in login["options"]
+    assert "options" not in Login(variables | {"DATABASE_POOLER": "transaction"}).parameters()
+
+
+def test_wrong_login_is_named_without_its_password():
+    with pytest.raises(Error, match="exactly one of"):
+        Login({"DATABASE_URL": "postgres://", "DATABASE_IAM_USER": "consumer"})
+    with pytest.raises(Error) as raised:
+        Login({"DATABASE_URL": "postgres://a:hunter2%zz@host"}).parameters()
+    assert "hunter2" not in str(raised.value)

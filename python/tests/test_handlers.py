@@ -1,0 +1,202 @@
+"""What becomes of a job, its rows and its neighbours, whatever its handler does."""
+
+import asyncio
+import sys
+import time
+from contextlib import suppress
+from datetime import timedelta
+
+import django.db
+import pytest
+import tailcar
+from subject import DRIVERS, WORK, Work
+
+HOUR = timedelta(hours=1)
+
+
+def handling(driver, misbehave):
+    """Each job writes its effect, and that called "odd" then misbehaves."""
+    pipeline = driver.pipeline()
+
+    @pipeline.transaction(WORK)
+    def handle(job, db):
+        driver.write(job, db)
+        if job.payload.name == "odd":
+            misbehave(db)
+
+    return pipeline
+
+
+def raising(error, cause=None):
+    def misbehave(_):
+        raise error from cause
+
+    return misbehave
+
+
+def between_neighbours(outbox, pipeline, **options):
+    before, odd, after = outbox.add("before"), outbox.add("odd"), outbox.add("after")
+    assert outbox.deliver(pipeline, before, odd, after, **options) == []
+    if outbox.job(after).status == "PENDING":
+        assert outbox.send(after)
+        outbox.db.execute("delete from tailcar_outbox.lane")
+        outbox.deliver(pipeline, after)
+    for neighbour in map(outbox.job, (before, after)):
+        assert (neighbour.status, neighbour.attempt_count, neighbour.effects) == ("SUCCEEDED", 1, 1)
+    return outbox.job(odd)
+
+
+def test_rows_commit_once_with_the_completion_however_often_the_message_comes(outbox, driver):
+    job_id = outbox.add()
+
+    assert outbox.deliver(handling(driver, None), job_id, job_id) == []
+
+    assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("SUCCEEDED", 1)
+
+
+@pytest.mark.parametrize(
+    ("misbehave", "status", "attempts", "said"),
+    [
+        (raising(ValueError("no\0 \ud800")), "RETRY", 1, "ValueError: no"),
+        (lambda _: sys.exit(3), "RETRY", 1, "SystemExit: 3"),
+        (raising(asyncio.CancelledError()), "RETRY", 1, "CancelledError"),
+        (raising(tailcar.Permanent("NO_ADDRESS", "closed")), "DEAD", 1, "NO_ADDRESS closed"),
+        (raising(RuntimeError("mailing"), tailcar.Permanent("no word")), "DEAD", 1, "UNNAMED RuntimeError: mailing: no word"),
+        (raising(tailcar.Later("not yet")), "RETRY", 0, "not yet"),
+        (raising(tailcar.Busy("429")), "RETRY", 0, "429"),
+        (lambda db: WORK.enqueue(db, Work("other"), key="before"), "DEAD", 1, "JOB_CONFLICT"),
+    ],
+)
+def test_exception_decides_about_its_job_and_undoes_its_rows(outbox, driver, misbehave, status, attempts, said):
+    job = between_neighbours(outbox, handling(driver, misbehave))
+
+    assert (job.status, job.attempt_count, job.effects) == (status, attempts, 0)
+    assert said in f"{job.dead_reason} {job.last_error}"
+    assert job.event == ("NEW" if status == "RETRY" else "PUBLISHED")
+
+
+@pytest.mark.parametrize("statement", ["commit", "rollback"])
+@pytest.mark.parametrize("afterwards", ["select", "select 1 / 0"])
+def test_handler_that_ends_the_transaction_is_not_run_again(outbox, driver, statement, afterwards):
+    job = between_neighbours(outbox, handling(driver, lambda db: [driver.execute(db, sql) for sql in (statement, afterwards)]))
+
+    assert (job.dead_reason, job.effects) == ("TRANSACTION_ENDED", int(statement == "commit"))
+
+
+def test_commit_of_a_session_waits_for_the_job(outbox):
+    def commit_and_fail(session):
+        session.commit()
+        raise ValueError
+
+    job = between_neighbours(outbox, handling(DRIVERS["sqlalchemy"], commit_and_fail))
+
+    assert (job.status, job.effects) == ("RETRY", 0)
+
+
+def test_django_s_silent_rollback_is_no_success(outbox):
+    job = between_neighbours(outbox, handling(DRIVERS["django"], lambda _: django.db.transaction.set_rollback(True)))
+
+    assert (job.status, job.effects) == ("RETRY", 0)
+
+
+def test_swallowed_error_of_the_database_is_no_success(outbox, driver):
+    def swallow(db):
+        with suppress(Exception):
+            driver.execute(db, "select 1 / 0")
+
+    job = between_neighbours(outbox, handling(driver, swallow))
+
+    assert (job.status, job.attempt_count, job.effects) == ("RETRY", 1, 0)
+
+
+@pytest.mark.parametrize("sql", ["select pg_terminate_backend(pg_backend_pid())", "do $$ begin raise deadlock_detected; end $$"])
+def test_obstacle_costs_no_attempt(outbox, driver, sql):
+    job = between_neighbours(outbox, handling(driver, lambda db: driver.execute(db, sql)))
+
+    assert (job.status, job.attempt_count, job.blocked_count, job.effects) == ("RETRY", 0, 1, 0)
+
+
+@pytest.mark.parametrize(
+    "sql", ["set local role pg_monitor", "set local search_path = ''", "select tailcar_outbox.tailcar_cancel_job('work', 'odd')"]
+)
+def test_handler_s_role_path_or_cancellation_does_not_keep_its_job_from_finishing(outbox, driver, sql):
+    job = between_neighbours(outbox, handling(driver, lambda db: driver.execute(db, sql)))
+
+    assert (job.status, job.effects) == ("SUCCEEDED", 1)
+
+
+def test_rows_of_a_job_that_was_cancelled_meanwhile_do_not_commit(outbox, driver):
+    job_id = outbox.add("odd")
+
+    outbox.deliver(handling(driver, lambda _: WORK.cancel(outbox.db, "odd")), job_id)
+
+    assert (outbox.job(job_id).dead_reason, outbox.job(job_id).effects) == ("CANCELLED", 0)
+
+
+@pytest.mark.parametrize("hang", [lambda *_: time.sleep(60), lambda driver, db: driver.execute(db, "select pg_sleep(60)")])
+def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_the_outbox(outbox, driver, hang):
+    pipeline = handling(driver, lambda db: hang(driver, db))
+    outbox.deliver(pipeline, outbox.add())
+
+    job = between_neighbours(outbox, pipeline, seconds=2)
+
+    assert (job.status, job.effects) == ("RETRY", 0)
+    assert "time ran out" in job.last_error
+
+
+def test_running_out_of_time_is_an_attempt_only_for_a_job_that_had_nearly_all_of_it(outbox):
+    pipeline, stopped = tailcar.Pipeline(), []
+
+    @pipeline.external(WORK)
+    async def wait(job):
+        try:
+            await asyncio.sleep(float(job.payload.name))
+        except asyncio.CancelledError:
+            stopped.append(job.payload.name)
+            raise
+
+    slow, late, first = outbox.add("0.25"), outbox.add("60"), outbox.add("61")
+    outbox.deliver(pipeline, slow, late, seconds=3)
+    outbox.deliver(pipeline, first, seconds=2)
+
+    assert [outbox.job(job_id).attempt_count for job_id in (slow, late, first)] == [1, 0, 1]
+    assert stopped == ["60", "61"]
+
+
+def test_call_that_was_made_is_not_repeated_because_the_connection_was_lost(outbox, driver):
+    pipeline, calls = driver.pipeline(), []
+
+    @pipeline.external(WORK)
+    def call(job):
+        calls.append(job)
+        others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
+        outbox.db.execute(f"select pg_terminate_backend(pid, 5000) {others}")
+
+    job_id = outbox.add("key")
+
+    assert outbox.deliver(pipeline, job_id) == []
+
+    row = outbox.job(job_id)
+    assert row.status == "SUCCEEDED"
+    assert calls == [tailcar.Job(job_id, Work("key"), "key", 1, row.max_attempts, 0, row.enqueued_at)]
+
+
+@pytest.mark.parametrize("payload", ['{"name": 17}', '{"name": null}', '{"name": 1e400}'])
+def test_payload_that_does_not_fit_its_class_is_dead_without_a_run(outbox, payload):
+    job_id = outbox.value("select job_id from tailcar_outbox.tailcar_enqueue_job('work', %s)", payload)
+
+    assert outbox.deliver(handling(DRIVERS["psycopg"], None), job_id) == []
+
+    job = outbox.job(job_id)
+    assert (job.dead_reason, job.effects) == ("BAD_PAYLOAD", 0)
+    assert "does not fit Work: name" in job.last_error
+
+
+@pytest.mark.parametrize(("error", "pauses"), [(tailcar.Later(after=HOUR), False), (tailcar.Busy(after=HOUR), True)])
+def test_later_holds_back_its_job_and_busy_its_destination(outbox, error, pauses):
+    odd, other = outbox.add("odd"), outbox.add()
+
+    assert outbox.deliver(handling(DRIVERS["psycopg"], raising(error)), odd, other) == []
+
+    assert 3500 < outbox.job(odd).wait <= 3600
+    assert (outbox.job(other).status, outbox.job(other).event) == (("PENDING", "NEW") if pauses else ("SUCCEEDED", "PUBLISHED"))

@@ -1,0 +1,160 @@
+"""`tailcar run`: the relay and the repair in Rust, and the handlers in Python."""
+
+import os
+import random
+import signal
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import psutil
+import pytest
+import tailcar
+from subject import DRIVERS, WORK, Work, until
+
+HERE = Path(__file__).parent
+SUCCEEDED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
+
+
+@pytest.fixture
+def start(outbox, tmp_path):
+    started = []
+
+    def start(*command, **variables):
+        environment = os.environ | {"DATABASE_URL": outbox.url, "TAILCAR_PORT": "0", "FUNCTION_TIMEOUT_SECONDS": "4"} | variables
+        # Nothing listens there: a local run needs no AWS.
+        environment |= {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_EC2_METADATA_DISABLED": "true"}
+        with open(tmp_path / "log", "ab") as log:
+            options = {"cwd": HERE, "env": environment, "stdout": log, "stderr": log, "start_new_session": True}
+            started.append(psutil.Popen(command or ["tailcar", "run", "app"], **options))
+        return started[-1]
+
+    yield start
+    for run in started:
+        with suppress(ProcessLookupError):
+            os.killpg(run.pid, signal.SIGKILL)
+        run.wait()
+    print((tmp_path / "log").read_text()[-5000:])
+
+
+def waiting_job(outbox, file):
+    """A job whose handler waits until `file` is gone; returns it with its process."""
+    job_id = WORK.enqueue(outbox.db, Work(str(file))).id
+    until(lambda: file.exists() and file.read_text())
+    return job_id, psutil.Process(int(file.read_text()))
+
+
+def has_ended(process):
+    with suppress(psutil.NoSuchProcess):
+        return process.status() == psutil.STATUS_ZOMBIE
+    return True
+
+
+def test_ctrl_c_lets_the_running_job_finish(outbox, start, tmp_path):
+    run = start(FUNCTION_TIMEOUT_SECONDS="45")
+    job_id, handler = waiting_job(outbox, tmp_path / "gate")
+
+    os.killpg(run.pid, signal.SIGINT)
+    until(lambda: "stopping after the running jobs" in (tmp_path / "log").read_text())
+    (tmp_path / "gate").unlink()
+
+    assert run.wait(60) == 0
+    assert (outbox.job(job_id).status, outbox.job(job_id).attempt_count) == ("SUCCEEDED", 1)
+    until(lambda: has_ended(handler))
+
+
+def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, start, tmp_path):
+    run = start(FUNCTION_TIMEOUT_SECONDS="900")
+    job_id, handler = waiting_job(outbox, tmp_path / "gate")
+
+    run.kill()
+    until(lambda: has_ended(handler))
+    assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("CLAIMED", 0)
+    outbox.pass_time()
+    start()
+
+    until(lambda: outbox.job(job_id).status == "SUCCEEDED")
+    assert outbox.job(job_id).effects == 1
+
+
+def test_periodic_job_that_rust_enqueues_is_handled_in_python(outbox, start):
+    start(SCHEDULE="* * * * * *")
+
+    until(lambda: outbox.value("select count(*) from effect") > 0)
+
+    assert outbox.value("select bool_and(starts_with(job_key, 'cron:') and payload ->> 'name' = 'tick') from tailcar_outbox.job")
+    assert outbox.value("select backoff_cap::text from tailcar_outbox.tailcar_job_type") == "01:00:00"
+
+
+def test_job_that_python_enqueues_is_handled_in_rust(outbox, start):
+    @dataclass
+    class Receipt:
+        order_id: str
+
+    start("orders")
+    until(lambda: outbox.value("select to_regclass('purchase') is not null"))
+
+    with outbox.db.transaction():
+        outbox.db.execute("insert into purchase (order_id, email, total_cents) values ('A-1', 'buyer@example.com', 100)")
+        tailcar.JobType("receipt", Receipt, destination="receipts").enqueue(outbox.db, Receipt("A-1"))
+
+    until(lambda: outbox.value("select array(select order_id from receipt)") == ["A-1"])
+
+
+def test_pipeline_that_only_publishes_needs_no_handler(outbox, start, tmp_path):
+    tailcar.publish(outbox.db, "audit", "it has happened")
+
+    start("tailcar", "run", "app:events")
+
+    until(lambda: "it has happened" in (tmp_path / "log").read_text())
+
+
+@pytest.mark.parametrize(
+    ("name", "variables", "cause"),
+    [
+        ("missing", {}, "No module named 'missing'"),
+        ("app:work", {}, "no tailcar.Pipeline called work"),
+        ("app.py", {}, "as an import would"),
+        ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 15: the schedule "0 25 * * *" is wrong'),
+        ("app", {"DATABASE_URL": ""}, "DATABASE_URL is not set"),
+    ],
+)
+def test_run_that_cannot_start_says_why(start, tmp_path, name, variables, cause):
+    assert start("tailcar", "run", name, **variables).wait(60) == 2
+    assert cause in (tmp_path / "log").read_text()
+
+
+def test_chaos_leaves_each_effect_once(outbox, start):
+    """`make chaos` sets JOBS and SEED. The run is replaced with one on the next driver whenever it is killed."""
+    jobs, seed = int(os.environ.get("JOBS") or 600), int(os.environ.get("SEED") or 1)
+    draw, drivers = random.Random(seed), list(DRIVERS)
+    with outbox.db.transaction():
+        for name in draw.choices(["plain", "flaky"], [9, 1], k=jobs - 1):
+            WORK.enqueue(outbox.db, Work(name))
+        WORK.enqueue(outbox.db, Work("kill"))
+    faults = [fault for _ in drivers for fault in (*draw.sample(["kill", "freeze", "disconnect"] * 2, 6), "restart")][:-1]
+    run = start(DRIVER=drivers.pop())
+
+    for number, fault in enumerate(faults, 1):
+        until(lambda number=number: outbox.value(SUCCEEDED) >= jobs * 0.8 * number / len(faults))
+        with suppress(psutil.NoSuchProcess, IndexError):
+            if fault == "restart":
+                run.kill()
+                run = start(DRIVER=drivers.pop())
+            elif fault == "disconnect":
+                others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
+                outbox.db.execute(f"select pg_terminate_backend(pid) {others}")
+            elif fault == "kill":
+                draw.choice(run.children()).kill()
+            else:
+                frozen = draw.choice(run.children())
+                frozen.suspend()
+                time.sleep(draw.uniform(0, 0.3))
+                frozen.resume()
+    until(lambda: outbox.value(SUCCEEDED) == jobs, seconds=180)
+
+    assert tuple(outbox.db.execute("select count(*) as all, count(distinct job_id) from effect").fetchone()) == (jobs, jobs)
+    repeated = outbox.value("select count(*) from tailcar_outbox.job_failure where error like '%never ended%'")
+    print(f"seed {seed}: {jobs} jobs, {len(faults)} faults, {repeated} attempts never ended")
+    assert repeated > 0

@@ -1,0 +1,118 @@
+"""The three functions, as a consumer in any language calls them. The model test in Rust compares their rules."""
+
+import json
+import uuid
+from datetime import timedelta
+
+import psycopg
+import pytest
+import tailcar
+from subject import Work
+
+LEASE = timedelta(minutes=1)
+OPEN = "select set_config('tailcar.claim', %s::text, true)"
+FINISH = "select tailcar_outbox.tailcar_finish(%s, %s)"
+
+
+def claim(outbox, message, lease=LEASE, job_types=None, destination="work"):
+    arguments = [destination, message, lease, job_types]
+    return outbox.db.execute("select * from tailcar_outbox.tailcar_claim(%s, %s, %s, %s)", arguments).fetchone()
+
+
+def fail(outbox, claimed, kind):
+    arguments = [claimed.job_id, claimed.token, kind]
+    return tuple(outbox.db.execute("select * from tailcar_outbox.tailcar_fail(%s, %s, %s, 'why')", arguments).fetchone())
+
+
+def test_one_grant_lets_a_user_consume_and_read_no_table(outbox):
+    role, message = f"consumer_{uuid.uuid4().hex}", outbox.message(job_id := outbox.add())
+    outbox.db.execute(f"create role {role}; set role {role}")
+    with pytest.raises(psycopg.errors.InsufficientPrivilege):
+        claim(outbox, message)
+    functions = ", ".join(f"tailcar_outbox.tailcar_{name}" for name in ("claim", "finish", "fail"))
+    outbox.db.execute(f"reset role; grant execute on function {functions} to {role}; set role {role}")
+
+    assert fail(outbox, claim(outbox, message), "busy") == ("DELETE", "retrying")
+    outbox.db.execute("reset role")
+    outbox.pass_time()
+    outbox.db.execute(f"set role {role}")
+    claimed = claim(outbox, message)
+    with outbox.db.transaction():
+        outbox.db.execute(OPEN, [claimed.token])
+        outbox.db.execute(FINISH, [job_id, claimed.token])
+
+    readable = "select count(*) from pg_class where relnamespace = 'tailcar_outbox'::regnamespace and relkind = 'r'"
+    assert outbox.value(f"{readable} and has_any_column_privilege(oid, 'select')") == 0
+    outbox.db.execute("reset role")
+    assert outbox.job(job_id).status == "SUCCEEDED"
+
+
+def test_finish_raises_outside_the_transaction_that_was_opened_for_its_claim(outbox):
+    claimed, other = (claim(outbox, outbox.message(outbox.add())) for _ in range(2))
+
+    for opened in (None, other.token):
+        with pytest.raises(psycopg.Error) as raised, outbox.db.transaction():
+            outbox.db.execute(OPEN, [opened])
+            outbox.db.execute(FINISH, [claimed.job_id, claimed.token])
+        assert raised.value.sqlstate == "TC002"
+
+
+def test_message_that_rust_could_not_read_stays_and_claims_nothing(outbox):
+    good = json.loads(outbox.message(job_id := outbox.add()))
+    changes = [{"version": 2}, {"event_id": "other"}, {"more": 1}, {"job_id": '"'}, {"event_type": None}]
+    changes += [{"redrive_generation": generation} for generation in (-1, 1, "0", 2**40, None)]
+    texts = ["", "text", "[]", "null", "{}", "[" * 100_000, '{"job_id": "\\u0000"}', None]
+
+    for message in [*texts, *(json.dumps(good | change) for change in changes)]:
+        assert claim(outbox, message).action == "KEEP", message
+    assert claim(outbox, json.dumps(good), destination="other").action == "KEEP"
+
+    assert outbox.job(job_id).status == "PENDING"
+    assert claim(outbox, json.dumps(good, indent=2, sort_keys=True)).action == "RUN"
+
+
+def test_job_of_an_unknown_type_waits_an_hour_for_a_deploy(outbox):
+    message = outbox.message(job_id := outbox.add())
+
+    assert claim(outbox, message, job_types=["other"]).action == "DELETE"
+    job = outbox.job(job_id)
+    assert (job.status, job.attempt_count, job.event) == ("RETRY", 0, "NEW")
+
+    outbox.db.execute("update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 hour', next_attempt_at = now()")
+    assert claim(outbox, message, job_types=[]).action == "DELETE"
+    assert outbox.job(job_id).dead_reason == "UNKNOWN_JOB_TYPE"
+
+
+def test_job_of_the_smoke_test_needs_no_handler(outbox):
+    job_id = outbox.value("select (tailcar_outbox.tailcar_start_smoke('run', '{work}', null, 0))[1]")
+
+    assert claim(outbox, outbox.message(job_id), job_types=["work"]).action == "DELETE"
+
+    assert outbox.job(job_id).status == "SUCCEEDED"
+
+
+def test_waits_double_with_the_backoff_of_the_type_until_the_attempts_are_used_up(outbox):
+    outbox.db.execute("""insert into tailcar_outbox.tailcar_job_type
+                         values ('work', 'work', 4, null, '1 hour', '3 hours', '{}', '', now())""")
+    message = outbox.message(job_id := outbox.add(job_type=tailcar.JobType("work", Work, max_attempts=4)))
+
+    for hours in (1, 2, 3):
+        assert fail(outbox, claim(outbox, message), "transient") == ("DELETE", "retrying")
+        assert hours * 1800 - 60 < outbox.job(job_id).wait <= hours * 3600
+        outbox.pass_time()
+
+    assert fail(outbox, claim(outbox, message), "transient") == ("DELETE", "dead")
+
+
+def test_wrong_argument_is_an_error_and_changes_nothing(outbox):
+    message = outbox.message(job_id := outbox.add())
+    for lease in (timedelta(0), timedelta(days=2)):
+        with pytest.raises(psycopg.errors.InvalidParameterValue, match="lease"):
+            claim(outbox, message, lease)
+    claimed = claim(outbox, message)
+
+    for kind in ("retry", None):
+        with pytest.raises(psycopg.errors.InvalidParameterValue, match="kind"):
+            fail(outbox, claimed, kind)
+
+    assert (outbox.job(job_id).status, claimed.attempt) == ("CLAIMED", 1)

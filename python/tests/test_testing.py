@@ -1,0 +1,47 @@
+"""The fixture that users test their handlers with."""
+
+import psycopg
+import pytest
+import tailcar
+from subject import WORK, Work
+
+
+@pytest.mark.parametrize(("way", "runs"), [("run", 1), ("deliver_twice", 1), ("crash_and_retry", 2)])
+def test_handler_s_rows_are_written_once_in_each_way(tailcar_jobs, outbox, driver, way, runs):
+    pipeline, attempts = driver.pipeline(), []
+
+    @pipeline.transaction(WORK)
+    def handle(job, db):
+        driver.write(job, db)
+        attempts.append(job.attempt)
+
+    outcome = getattr(tailcar_jobs(pipeline, outbox.url), way)(WORK, Work())
+
+    assert (outcome.state, outcome.error, attempts) == ("succeeded", None, [1, 2][:runs])
+    assert outbox.value("select count(*) from effect") == 1
+
+
+def test_crash_shows_that_a_call_is_made_twice_and_the_outbox_is_installed_for_it(tailcar_jobs, empty_url):
+    pipeline, calls = tailcar.Pipeline(), []
+
+    @pipeline.external(WORK)
+    async def call(job):
+        calls.append(job.id)
+
+    assert tailcar_jobs(pipeline, empty_url).crash_and_retry(WORK, Work()).state == "succeeded"
+
+    with psycopg.connect(empty_url) as db:
+        assert calls == 2 * list(db.execute("select job_id from tailcar_outbox.job").fetchone())
+
+
+@pytest.mark.parametrize("way", ["run", "deliver_twice", "crash_and_retry"])
+def test_outcome_has_what_the_handler_raised(tailcar_jobs, outbox, way):
+    pipeline, error = tailcar.Pipeline(), tailcar.Permanent("NO")
+
+    @pipeline.external(WORK)
+    def refuse(_):
+        raise error
+
+    outcome = getattr(tailcar_jobs(pipeline, outbox.url), way)(WORK, Work())
+
+    assert (outcome.state, outcome.error) == ("dead", error)

@@ -1,0 +1,1 @@
+"""Tests, type checks, wheels and the benchmark of the Python library."""

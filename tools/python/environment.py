@@ -1,0 +1,17 @@
+"""The virtual environment that has the library's drivers and tools, and finds the library in the working tree."""
+
+import os
+from pathlib import Path
+
+from tools.stack import deploy, tools
+from tools.stack.paths import HOME, PROJECT
+
+LIBRARY = PROJECT / "python"
+VENV = HOME / "python"
+
+
+def variables() -> dict[str, str]:
+    """Activates it, and puts the workspace's programs on the path."""
+    tools.ensure(VENV, Path(__file__).with_name("requirements.txt"), "Installing the Python library's tools")
+    path = os.pathsep.join([str(VENV / "bin"), str(deploy.program("tailcar").parent), os.environ["PATH"]])
+    return os.environ | {"VIRTUAL_ENV": str(VENV), "PATH": path, "PYTHONPATH": str(LIBRARY / "src")}

@@ -1,0 +1,1 @@
+"""Uses the wheels as a team without Rust does."""
