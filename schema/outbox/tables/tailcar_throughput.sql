@@ -9,5 +9,8 @@ CREATE TABLE tailcar_throughput (
     -- Failed attempts, by destination.
     failed jsonb NOT NULL,
     counted_at timestamp with time zone NOT NULL DEFAULT now(),
+    -- By destination, the jobs that succeeded, and the milliseconds from due to done: of all of them, and of the
+    -- longest.
+    waited jsonb NOT NULL DEFAULT '{}'::jsonb,
     CONSTRAINT tailcar_throughput_pkey PRIMARY KEY (minute)
 );

@@ -20,6 +20,9 @@ const PREFIX_MIN: usize = 8;
 pub struct Search {
     /// The start of a key or of an id.
     search: Option<String>,
+    /// Any part of a key, an error or a payload. It examines only the newest 20,000 finished jobs.
+    #[arg(long, conflicts_with = "search")]
+    contains: Option<String>,
     /// Only jobs in this state.
     #[arg(long, value_parser = PossibleValuesParser::new(JobState::ALL.map(JobState::as_str)))]
     state: Option<String>,
@@ -43,6 +46,7 @@ impl Search {
         let limit = self.limit.map(|limit| limit.to_string());
         let pairs = [
             ("search", self.search),
+            ("contains", self.contains),
             ("state", self.state),
             ("destination", self.destination),
             ("job_type", self.job_type),

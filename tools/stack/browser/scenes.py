@@ -1,6 +1,6 @@
 """Rows that make a stack look busy or broken, for the tests and the README's picture."""
 
-EMPTY = "truncate job, job_failure, outbox_event, lane, quarantined_message, operator_action, tailcar_throughput"
+EMPTY = "truncate job, job_failure, outbox_event, lane, quarantined_message, operator_action, tailcar_throughput, tailcar_job_type"
 
 BUSY = """
     select setseed(0.5);
@@ -12,6 +12,12 @@ BUSY = """
                               'webhooks', (1100 - 350 * sin(n / 40.0) + 400 * random())::int),
            jsonb_build_object('webhooks', case when n between 100 and 108 then 170 else 0 end)
       from generate_series(0, 1440) as n;
+    update tailcar_throughput
+       set waited = (select jsonb_object_agg(key, jsonb_build_object('jobs', value::int, 'total_ms', value::int * ms, 'longest_ms', 4 * ms))
+                       from jsonb_each_text(succeeded), lateral (select (300 + value::int + 400 * random())::int as ms) as mean);
+    insert into tailcar_job_type
+    values ('close-month', 'invoices', 58, null, '2 s', '1 hour', '{"CRON_TZ=Europe/Berlin 0 3 1 * *"}', '', now() + '1 hour'),
+           ('send-receipt', 'mail', 4, '2 days', '2 s', '5 min', '{}', '', now() + '1 hour');
     insert into job (job_id, job_type, job_key, destination, status, attempt_count, max_attempts, payload, claimed_by,
                      lease_until, created_at, enqueued_at, finished_at)
     select encode(sha256((type || status || n)::bytea), 'hex'), type, noun || ':' || 4100 + n, destination, status,

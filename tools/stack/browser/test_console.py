@@ -38,7 +38,7 @@ class Pages(ConsoleTest):
     def test_empty_pages_say_so(self):
         self.expect_heading("Healthy")
         expect(self.page.get_by_role("banner")).to_contain_text("Tailcar / tailcar")
-        for name in ("Pipeline", "Jobs", "Quarantine", "Audit log"):
+        for name in ("Pipeline", "Jobs", "Job types", "Quarantine", "Audit log"):
             self.click("link", name)
             expect(self.page.locator(".empty").first).to_be_visible()
             self.check(f"empty-{name.split()[0].lower()}")
@@ -47,6 +47,15 @@ class Pages(ConsoleTest):
         self.show("/pipeline?hours=24", scenes.BUSY)
         self.expect_heading("Healthy")
         self.check("busy")
+        self.click("link", "15 minutes")
+        self.check("busy-minutes")
+        self.click("link", "Job types")
+        expect(self.page.get_by_text("next in")).to_be_visible()
+        self.check("types")
+        self.page.get_by_label("Find a job").fill("4107")
+        self.page.keyboard.press("Enter")
+        expect(self.page.get_by_text("account:4107")).to_be_visible()
+        self.check("found")
         self.show("/pipeline", scenes.OUTAGE)
         self.check("outage")
         self.click("link", "attempts in mail failed")
@@ -71,7 +80,7 @@ class Pages(ConsoleTest):
         self.check("hostile-quarantine")
         self.page.get_by_label("Find a job").fill(HOSTILE)
         self.page.keyboard.press("Enter")
-        expect(self.page.get_by_label("Key or id")).to_have_value(HOSTILE)
+        expect(self.page.get_by_label("Key, id or text")).to_have_value(HOSTILE)
         self.check("hostile-search")
         self.click("link", "onerror")
         expect(self.page.locator(".facts").get_by_text(HOSTILE)).to_be_visible()
@@ -175,7 +184,7 @@ class Refresh(ConsoleTest):
 
     def test_typed_text_stays_and_focus_follows_its_row(self):
         self.show("/pipeline/jobs?state=running", scenes.BUSY)
-        self.page.get_by_label("Key or id").fill("half a k")
+        self.page.get_by_label("Key, id or text").fill("half a k")
         self.page.get_by_label("Destination").select_option("mail")
         rows = self.page.locator("tbody tr")
         rows.filter(has_text="order:4101").get_by_role("link").focus()
@@ -183,7 +192,7 @@ class Refresh(ConsoleTest):
         self.refresh()
         expect(rows.first).to_contain_text("order:4101")
         expect(rows.first.get_by_role("link")).to_be_focused()
-        expect(self.page.get_by_label("Key or id")).to_have_value("half a k")
+        expect(self.page.get_by_label("Key, id or text")).to_have_value("half a k")
         expect(self.page.get_by_label("Destination")).to_have_value("mail")
 
     def test_selected_text_holds_the_refresh_back(self):

@@ -28,6 +28,7 @@ LIMITS = {
     "messages of a paused queue that a resume sends again": (f"{BASE}/repair/operator", "WOKEN_MAX"),
     "a count in the console or a gauge": (f"{BASE}/monitor", "COUNT_MAX"),
     "jobs examined for a list": (f"{BASE}/api", "SCAN_MAX"),
+    "finished jobs searched for a text": (f"{BASE}/api", "SEARCHED_MAX"),
     "jobs in a list": (f"{BASE}/api", "LIMIT_MAX"),
     "a market query's span": (f"{MARKET}/pages", "DAYS_MAX"),
     "a market query's `limit`": (f"{MARKET}/pages", "LIMIT_MAX"),

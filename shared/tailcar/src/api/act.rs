@@ -102,8 +102,9 @@ impl Fields {
     }
 
     fn number<T: FromStr>(&self, name: &'static str) -> Result<Option<T>, Problem> {
-        let wrong = |_| Problem::bad_request(format!("{name} must be a whole number"));
-        self.get(name).map(str::parse).transpose().map_err(wrong)
+        let wrong = |_| Problem::bad_request(format!("{name} must be a number"));
+        // A form also sends the fields that were left empty.
+        self.get(name).filter(|text| !text.is_empty()).map(str::parse).transpose().map_err(wrong)
     }
 
     /// The request to the operator, which checks it.
@@ -115,6 +116,7 @@ impl Fields {
             why: self.text("why"),
             preview: self.number("preview")?,
             seconds: self.number("seconds")?,
+            rate_per_second: self.number("rate_per_second")?,
             ..Request::new(action)
         };
         if action.is_about_destination() {

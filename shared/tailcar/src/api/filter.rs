@@ -28,6 +28,10 @@ pub struct Filter {
     /// The beginning of a key, or at least four characters of the beginning of an id.
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
+    /// In place of `search`, and finds what that does. It also finds any part of a key, an error or a payload of up to
+    /// 2 kB, in either case, among the newest 20,000 finished jobs and 5,000 of each other list.
+    #[serde(deserialize_with = "unless_blank")]
+    pub contains: Option<String>,
     /// 1 to 1,000; 50 by default.
     pub limit: Option<u16>,
 }
@@ -35,6 +39,11 @@ pub struct Filter {
 impl Filter {
     pub fn of(destination: &str, state: Option<JobState>) -> Self {
         Self { state, destination: Some(destination.to_owned()), ..Self::default() }
+    }
+
+    /// What somebody looks for, in either way.
+    pub fn text(&self) -> Option<&str> {
+        self.contains.as_deref().or(self.search.as_deref())
     }
 
     pub fn limit(&self) -> u16 {
@@ -48,6 +57,7 @@ impl Filter {
             .extend_pairs(self.destination.iter().map(|name| ("destination", name)))
             .extend_pairs(self.job_type.iter().map(|name| ("job_type", name)))
             .extend_pairs(self.search.iter().map(|text| ("search", text)))
+            .extend_pairs(self.contains.iter().map(|text| ("contains", text)))
             .extend_pairs(self.limit.map(|limit| ("limit", limit.to_string())))
             .finish();
         format!("/pipeline/jobs?{query}").trim_end_matches('?').to_owned()
@@ -63,15 +73,13 @@ impl<S: Sync> FromRequestParts<S> for Filter {
         if !(1..=LIMIT_MAX).contains(&filter.limit()) {
             return Err(Problem::bad_request(format!("limit must be from 1 to {LIMIT_MAX}")));
         }
-        if filter
-            .search
-            .iter()
-            .chain(&filter.destination)
-            .chain(&filter.job_type)
-            .any(|text| text.contains('\0'))
-        {
+        if filter.search.is_some() && filter.contains.is_some() {
+            return Err(Problem::bad_request("give search or contains, not both"));
+        }
+        let texts = [filter.text(), filter.destination.as_deref(), filter.job_type.as_deref()];
+        if texts.into_iter().flatten().any(|text| text.contains('\0')) {
             return Err(Problem::bad_request(
-                "search, destination and job_type cannot contain a NUL character",
+                "search, contains, destination and job_type cannot contain a NUL character",
             ));
         }
         Ok(filter)

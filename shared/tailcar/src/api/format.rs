@@ -30,6 +30,14 @@ pub fn duration(seconds: u64) -> String {
     }
 }
 
+pub fn milliseconds(count: u64) -> String {
+    match count {
+        0..1_000 => format!("{count} ms"),
+        1_000..10_000 => format!("{}.{} s", count / 1_000, count / 100 % 10),
+        _ => duration(count / 1_000),
+    }
+}
+
 /// `Run now` for `RUN_NOW` or `run_now`.
 pub fn label(name: &str) -> String {
     let mut label = name.to_lowercase().replace('_', " ");
@@ -55,5 +63,6 @@ mod tests {
             [59, 60, 3_600, 3_660, 86_400, 90_000].map(duration),
             ["59 s", "1 min", "1 h", "1 h 1 min", "1 d", "1 d 1 h"]
         );
+        assert_eq!([999, 1_250, 10_000].map(milliseconds), ["999 ms", "1.2 s", "10 s"]);
     }
 }

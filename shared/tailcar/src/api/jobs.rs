@@ -19,6 +19,8 @@ use crate::fault::FaultPoint;
 use crate::job::JobState;
 
 pub const SCAN_MAX: u32 = 5_000;
+/// Somebody who asks whether a mail went out needs more of the history than a list shows.
+pub const SEARCHED_MAX: u32 = 20_000;
 /// A shorter text begins too many ids by chance.
 const ID_PREFIX_MIN: usize = 4;
 /// The characters of a key that the column `job_key` keeps.
@@ -53,7 +55,7 @@ pub struct JobList {
     pub jobs: Vec<ListedJob>,
     /// More jobs match than the limit allows.
     pub more: bool,
-    /// The scan stopped after 5,000 candidates, so further jobs may match.
+    /// The scan stopped at its bound, so further jobs may match.
     pub partial: bool,
 }
 
@@ -72,14 +74,15 @@ impl JobList {
             Some(name) => vec![name.as_str()],
             None => counts.destinations().into_iter().collect(),
         };
-        let search = filter.search.as_ref().map(|text| text.chars().take(KEY_MAX).collect::<String>());
-        let id = search.as_deref().unwrap_or_default().trim().to_ascii_lowercase();
-        let sources = match (&search, filter.state) {
-            (Some(key), _) if id.len() < ID_PREFIX_MIN => vec![Source::KeyPrefix(key)],
-            (Some(key), _) => vec![Source::KeyPrefix(key), Source::IdPrefix(&id)],
-            (None, Some(state)) => vec![Source::State(state, &destinations)],
-            (None, None) => BY_URGENCY.map(|state| Source::State(state, &destinations)).to_vec(),
-        };
+        let key = filter.text().map(|text| text.chars().take(KEY_MAX).collect::<String>());
+        let id = key.as_deref().unwrap_or_default().trim().to_ascii_lowercase();
+        let mut sources = Vec::from_iter(key.as_deref().map(Source::KeyPrefix));
+        sources.extend((id.len() >= ID_PREFIX_MIN).then_some(Source::IdPrefix(&id)));
+        if filter.search.is_none() {
+            let states =
+                BY_URGENCY.into_iter().filter(|state| filter.state.is_none_or(|only| only == *state));
+            sources.extend(states.map(|state| Source::State(state, &destinations)));
+        }
         let (mut list, mut seen) = (Self::default(), HashSet::new());
         for source in sources {
             let found = Self::scan(db, source, filter).await?;
@@ -113,6 +116,8 @@ impl JobList {
         };
         let ids = if let Source::Ids(ids) = source { ids } else { &[] };
         let state = if let Source::State(state, _) = source { Some(state) } else { filter.state };
+        let part = filter.contains.as_deref().map(str::trim).filter(|_| matches!(source, Source::State(..)));
+        let most = if part.is_some() && index == "retirable" { SEARCHED_MAX } else { SCAN_MAX };
         let rows = sqlx::query_file!(
             "src/api/jobs.sql",
             index,
@@ -122,9 +127,10 @@ impl JobList {
             ids as &[&str],
             state.map(JobState::as_str),
             filter.destination,
-            i64::from(SCAN_MAX),
+            i64::from(most),
             i64::from(filter.limit()) + 1,
             filter.job_type,
+            part,
         )
         .fetch_all(db)
         .fault_point("pipeline::jobs")

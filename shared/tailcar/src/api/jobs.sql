@@ -1,7 +1,7 @@
 -- pipeline::jobs
 --
 -- $1 the index to read, once for each destination in $2; $3 $4 the range of keys or ids, or $5 the ids;
--- $6 $7 $10 the state, destination and type to keep; $8 the most rows to read, and $9 to return.
+-- $6 $7 $10 the state, destination and type to keep, and $11 a text that a job must have; $8 the most rows to read, and $9 to return.
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- `(select $8)` hides that limit from the planner, which would sort a table rather than read so much of an index.
@@ -46,6 +46,13 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, destination
                     union all
                     select * from tailcar_outbox.job where $1 = 'ids' and job_id = any($5)) as job) as scanned,
            lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
-                           and job_type = coalesce($10, job_type) as matches) as filtered
+                           and job_type = coalesce($10, job_type)
+                           and ($11::text is null
+                                -- A larger payload is compressed or in another table, and reading thousands would take seconds.
+                                or strpos(lower(concat_ws(e'\n', job_key collate "default", last_error,
+                                                          case when pg_column_size(payload) <= 2048
+                                                                and pg_column_compression(payload) is null then payload::text
+                                                          end)),
+                                          lower($11)) > 0) as matches) as filtered
      where matches or is_last
      limit $9) as found

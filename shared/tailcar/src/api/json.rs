@@ -48,7 +48,7 @@ async fn actions_json(State(db): State<PgPool>) -> Result<Json<Vec<Action>>, Pro
     Ok(Json(pipeline::actions(&db).await?))
 }
 
-/// Jobs by state, destination, type, key or id
+/// Jobs by state, destination, type, key, id or text
 #[utoipa::path(get, path = "/v1/pipeline/jobs", params(Filter), responses((status = 200, body = JobList), (status = 400)))]
 async fn jobs_json(State(db): State<PgPool>, filter: Filter) -> Result<Json<JobList>, Problem> {
     // Only a list by state goes through the destinations, and the command searches for each job that it is given.

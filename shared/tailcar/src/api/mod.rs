@@ -15,6 +15,7 @@ mod problem;
 mod quarantine;
 mod state;
 mod verdict;
+mod waiting;
 
 use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};

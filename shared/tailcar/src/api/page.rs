@@ -24,9 +24,10 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 /// A page belongs to the last section whose path begins its own.
-const SECTIONS: [(&str, &str); 4] = [
+const SECTIONS: [(&str, &str); 5] = [
     ("Pipeline", "/pipeline"),
     ("Jobs", "/pipeline/jobs"),
+    ("Job types", "/pipeline/types"),
     ("Quarantine", "/pipeline/quarantine"),
     ("Audit log", "/pipeline/actions"),
 ];
@@ -71,7 +72,7 @@ pub fn page(title: &str, body: &Markup) -> Markup {
                 // The list has a search of its own.
                 @if path.starts_with("/pipeline") && path != "/pipeline/jobs" {
                     form role="search" action=(address("/pipeline/jobs")) {
-                        input type="search" name="search" aria-label="Find a job" placeholder="Find a job by key or id";
+                        input type="search" name="contains" aria-label="Find a job" placeholder="Find a job by key, id or text";
                     }
                 }
             }

@@ -12,6 +12,7 @@ use sqlx::{PgExecutor, PgPool};
 use utoipa::ToSchema;
 
 use super::verdict::{self, Evidence, Finding, RECENT};
+use super::waiting::{self, Retrying};
 use super::{quarantine, state};
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -31,6 +32,8 @@ pub struct Pipeline {
     /// What needs attention, the most severe first. Empty if the pipeline is healthy.
     pub problems: Vec<Finding>,
     pub read_at: DateTime<Utc>,
+    #[serde(skip)]
+    pub retrying: Vec<Retrying>,
 }
 
 /// A queue and the jobs of its consumer. Counts stop at 2,000.
@@ -137,7 +140,14 @@ impl Pipeline {
             }
         };
         let destinations: Vec<_> = names.into_iter().map(destination).collect();
+        let those = |is_wanted: fn(&Destination) -> bool| {
+            Vec::from_iter(
+                destinations.iter().filter(|each| is_wanted(each)).map(|each| each.destination.as_str()),
+            )
+        };
+        let pause_reasons = waiting::pause_reasons(db, &those(|each| each.paused_by.is_some())).await?;
         let pipeline = Self {
+            retrying: waiting::retrying(db, &those(|each| each.retrying > 0)).await?,
             oldest_seconds: destinations.iter().map(|each| each.oldest_seconds).max().unwrap_or(0),
             destinations,
             causes,
@@ -147,6 +157,7 @@ impl Pipeline {
         };
         let evidence = Evidence {
             failing: failing::attempts(db).await?,
+            pause_reasons,
             failed_starts: failing::starts(db).await?,
             quarantined: quarantine::recently_seen(db).await?,
             last_reconciled: minutes.last().map(|minute| minute.start),
@@ -229,7 +240,7 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
 pub fn advice(reason: &str) -> &'static str {
     match reason {
         "ATTEMPTS_EXHAUSTED" => "Every attempt failed. Remove the cause, then redrive.",
-        "UNSENDABLE" => "Its message can never be sent: docs/reference.md explains the error. Then redrive.",
+        "UNSENDABLE" => "Its message can never be sent. Correct what the error names, then redrive.",
         "ARTIFACT_MISSING" => "The object that it reads is gone. Dismiss it, or collect the window again.",
         "EXPIRED" => "It waited too long. Redrive if the result is still wanted, else dismiss.",
         "BAD_EVENT" => {
@@ -239,7 +250,7 @@ pub fn advice(reason: &str) -> &'static str {
             "The job was written wrongly. Correct the writer. Redrive if the handler can read it now."
         }
         "TRANSACTION_ENDED" => {
-            "Its handler committed or rolled back in apply, and what it committed stays. Correct both, then redrive."
+            "Its handler committed or rolled back, and what it committed stays. Correct both, then redrive."
         }
         _ => "The handler reported a permanent failure. Fix the cause and redrive, or dismiss.",
     }

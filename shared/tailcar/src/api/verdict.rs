@@ -1,5 +1,7 @@
 //! What is wrong with the pipeline, and what to do about it. No finding means healthy.
 
+use std::collections::BTreeMap;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -51,6 +53,8 @@ impl Finding {
 pub struct Evidence {
     pub failing: Vec<FailingAttempts>,
     pub failed_starts: Vec<FailedStart>,
+    /// By destination.
+    pub pause_reasons: BTreeMap<String, String>,
     /// Those that were seen recently.
     pub quarantined: u64,
     pub last_reconciled: Option<DateTime<Utc>>,
@@ -58,14 +62,16 @@ pub struct Evidence {
 
 /// The most severe come first.
 pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
-    let Evidence { failing: attempts, failed_starts, quarantined, last_reconciled } = evidence;
+    let Evidence { failing: attempts, failed_starts, pause_reasons, quarantined, last_reconciled } = evidence;
     let now = pipeline.read_at;
     let of_destinations = pipeline.destinations.iter().flat_map(|each| {
+        let commonest = pipeline.retrying.iter().find(|cause| cause.destination == each.destination);
+        let error = commonest.and_then(|cause| cause.error.as_deref());
         // Each of these would cause those after it.
-        let flow = paused(each, now)
+        let flow = paused(each, now, pause_reasons.get(&each.destination), error)
             .or_else(|| blocked(each))
             .or_else(|| cannot_start(each, failed_starts))
-            .or_else(|| failing(each, attempts))
+            .or_else(|| failing(each, attempts, error))
             .or_else(|| late(each));
         [flow, dead(each, &pipeline.causes)]
     });
@@ -75,17 +81,31 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
     findings
 }
 
-fn paused(each: &Destination, now: DateTime<Utc>) -> Option<Finding> {
+fn paused(
+    each: &Destination,
+    now: DateTime<Utc>,
+    why: Option<&String>,
+    error: Option<&str>,
+) -> Option<Finding> {
     let name = &each.destination;
     let left = duration((each.paused_until? - now).num_seconds().unsigned_abs());
     let advice = match &each.paused_by {
         Some(who) => {
-            format!("Paused by {}. Its work waits until the pause ends or you resume it.", caller(who))
+            let why = why.map(|why| format!(" for \"{why}\"")).unwrap_or_default();
+            format!("Paused by {}{why}. Its work waits until the pause ends or you resume it.", caller(who))
         }
-        None => "Its handler reported that the service it calls is busy. It resumes by itself.".to_owned(),
+        None => format!(
+            "Its handler reported that the service it calls is busy. It resumes by itself.{}",
+            quoted(error)
+        ),
     };
     let summary = format!("{name} is paused for another {left}");
-    Some(Finding::new(Severity::Warning, "paused", summary, &advice).about(name, JobState::Queued))
+    let most = if each.retrying * 2 > each.unfinished { JobState::Retrying } else { JobState::Queued };
+    Some(Finding::new(Severity::Warning, "paused", summary, &advice).about(name, most))
+}
+
+fn quoted(error: Option<&str>) -> String {
+    error.map(|error| format!(" The most common error: {error}")).unwrap_or_default()
 }
 
 fn blocked(each: &Destination) -> Option<Finding> {
@@ -108,7 +128,7 @@ fn cannot_start(each: &Destination, starts: &[FailedStart]) -> Option<Finding> {
 }
 
 /// What fires the alarm comes first. The longer span also finds a destination with few jobs.
-fn failing(each: &Destination, attempts: &[FailingAttempts]) -> Option<Finding> {
+fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>) -> Option<Finding> {
     const ADVICE: &str = "If a service is down, pause the destination so that its jobs keep their attempts.";
     let name = &each.destination;
     let (failed, succeeded, span, advice) = match attempts.iter().find(|found| found.destination == *name) {
@@ -120,7 +140,7 @@ fn failing(each: &Destination, attempts: &[FailingAttempts]) -> Option<Finding> 
             each.recently_failed,
             each.recently_succeeded,
             RECENT.to_std().ok()?,
-            format!("Read the errors. {ADVICE}"),
+            format!("{ADVICE}{}", quoted(error)),
         ),
     };
     (failed >= FAILURES_MIN.into() && failed > succeeded).then(|| {

@@ -56,6 +56,32 @@ pub async fn keep(
     write(db, declarations, Some(lasting)).await
 }
 
+/// A job type as the database has it.
+pub(crate) struct Known {
+    pub job_type: String,
+    pub destination: String,
+    pub max_attempts: i32,
+    pub max_age_seconds: Option<i64>,
+    pub backoff_cap_seconds: i64,
+    pub schedules: Vec<String>,
+    /// Code that declares it has called [`keep`] in time.
+    pub is_running: bool,
+}
+
+pub(crate) async fn all(db: impl PgExecutor<'_>) -> Result<Vec<Known>, Error> {
+    let known = sqlx::query_as!(
+        Known,
+        r#"
+        -- pipeline::job_types
+        select job_type, destination, max_attempts, extract(epoch from max_age)::bigint as max_age_seconds,
+               extract(epoch from backoff_cap)::bigint as "backoff_cap_seconds!", schedules, held_until > now() as "is_running!"
+          from tailcar_outbox.tailcar_job_type
+         order by job_type
+        "#
+    );
+    Ok(known.fetch_all(db).fault_point("pipeline::job_types").await?)
+}
+
 async fn write(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],

@@ -1,4 +1,4 @@
-//! Successes and failed attempts by the minute, for the console's charts.
+//! Successes, failed attempts and waits by the minute, for the console's charts.
 //!
 //! They are counted afterwards from the rows that consumers write anyway. Counting a minute again replaces its row,
 //! so runs may overlap, die or be missed. The reconciler's function does it, since the monitor's may not write.
@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
+use serde::Deserialize;
 use sqlx::types::Json;
 use sqlx::{PgExecutor, PgPool};
 
@@ -24,6 +25,29 @@ pub struct Minute {
     pub start: DateTime<Utc>,
     succeeded: ByDestination,
     failed: ByDestination,
+    waited: Json<BTreeMap<String, Waited>>,
+}
+
+/// The times of jobs from due to done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Waited {
+    jobs: u64,
+    total_ms: u64,
+    pub longest_ms: u64,
+}
+
+impl Waited {
+    pub fn mean_ms(self) -> Option<u64> {
+        self.total_ms.checked_div(self.jobs)
+    }
+
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            jobs: self.jobs + other.jobs,
+            total_ms: self.total_ms.saturating_add(other.total_ms),
+            longest_ms: self.longest_ms.max(other.longest_ms),
+        }
+    }
 }
 
 impl Minute {
@@ -33,6 +57,10 @@ impl Minute {
 
     pub fn failed(&self, destination: &str) -> u64 {
         self.failed.get(destination).copied().unwrap_or(0)
+    }
+
+    pub fn waited(&self, destination: &str) -> Waited {
+        self.waited.get(destination).copied().unwrap_or_default()
     }
 }
 
@@ -75,7 +103,7 @@ pub async fn since(db: impl PgExecutor<'_>, start: DateTime<Utc>) -> Result<Vec<
         Minute,
         r#"
         -- pipeline::throughput
-        select minute as start, succeeded as "succeeded: ByDestination", failed as "failed: ByDestination"
+        select minute as start, succeeded as "succeeded: ByDestination", failed as "failed: ByDestination", waited as "waited: _"
           from tailcar_outbox.tailcar_throughput
          where minute >= least($1, (select max(minute) from tailcar_outbox.tailcar_throughput))
          order by minute

@@ -39,6 +39,10 @@ impl Schedule {
         &self.text
     }
 
+    pub(crate) fn next_after(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
+        self.cron.iter_after(time.trunc_subsecs(0).with_timezone(&self.zone)).next().map(|tick| tick.to_utc())
+    }
+
     /// The ticks after `after` and up to `until` that get a job.
     ///
     /// Of those more than [`CATCH_UP`] before `now` only the last does: a long outage neither floods the queue nor

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod lists;
+mod ordinary_day;
 mod throughput;
 mod verdict;
 

@@ -59,6 +59,12 @@ pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
             (confirmation(action, &command, &html! {
                 p { (effect(report.action)) " Nothing has happened yet. Only the jobs in the list below are affected." }
                 (limit)
+                @if report.action == Action::Redrive && affected.len() > 1 {
+                    label.field {
+                        span { "Jobs a second " small { "to spare a service that has just come back; if empty, all at once" } }
+                        input type="number" name="rate_per_second" min="0.01" max="1000" step="any";
+                    }
+                }
                 input type="hidden" name="preview" value=(report.action_id);
             }))
         } @else {

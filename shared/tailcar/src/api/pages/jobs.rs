@@ -9,7 +9,7 @@ use sqlx::PgPool;
 use super::parts::{action_buttons, actions_for, job_table, live};
 use crate::api::filter::{Filter, LIMIT_MAX};
 use crate::api::format::{at_least, label, number};
-use crate::api::jobs::{JobList, SCAN_MAX};
+use crate::api::jobs::{JobList, SCAN_MAX, SEARCHED_MAX};
 use crate::api::page::address;
 use crate::api::state::{BY_URGENCY, Counts, is_history};
 use crate::api::{Problem, pipeline};
@@ -35,7 +35,7 @@ pub async fn show(State(db): State<PgPool>, filter: Filter) -> Result<Markup, Pr
 }
 
 fn tabs(filter: &Filter, counts: &Counts) -> Markup {
-    let is_counted = filter.search.is_none() && filter.job_type.is_none();
+    let is_counted = filter.text().is_none() && filter.job_type.is_none();
     html! {
         nav aria-label="States" {
             @for state in [None].into_iter().chain(BY_URGENCY.map(Some)) {
@@ -56,7 +56,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
     html! {
         form #filter .row action=(address("/pipeline/jobs")) {
             @if let Some(state) = filter.state { input type="hidden" name="state" value=(state.as_str()); }
-            input type="search" name="search" value=[&filter.search] aria-label="Key or id" placeholder="Key or id begins with";
+            input type="search" name="contains" value=[filter.text()] aria-label="Key, id or text" placeholder="Key, id, payload or error";
             input name="job_type" value=[&filter.job_type] aria-label="Type" placeholder="Type";
             select name="destination" aria-label="Destination" {
                 option value="" { "All destinations" }
@@ -74,7 +74,7 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
     let Some(state) = filter.state.filter(|state| !is_history(*state) && !list.jobs.is_empty()) else {
         return html! {};
     };
-    let (scope, fields): (_, Vec<_>) = if filter.search.is_some() || state == JobState::Running {
+    let (scope, fields): (_, Vec<_>) = if filter.text().is_some() || state == JobState::Running {
         let scope = if list.more { "Only the listed jobs, though more match:" } else { "The listed jobs:" };
         (scope, list.jobs.iter().map(|job| ("job_id", job.job_id.as_str())).collect())
     } else {
@@ -95,6 +95,7 @@ fn nothing_found(filter: &Filter) -> Markup {
             @if let Some(name) = &filter.job_type { " of the type " (name) }
             @if let Some(name) = &filter.destination { " in " (name) }
             @if let Some(text) = &filter.search { " whose key or id begins with " code { (text) } }
+            @if let Some(text) = &filter.contains { " with " code { (text) } }
             "."
         }
     }
@@ -112,7 +113,14 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
     html! {
         @if list.more && filter.limit() < LIMIT_MAX { p { a.button href=(address(&longer.link())) { "Show more" } } }
         @else if list.more { p.quiet { "There are more. Search by key or id to find any job." } }
-        @if list.partial {
+        @if filter.contains.is_some() {
+            p.quiet {
+                "The beginning of a key or id finds any job. Other parts of a key, an error or a payload of up to 2 kB were looked for in "
+                @if list.partial || list.more {
+                    "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and " (number(SCAN_MAX.into())) " of each other list."
+                } @else { "all jobs but those that are stale or dismissed." }
+            }
+        } @else if list.partial {
             p.quiet { "Only the " (number(SCAN_MAX.into())) " " (candidates) " were examined. A whole key or id finds any job." }
         }
     }

@@ -10,6 +10,7 @@ mod overview;
 mod parts;
 mod pause;
 mod quarantine;
+mod types;
 
 use axum::http::header;
 use axum::routing::get;
@@ -23,6 +24,7 @@ pub fn routes() -> OpenApiRouter<PgPool> {
         .route("/pipeline/causes/{cause}", get(cause::show))
         .route("/pipeline/jobs", get(jobs::show))
         .route("/pipeline/jobs/{job_id}", get(job::show))
+        .route("/pipeline/types", get(types::show))
         .route("/pipeline/pause", get(pause::pause))
         .route("/pipeline/resume", get(pause::resume))
         .route("/pipeline/quarantine", get(quarantine::show))

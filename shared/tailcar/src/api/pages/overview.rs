@@ -1,4 +1,4 @@
-//! The first page: the verdict, each destination, and the dead jobs by cause.
+//! The first page: the verdict, each destination, and the retrying and the dead jobs by cause.
 
 use axum::extract::{Query, State};
 use chrono::TimeDelta;
@@ -19,23 +19,30 @@ use crate::api::verdict::{Finding, RECENT, Severity};
 use crate::job::JobState;
 use crate::monitor::throughput;
 
-const HOURS: [u8; 3] = [1, 3, 24];
+/// The charts' spans in minutes, with their queries and names.
+const SPANS: [(i32, &str, &str); 4] = [
+    (15, "minutes=15", "15 minutes"),
+    (60, "hours=1", "1 hour"),
+    (180, "hours=3", "3 hours"),
+    (1_440, "hours=24", "24 hours"),
+];
 /// Errors that quote their input make a cause of each job.
 const CAUSES_MAX: usize = 20;
 
 #[derive(Deserialize)]
 pub struct Period {
     hours: Option<u8>,
+    minutes: Option<u8>,
 }
 
 pub async fn show(State(db): State<PgPool>, Query(period): Query<Period>) -> Result<Markup, Problem> {
-    let hours = period.hours.unwrap_or(3);
-    if !HOURS.contains(&hours) {
-        return Err(Problem::bad_request(format!("hours must be one of {HOURS:?}")));
+    let span = period.minutes.map_or(60 * i32::from(period.hours.unwrap_or(3)), i32::from);
+    if SPANS.iter().all(|(minutes, ..)| *minutes != span) {
+        return Err(Problem::bad_request("hours must be one of [1, 3, 24], or minutes 15"));
     }
     let pipeline = Pipeline::read(&db).await?;
     let now = pipeline.read_at;
-    let minutes = throughput::since(&db, now - TimeDelta::hours(hours.into())).await?;
+    let minutes = throughput::since(&db, now - TimeDelta::minutes(span.into())).await?;
     let title = match pipeline.problems.len() {
         0 => "Healthy".to_owned(),
         count => plural(count, "problem"),
@@ -45,8 +52,8 @@ pub async fn show(State(db): State<PgPool>, Query(period): Query<Period>) -> Res
         div.row.spread {
             h2 { "Destinations" }
             nav aria-label="Period of the charts" hidden[pipeline.destinations.is_empty()] {
-                @for each in HOURS {
-                    a href={ (address("/pipeline?hours=")) (each) } aria-current=[(each == hours).then_some("true")] { (plural(each, "hour")) }
+                @for (minutes, query, name) in SPANS {
+                    a href={ (address("/pipeline?")) (query) } aria-current=[(minutes == span).then_some("true")] { (name) }
                 }
             }
         }
@@ -55,9 +62,10 @@ pub async fn show(State(db): State<PgPool>, Query(period): Query<Period>) -> Res
         }
         div.cards {
             @for each in &pipeline.destinations {
-                (card(each, &pipeline.problems, &Chart::new(&minutes, &each.destination, now, hours)))
+                (card(each, &pipeline.problems, &Chart::new(&minutes, &each.destination, now, span)))
             }
         }
+        @if !pipeline.retrying.is_empty() { h2 #retrying { "Retrying jobs" } (retrying(&pipeline)) }
         h2 #dead { "Dead jobs" }
         (causes(&pipeline))
     };
@@ -137,6 +145,29 @@ fn counts(each: &Destination) -> Markup {
                 a.quiet href=(address(&list(state))) { (at_least(jobs, is_capped(each.unfinished))) " " (state.as_str()) }
             }
             @if each.unsent > 0 { span { (count(each.unsent)) " not sent" } }
+        }
+    }
+}
+
+fn retrying(pipeline: &Pipeline) -> Markup {
+    let rows = pipeline.retrying.iter().take(CAUSES_MAX).map(|cause| {
+        let list = Filter::of(&cause.destination, Some(JobState::Retrying)).link();
+        let is_partial = pipeline
+            .destinations
+            .iter()
+            .any(|each| each.destination == cause.destination && is_capped(each.unfinished));
+        let cells = [
+            html! { a href=(address(&list)) { (cause.destination) } },
+            html! { (at_least(cause.jobs.unsigned_abs(), is_partial)) },
+            relative(cause.next_attempt_at, pipeline.read_at),
+            html! { @if let Some(error) = &cause.error { code.clamp { (error) } } },
+        ];
+        (Some(format!("retrying-{}", cause.cause)), cells)
+    });
+    html! {
+        (keyed_table(["Destination", "Jobs", "Next attempt", "Error"], rows))
+        @if pipeline.retrying.len() > CAUSES_MAX {
+            p.quiet { "These are the " (CAUSES_MAX) " largest of " (pipeline.retrying.len()) " causes." }
         }
     }
 }

@@ -1,0 +1,73 @@
+//! Why jobs wait: the errors of those that are retrying, and the reasons for pauses.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, Utc};
+use sqlx::PgPool;
+
+use crate::Error;
+use crate::fault::FaultPoint;
+use crate::monitor::gauges::COUNT_MAX;
+
+/// Retrying jobs whose errors differ only in numbers and ids.
+#[derive(Debug)]
+pub struct Retrying {
+    pub cause: String,
+    pub destination: String,
+    pub jobs: i64,
+    pub next_attempt_at: DateTime<Utc>,
+    /// One of their errors.
+    pub error: Option<String>,
+}
+
+/// The causes with the most jobs first, among the oldest [`COUNT_MAX`] due jobs of each of `destinations`.
+pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying>, Error> {
+    if destinations.is_empty() {
+        return Ok(Vec::new());
+    }
+    let causes = sqlx::query_as!(
+        Retrying,
+        r#"
+        -- pipeline::retrying
+        select tailcar_outbox.tailcar_cause(place, null, error) as "cause!", place as "destination!", sum(jobs)::bigint as "jobs!",
+               min(due) as "next_attempt_at!", max(error) as error
+          from unnest($1::text[]) as place
+         -- Equal errors first, since finding a cause takes a regular expression.
+         cross join lateral (select left(last_error, 500) as error, count(*) as jobs, min(next_attempt_at) as due
+                               from (select status, last_error, next_attempt_at
+                                       from tailcar_outbox.job
+                                      where finished_at is null and destination = place and enqueued_at <= now()
+                                      order by enqueued_at
+                                      limit (select $2::bigint)) as oldest
+                              where status = 'RETRY'
+                              group by 1) as alike
+         group by 1, 2
+         order by 3 desc, 1
+        "#,
+        destinations as &[&str],
+        COUNT_MAX,
+    );
+    Ok(causes.fetch_all(db).fault_point("pipeline::retrying").await?)
+}
+
+/// What the operator who last paused each of `destinations` gave as the reason.
+pub async fn pause_reasons(db: &PgPool, destinations: &[&str]) -> Result<BTreeMap<String, String>, Error> {
+    if destinations.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let reasons = sqlx::query!(
+        r#"
+        -- pipeline::pause_reasons
+        select place as "destination!", why as "why!"
+          from unnest($1::text[]) as place
+         cross join lateral (select why
+                               from tailcar_outbox.operator_action
+                              where action = 'PAUSE' and selection ->> 'destination' = place
+                              order by action_id desc
+                              limit 1) as last
+        "#,
+        destinations as &[&str],
+    );
+    let reasons = reasons.fetch_all(db).fault_point("pipeline::pause_reasons").await?;
+    Ok(reasons.into_iter().map(|row| (row.destination, row.why)).collect())
+}

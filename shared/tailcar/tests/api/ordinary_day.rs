@@ -1,0 +1,161 @@
+//! What people ask when nothing is on fire: whether one mail went out, what is retrying, when a schedule runs next.
+
+use axum::body::Body;
+use axum::http::{Request, StatusCode, header};
+use serde_json::json;
+use sqlx::PgPool;
+use tailcar::job::JobStatus;
+use tailcar::monitor::throughput::record;
+use testkit::jobs::{put_in_state, queued_job};
+use testkit::outbox::fill;
+
+use super::{act, answer, dead, execute, get, read, rows_read};
+
+async fn found(db: &PgPool, query: &str) -> Vec<String> {
+    let list = read(db, &format!("/v1/pipeline/jobs?contains={query}")).await;
+    list["jobs"].as_array().unwrap().iter().map(|job| job["state"].as_str().unwrap().to_owned()).collect()
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: PgPool) {
+    dead(&db, "away").await;
+    execute(&db, "update job set dead_reason = 'CANCELLED', dismissed_at = now()").await;
+    queued_job(&db).await;
+    execute(&db, "update job set enqueued_at = now() + '1 day' where finished_at is null").await;
+    for status in JobStatus::ALL {
+        put_in_state(&db, &queued_job(&db).await, status).await;
+    }
+    let texts = r#"update job set job_key = '17:Ada@example.com', payload = '{"issue": "50%_off"}', last_error = 'got 503'"#;
+    execute(&db, texts).await;
+    queued_job(&db).await;
+
+    for part in ["ada@EXAMPLE", "50%25_o", "+got+503+"] {
+        assert_eq!(
+            found(&db, part).await,
+            ["dead", "retrying", "running", "queued", "scheduled", "succeeded", "cancelled"]
+        );
+    }
+    assert_eq!(found(&db, "17:").await.len(), 7, "each once, though its key also begins so");
+    assert_eq!(found(&db, "ada&state=succeeded").await, ["succeeded"]);
+    for query in ["a_a", "%25%25", "%27%5C", "ada&destination=price"] {
+        assert_eq!(found(&db, query).await, [""; 0], "{query}");
+    }
+    for query in ["contains=a&search=a", "contains=%00"] {
+        assert_eq!(get(&db, &format!("/v1/pipeline/jobs?{query}")).await.0, StatusCode::BAD_REQUEST);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_beyond(db: PgPool) {
+    fill(&db, "news", "history", 21_000, "{}").await.unwrap();
+    let history = "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now();
+                   select tailcar_enqueue_job('news', key => 'old:ada');
+                   update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = '2020-01-01' where job_key = 'old:ada'";
+    execute(&db, history).await;
+    execute(&db, "vacuum analyze job").await;
+
+    let rows = rows_read(&db, async |db| assert_eq!(found(db, "ada").await, [""; 0])).await;
+
+    assert!(rows < 20_500, "{rows}");
+    assert!(get(&db, "/pipeline/jobs?contains=ada").await.1.contains("only the 20,000 jobs that ended last"));
+    assert_eq!(found(&db, "old:a").await, ["succeeded"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn each_schedule_of_a_type_that_runs_has_its_next_tick(db: PgPool) {
+    let types = "insert into tailcar_job_type
+                 values ('<b>', 'mail', 42, '2 days', '2 s', '1350 s', '{\"CRON_TZ=Asia/Kolkata 0 3 * * *\"}', '', now() + '1 min'),
+                        ('gone', 'mail', 8, null, '2 s', '5 min', '{\"CRON_TZ=UTC 0 7 * * *\"}', '', now())";
+    execute(&db, types).await;
+
+    let (_, page) = get(&db, "/pipeline/types").await;
+
+    for words in ["&lt;b&gt;", ">42<", "22 min", "2 d", " 21:30:00 UTC", "not running", "<code>0 7 * * *"] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+    assert_eq!(page.matches("<small>next ").count(), 1);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
+    for error in ["<503> for user 17", "<503> for user 4", "no such mailbox"] {
+        let id = queued_job(&db).await;
+        execute(
+            &db,
+            &format!("update job set status = 'RETRY', last_error = '{error}' where job_id = '{id}'"),
+        )
+        .await;
+    }
+    execute(
+        &db,
+        "insert into lane (destination, pause_count, paused_until) values ('news', 1, now() + '1 hour')",
+    )
+    .await;
+    let problem = async || read(&db, "/v1/pipeline").await["problems"][0].clone();
+
+    let (_, page) = get(&db, "/pipeline").await;
+    assert_eq!(page.matches("id=\"retrying-").count(), 2);
+    assert!(!page.contains("<503>"));
+    assert!(problem().await["advice"].as_str().unwrap().ends_with("The most common error: <503> for user 4"));
+
+    for why in ["an earlier one", "the provider is down"] {
+        act(&db, &json!({ "action": "pause", "destination": "news", "why": why })).await;
+    }
+    assert!(
+        problem().await["advice"]
+            .as_str()
+            .unwrap()
+            .starts_with("Paused by user/ada for \"the provider is down\".")
+    );
+    assert_eq!(problem().await["link"], "/pipeline/jobs?state=retrying&destination=news");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn redrive_in_the_console_spreads_its_jobs_at_the_rate_if_there_is_one(db: PgPool) {
+    let post = async |form: String| {
+        let post = Request::post("/pipeline/actions")
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        answer(&db, post.body(Body::from(form)).unwrap()).await
+    };
+    let number =
+        async |query: &'static str| sqlx::query_scalar::<_, i64>(query).fetch_one(&db).await.unwrap();
+    for (rate, seconds) in [("0.5", 4), ("", 0)] {
+        execute(&db, "truncate job cascade").await;
+        for _ in 0..3 {
+            dead(&db, "away").await;
+        }
+        assert!(post("action=redrive&state=dead".to_owned()).await.1.contains("name=\"rate_per_second\""));
+        let confirm = format!(
+            "action=redrive&why=back&preview={}",
+            number("select max(action_id) from operator_action").await
+        );
+
+        assert_eq!(post(format!("{confirm}&rate_per_second=fast")).await.0, StatusCode::BAD_REQUEST);
+        assert_eq!(post(format!("{confirm}&rate_per_second={rate}")).await.0, StatusCode::OK);
+
+        let spread = "select extract(epoch from max(enqueued_at) - min(enqueued_at))::bigint from job where status = 'PENDING'";
+        assert_eq!(number(spread).await, seconds);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due_to_done(db: PgPool) {
+    for (minutes, seconds) in [(2, 1), (2, 2), (3, 12), (20, 600)] {
+        let id = queued_job(&db).await;
+        let done = format!(
+            "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '{minutes} min',
+                            enqueued_at = now() - interval '{minutes} min {seconds} s'
+              where job_id = '{id}'"
+        );
+        execute(&db, &done).await;
+    }
+    execute(&db, "insert into lane values ('news')").await;
+    record(&db).await.unwrap();
+
+    let (_, page) = get(&db, "/pipeline?minutes=15").await;
+
+    assert_eq!(page.matches(" succeeded, ").count(), 15 - page.matches("not recorded yet").count());
+    assert!(page.contains("Due to done: 5.0 s on average, 12 s at most"), "{page}");
+    assert!(get(&db, "/pipeline?hours=1").await.1.contains("10 min at most"));
+    assert_eq!(get(&db, "/pipeline?minutes=0").await.0, StatusCode::BAD_REQUEST);
+}
