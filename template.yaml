@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 96e6b8ff62daf7e6
+      SchemaHash: 84e9179d2884c38a
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
@@ -1253,7 +1253,7 @@ Resources:
           - { Effect: Allow, Action: lambda:InvokeFunctionUrl, Resource: !GetAtt OperatorFunction.Arn }
           - { Effect: Allow, Action: lambda:InvokeFunction, Resource: !GetAtt OperatorFunction.Arn, Condition: *by-url }
 
-  # ── Alarms: to one topic; docs/alarms.md explains each ─────────────────────────────────────────────────────
+  # ── Alarms: to one topic ───────────────────────────────────────────────────────────────────────────────────
 
   AlarmTopic:
     Type: AWS::SNS::Topic
@@ -1267,7 +1267,7 @@ Resources:
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -1284,21 +1284,21 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination explain are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination explain are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "explain" }]
 
   NewsDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination news are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination news are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "news" }]
 
   PriceDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination price are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination price are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "price" }]
 
   DeadLetterAlarm:
@@ -1306,7 +1306,7 @@ Resources:
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: "Messages stay in a dead-letter queue. What to do: docs/alarms.md, DeadLetter"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -1314,7 +1314,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. What to do: docs/alarms.md, Failing"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -1324,7 +1324,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -1333,7 +1333,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: "The relay keeps failing. What to do: docs/alarms.md, RelayErrors"
+      AlarmDescription: !Sub "The relay keeps failing. Jobs wait meanwhile. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, refuses the password or has no connections left. More in Tailcar's manual: Respond to alarms, RelayErrors"
       MetricName: RelayErrors
       Statistic: Sum
       EvaluationPeriods: 5
@@ -1344,7 +1344,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, LanesBackingOff"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -1356,7 +1356,7 @@ Resources:
       # A first deploy creates the alarms before the functions. Enough heartbeats end the warm-up early.
       WarmUpConfiguration: &warm-up { WarmUpPeriodDurationInMinutes: 30 }
       <<: &heartbeat
-        AlarmDescription: "The relay has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+        AlarmDescription: !Sub "The relay has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-relay, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
         Namespace: Tailcar
         MetricName: Heartbeat
         Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: relay }]
@@ -1374,7 +1374,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The reconciler has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The reconciler has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-reconciler, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: reconciler }]
       WarmUpConfiguration: *warm-up
 
@@ -1383,7 +1383,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The monitor has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The monitor has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-monitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: monitor }]
       WarmUpConfiguration: *warm-up
 
@@ -1392,7 +1392,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The sweeper has had no successful run for two hours. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The sweeper has had no successful run for two hours. Its log, /aws/lambda/${AWS::StackName}-sweeper, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: sweeper }]
       Period: 3600
       EvaluationPeriods: 2
@@ -1403,7 +1403,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The janitor has had no successful run for two hours. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The janitor has had no successful run for two hours. Its log, /aws/lambda/${AWS::StackName}-janitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: janitor }]
       Period: 3600
       EvaluationPeriods: 2
@@ -1670,4 +1670,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: bee13e82910e31b0
+# Digest: 74ee281c529ea6f4

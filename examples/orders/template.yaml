@@ -1020,7 +1020,7 @@ Resources:
           - { Effect: Allow, Action: lambda:InvokeFunctionUrl, Resource: !GetAtt OperatorFunction.Arn }
           - { Effect: Allow, Action: lambda:InvokeFunction, Resource: !GetAtt OperatorFunction.Arn, Condition: *by-url }
 
-  # ── Alarms: to one topic; docs/alarms.md explains each ─────────────────────────────────────────────────────
+  # ── Alarms: to one topic ───────────────────────────────────────────────────────────────────────────────────
 
   AlarmTopic:
     Type: AWS::SNS::Topic
@@ -1034,7 +1034,7 @@ Resources:
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -1051,14 +1051,14 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination receipts are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination receipts are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "receipts" }]
 
   WebhooksDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination webhooks are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination webhooks are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "webhooks" }]
 
   DeadLetterAlarm:
@@ -1066,7 +1066,7 @@ Resources:
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: "Messages stay in a dead-letter queue. What to do: docs/alarms.md, DeadLetter"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -1074,7 +1074,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. What to do: docs/alarms.md, Failing"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -1084,7 +1084,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -1093,7 +1093,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: "The relay keeps failing. What to do: docs/alarms.md, RelayErrors"
+      AlarmDescription: !Sub "The relay keeps failing. Jobs wait meanwhile. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, refuses the password or has no connections left. More in Tailcar's manual: Respond to alarms, RelayErrors"
       MetricName: RelayErrors
       Statistic: Sum
       EvaluationPeriods: 5
@@ -1104,7 +1104,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, LanesBackingOff"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -1116,7 +1116,7 @@ Resources:
       # A first deploy creates the alarms before the functions. Enough heartbeats end the warm-up early.
       WarmUpConfiguration: &warm-up { WarmUpPeriodDurationInMinutes: 30 }
       <<: &heartbeat
-        AlarmDescription: "The relay has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+        AlarmDescription: !Sub "The relay has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-relay, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
         Namespace: Tailcar
         MetricName: Heartbeat
         Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: relay }]
@@ -1134,7 +1134,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The reconciler has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The reconciler has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-reconciler, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: reconciler }]
       WarmUpConfiguration: *warm-up
 
@@ -1143,7 +1143,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The monitor has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The monitor has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-monitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: monitor }]
       WarmUpConfiguration: *warm-up
 
@@ -1152,7 +1152,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The janitor has had no successful run for two hours. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: !Sub "The janitor has had no successful run for two hours. Its log, /aws/lambda/${AWS::StackName}-janitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: janitor }]
       Period: 3600
       EvaluationPeriods: 2
@@ -1217,4 +1217,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 7f5d56a7e4de51c2
+# Digest: aa807302d18cad7c

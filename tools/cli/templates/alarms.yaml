@@ -1,5 +1,7 @@
-{% set remedy = "Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, DeadJobs" %}
-  {{ heading("Alarms: to one topic; docs/alarms.md explains each") }}
+{% macro more(section) %}More in Tailcar's manual: Respond to alarms, {{ section }}{% endmacro %}
+{% macro silent(name, time) %}!Sub "The {{ name }} has had no successful run for {{ time }}. Its log, /aws/lambda/${AWS::StackName}-{{ name }}, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. {{ more("Heartbeat") }}"{% endmacro %}
+{% set remedy = "Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. " ~ more("DeadJobs") %}
+  {{ heading("Alarms: to one topic") }}
 
   AlarmTopic:
     Type: AWS::SNS::Topic
@@ -40,7 +42,7 @@
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: "Messages stay in a dead-letter queue. What to do: docs/alarms.md, DeadLetter"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. {{ more("DeadLetter") }}"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -48,7 +50,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. What to do: docs/alarms.md, Failing"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. {{ more("Failing") }}"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -58,7 +60,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. {{ more("OldestJob") }}"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -67,7 +69,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: "The relay keeps failing. What to do: docs/alarms.md, RelayErrors"
+      AlarmDescription: !Sub "The relay keeps failing. Jobs wait meanwhile. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, refuses the password or has no connections left. {{ more("RelayErrors") }}"
       MetricName: RelayErrors
       Statistic: Sum
       EvaluationPeriods: 5
@@ -78,7 +80,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). What to do: docs/alarms.md, LanesBackingOff"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. {{ more("LanesBackingOff") }}"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -90,7 +92,7 @@
       # A first deploy creates the alarms before the functions. Enough heartbeats end the warm-up early.
       WarmUpConfiguration: &warm-up { WarmUpPeriodDurationInMinutes: 30 }
       <<: &heartbeat
-        AlarmDescription: "The relay has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+        AlarmDescription: {{ silent("relay", "five minutes") }}
         Namespace: Tailcar
         MetricName: Heartbeat
         Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: relay }]
@@ -108,7 +110,7 @@
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The reconciler has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: {{ silent("reconciler", "five minutes") }}
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: reconciler }]
       WarmUpConfiguration: *warm-up
 
@@ -117,7 +119,7 @@
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The monitor has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: {{ silent("monitor", "five minutes") }}
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: monitor }]
       WarmUpConfiguration: *warm-up
 
@@ -127,7 +129,7 @@
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The sweeper has had no successful run for two hours. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: {{ silent("sweeper", "two hours") }}
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: sweeper }]
       Period: 3600
       EvaluationPeriods: 2
@@ -139,7 +141,7 @@
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The janitor has had no successful run for two hours. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: {{ silent("janitor", "two hours") }}
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: janitor }]
       Period: 3600
       EvaluationPeriods: 2

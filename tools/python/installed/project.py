@@ -37,7 +37,8 @@ class Project:
 
     def move_to_fresh_clone(self) -> None:
         git = ["git", "-c", "user.name=Test", "-c", "user.email=test@example.com"]
-        (self.folder / ".gitignore").write_text("__pycache__\n")
+        with open(self.folder / ".gitignore", "a") as ignored:
+            ignored.write("__pycache__\n")
         for arguments in (["init"], ["add", "."], ["commit", "--message=Add jobs"], ["clone", ".", "../clone"]):
             self.run(*git, *arguments)
         self.folder = self.folder.with_name("clone")

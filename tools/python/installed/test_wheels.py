@@ -55,6 +55,7 @@ class Case(unittest.TestCase):
         del project.environment["DATABASE_URL"]
         project.run("tailcar", "init", "--check")
         project.run("sam", "build")
+        self.assertEqual(project.run("git", "status", "--porcelain"), "")
         login = postgres.secret(project.server, project.database) | {"host": "localhost", "sslmode": "verify-full"}
         secret = aws.keep_secret(self.now, "owner", login | {"sslrootcert": switch_on_tls(project.server, "localhost").read_text()})
         parameters = ["Profile=manual", f"DatabaseName={project.database}", f"DatabaseSecretArn={secret}", *parameters]
@@ -137,7 +138,7 @@ class More(Case):
 
     def test_optimised_wheels_that_pip_builds_from_a_git_url_do_the_same(self):
         folder, url = scratch(), f"git+{clone().as_uri()}"
-        packages = [f"tailcar @ {url}#subdirectory=python", f"tailcar-cli @ {url}#subdirectory=python/cli"]
+        packages = [f"{url}#subdirectory=python", f"{url}#subdirectory=python/cli"]
         wheels.build_with_pip(folder, packages)
         self.begin(folder)
         self.first_job()

@@ -1,7 +1,7 @@
-//! Checks the times and batch sizes that a user has set in a template.
+//! Checks the numbers that a user has set in a template.
 //!
 //! Lambda would refuse some mistakes halfway through a deploy. With others the deploy succeeds, and then no consumer
-//! starts, or messages are delivered again while their jobs still run. A size or window that is no number, such as a
+//! starts, or messages are delivered again while their jobs still run. A value that is no number, such as a
 //! `!Ref`, is left to CloudFormation.
 
 use std::ops::RangeInclusive;
@@ -15,6 +15,9 @@ const WINDOW: &str = "MaximumBatchingWindowInSeconds";
 const BATCH_WITHOUT_WINDOW_MAX: i64 = 10;
 /// On a quiet queue Lambda may hold a message this long, however short the window is.
 const QUIET_WAIT_SECONDS: i64 = 20;
+const MEMORY_MB: RangeInclusive<i64> = 128..=10_240;
+const LOG_RETENTION_DAYS: [i64; 22] =
+    [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
 
 /// Fails with the first mistake, after the name of its region.
 pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a String>) -> Result<(), String> {
@@ -26,12 +29,42 @@ pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a Strin
     let [template] = &documents[..] else { return Err("a template is one YAML document".to_owned()) };
     let times =
         Times::read(&template["Mappings"]["Times"]["standard"]).map_err(|error| format!("times: {error}"))?;
+    check_settings(template)?;
     for name in destinations {
         let consumer = &template["Resources"][&*format!("{}ConsumerFunction", logical(name))];
+        check_function(&consumer["Properties"]).map_err(|error| format!("properties of {name}: {error}"))?;
         check_batches(&consumer["Properties"]["Events"]["Queue"]["Properties"], &times)
             .map_err(|error| format!("batches of {name}: {error}"))?;
     }
     Ok(())
+}
+
+fn check_settings(template: &Yaml) -> Result<(), String> {
+    let settings = &template["Metadata"];
+    if whole(&settings["LogRetentionDays"]).is_some_and(|days| !LOG_RETENTION_DAYS.contains(&days)) {
+        return Err(format!("settings: LogRetentionDays must be one of {LOG_RETENTION_DAYS:?}"));
+    }
+    if settings["EndpointsReach"]
+        .as_str()
+        .is_some_and(|reach| !["this-account", "any-account"].contains(&reach))
+    {
+        return Err("settings: EndpointsReach must be this-account or any-account".to_owned());
+    }
+    check_function(&template["Globals"]["Function"])
+        .map_err(|error| format!("properties of all functions: {error}"))
+}
+
+fn check_function(properties: &Yaml) -> Result<(), String> {
+    number(properties, "MemorySize", MEMORY_MB)?;
+    number(&properties["EphemeralStorage"], "Size", 512..=10_240)?;
+    match properties["Architectures"]
+        .as_vec()
+        .map(|list| list.iter().map(Yaml::as_str).collect::<Vec<_>>())
+        .as_deref()
+    {
+        None | Some([None | Some("x86_64" | "arm64")]) => Ok(()),
+        Some(_) => Err("Architectures must be [x86_64] or [arm64]".to_owned()),
+    }
 }
 
 /// In seconds.
@@ -58,6 +91,7 @@ impl Times {
 }
 
 fn check_batches(source: &Yaml, times: &Times) -> Result<(), String> {
+    number(&source["ScalingConfig"], "MaximumConcurrency", 2..=1_000)?;
     let size = number(source, "BatchSize", 1..=10_000)?;
     let window = if source[WINDOW].is_badvalue() { Some(0) } else { number(source, WINDOW, 0..=300)? };
     if window == Some(0) && size.is_some_and(|size| size > BATCH_WITHOUT_WINDOW_MAX) {
@@ -76,11 +110,61 @@ fn check_batches(source: &Yaml, times: &Times) -> Result<(), String> {
 }
 
 /// `None` unless it is a whole number, with or without quotes.
+fn whole(value: &Yaml) -> Option<i64> {
+    value.as_i64().or_else(|| value.as_str()?.parse().ok())
+}
+
 fn number(mapping: &Yaml, name: &str, allowed: RangeInclusive<i64>) -> Result<Option<i64>, String> {
-    match mapping[name].as_i64().or_else(|| mapping[name].as_str()?.parse().ok()) {
+    match whole(&mapping[name]) {
         Some(number) if !allowed.contains(&number) => {
             Err(format!("{name} must be from {} to {}, not {number}", allowed.start(), allowed.end()))
         }
         number => Ok(number),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::template_file::TemplateFile;
+    use super::*;
+
+    #[test]
+    fn value_that_cloudformation_would_refuse_is_refused_with_its_section() {
+        let description = json!({ "kind": "pipeline", "name": "shop", "code_uri": ".", "destinations": { "mail": { "max_receives": 20 } } });
+        let template = TemplateFile::new(&serde_json::from_value(description).unwrap()).unwrap().to_string();
+        let checked = |from, to| {
+            assert!(template.contains(from), "{from}");
+            check(&template.replace(from, to), ["mail".to_owned()].iter())
+        };
+        let own = "# >>> properties of mail";
+        for (from, right, wrong, place) in [
+            ("&log-days 30", "&log-days 365", "&log-days 10", "settings: LogRetentionDays"),
+            ("reach this-account", "reach any-account", "reach all", "settings: EndpointsReach"),
+            (
+                "MemorySize: 512",
+                "MemorySize: !Ref Memory",
+                "MemorySize: 64",
+                "properties of all functions: MemorySize",
+            ),
+            ("[x86_64]", "[arm64]", "[aarch64]", "properties of all functions: Architectures"),
+            (own, "MemorySize: 10240", "MemorySize: '10241'", "properties of mail: MemorySize"),
+            (
+                own,
+                "EphemeralStorage: { Size: 512 }",
+                "EphemeralStorage: { Size: 1 }",
+                "properties of mail: Size",
+            ),
+            (
+                "Concurrency: !Ref MaximumConcurrency",
+                "Concurrency: 2",
+                "Concurrency: 1",
+                "batches of mail: MaximumConcurrency",
+            ),
+        ] {
+            assert_eq!(checked(from, right), Ok(()));
+            assert!(checked(from, wrong).unwrap_err().starts_with(place), "{wrong}");
+        }
     }
 }

@@ -83,6 +83,7 @@ impl Init {
             }
         }
         write(&self.template, &new.to_string())?;
+        ignore_builds(&self.template)?;
         output::line(format_args!("{shown} is up to date. Next: sam build && sam deploy --guided"))?;
         Ok(true)
     }
@@ -169,6 +170,22 @@ impl Init {
         output::line(format_args!("{} names the stack {stack}", path.display()))?;
         Ok(())
     }
+}
+
+/// SAM's build folder has a copy of each function. A `.gitignore` within it would be gone after `rm -r .aws-sam`.
+fn ignore_builds(template: &Path) -> Result<(), Error> {
+    let folder = std::path::absolute(template)?.with_file_name("");
+    let ignores = |folder: &Path| {
+        fs::read_to_string(folder.join(".gitignore")).is_ok_and(|text| text.contains(".aws-sam"))
+    };
+    if folder.ancestors().any(ignores) {
+        return Ok(());
+    }
+    let path = template.with_file_name(".gitignore");
+    let is_open_ended = fs::read(&path).is_ok_and(|bytes| bytes.last().is_some_and(|last| *last != b'\n'));
+    let mut file = fs::File::options().create(true).append(true).open(&path)?;
+    writeln!(file, "{}.aws-sam/", if is_open_ended { "\n" } else { "" })?;
+    Ok(output::line(format_args!("{} now ignores .aws-sam/", path.display()))?)
 }
 
 /// `folder` as `template` has to name it, with forward slashes.
