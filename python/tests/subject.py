@@ -113,6 +113,10 @@ class Outbox:
         self.db.execute("""update tailcar_outbox.lane set paused_until = paused_until - interval '1 day'
                             where destination in (select destination from tailcar_outbox.lane for no key update skip locked)""")
 
+    def disconnect_others(self):
+        others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
+        self.db.execute(f"select pg_terminate_backend(pid, 5000) {others}")
+
     def consumer(self, pipeline):
         return self._consumers.setdefault(pipeline, Consumer(pipeline, Login({"DATABASE_URL": self.url}).parameters))
 

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 import django.db
 import psycopg
@@ -154,6 +155,22 @@ def test_database_without_an_outbox_says_what_to_do(empty_url, transaction):
         call(WORK.enqueue, Work())
 
 
+def test_equal_payloads_are_one_job_whatever_the_order_of_their_sets_also_in_the_hour_that_repeats(outbox):
+    @dataclass
+    class Tagged:
+        tags: list[set[int]]
+        at: datetime
+
+    job_type, repeated_hour = tailcar.JobType("tagged", Tagged), datetime(2026, 10, 25, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"))
+    # These two collide in a small set, so it keeps the order in which they were added.
+    one, other = (set(order) for order in ([0, 8], [8, 0]))
+    assert list(one) != list(other)
+
+    outcomes = [job_type.enqueue(outbox.db, Tagged([tags], repeated_hour), key="a").is_new for tags in (one, other)]
+
+    assert outcomes == [True, False]
+
+
 def test_connection_that_would_silently_write_nothing_is_refused(outbox):
     engine = create_async_engine(url_for("asyncpg", outbox.url))
     for db in (AsyncSession(engine), engine, engine.sync_engine, outbox.db.cursor(), outbox.url, None):
@@ -181,6 +198,11 @@ class Line:
 
 
 @dataclass
+class Parcel(Line):
+    note: str
+
+
+@dataclass
 class Order:
     id: UUID
     placed: datetime
@@ -201,7 +223,7 @@ class Profile(pydantic.BaseModel):
         Order(
             uuid4(), TOMORROW, [Line(Decimal("1.10"), weight) for weight in (0.1 + 0.2, 1e22, 5e-324, 1.0)], 2**63 + 1, "\\u0000 😀"
         ),
-        Profile(userId=17, extra={"a": [None, True]}),
+        Profile(userId=17, extra={"a": [None, True, 1e23, 1.5e300]}),
     ],
 )
 def test_handler_gets_the_values_that_were_enqueued(outbox, payload):
@@ -216,7 +238,9 @@ def test_handler_gets_the_values_that_were_enqueued(outbox, payload):
 @pytest.mark.parametrize(
     ("payload", "cause"),
     [
-        (Line(Decimal(1), float("nan")), "weight"),
+        (Line(Decimal(1), float("nan")), "JSON cannot hold"),
+        (Order(uuid4(), TOMORROW, [Parcel(Decimal(1), 1.0, "fragile")], 1), "another value for lines"),
+        (Profile(userId=1, extra=[1e300] * 300), "64 KiB"),
         (Line(Decimal(1), "heavy"), "weight"),
         (Work("a\0"), "NUL"),
         (Work("\ud800"), "JSON cannot hold"),
@@ -243,6 +267,7 @@ def test_payload_that_would_not_arrive_is_refused_and_the_transaction_goes_on(ou
         (lambda db: WORK.enqueue(db, Work(), key=17), "key must be text"),
         (lambda db: WORK.enqueue(db, Work(), run_at=datetime(2030, 1, 1)), "time zone"),
         (lambda db: tailcar.publish(db, "audit", {"a": 1}), "must be text"),
+        (lambda _: tailcar.JobType("shop.mail", Work), "a destination of letters"),
         (lambda _: tailcar.JobType("work", dict), "dataclass"),
         (lambda _: tailcar.JobType("work", Work, retry_for=3600), "timedelta"),
         (lambda _: tailcar.JobType("work", Work, max_attempts=0), "from 1"),

@@ -1,6 +1,7 @@
 """What becomes of a job, its rows and its neighbours, whatever its handler does."""
 
 import asyncio
+import os
 import sys
 import time
 from contextlib import suppress
@@ -9,7 +10,7 @@ from datetime import timedelta
 import django.db
 import pytest
 import tailcar
-from subject import DRIVERS, WORK, Work
+from subject import DRIVERS, WORK, DjangoEffect, Work
 
 HOUR = timedelta(hours=1)
 
@@ -80,7 +81,50 @@ def test_exception_decides_about_its_job_and_undoes_its_rows(outbox, driver, mis
 def test_handler_that_ends_the_transaction_is_not_run_again(outbox, driver, statement, afterwards):
     job = between_neighbours(outbox, handling(driver, lambda db: [driver.execute(db, sql) for sql in (statement, afterwards)]))
 
-    assert (job.dead_reason, job.effects) == ("TRANSACTION_ENDED", int(statement == "commit"))
+    assert (job.dead_reason, job.effects) == ("TRANSACTION_ENDED", 0)
+
+
+def test_no_row_commits_without_its_job_even_if_the_connection_is_gone_afterwards(outbox, driver):
+    def commit_and_vanish(db):
+        for sql in ("commit", "select pg_terminate_backend(pg_backend_pid())"):
+            with suppress(Exception):
+                driver.execute(db, sql)
+
+    assert between_neighbours(outbox, handling(driver, commit_and_vanish)).effects == 0
+
+
+def test_with_statement_on_a_psycopg_connection_commits_nothing(outbox):
+    def enter(db):
+        with db:
+            pass
+
+    job = between_neighbours(outbox, handling(DRIVERS["psycopg"], enter))
+
+    assert (job.dead_reason, job.effects) == ("TRANSACTION_ENDED", 0)
+
+
+def test_process_that_a_handler_forks_ends_with_the_handler(outbox, driver):
+    def fork(_):
+        if not (child := os.fork()):
+            sys.exit(7)
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+
+    job = between_neighbours(outbox, handling(driver, fork))
+
+    assert (job.status, job.effects) == ("SUCCEEDED", 1)
+
+
+def test_async_django_handler_gets_a_new_connection_after_a_failover(outbox):
+    pipeline = DRIVERS["django"].pipeline()
+
+    @pipeline.external(WORK)
+    async def write(job):
+        await DjangoEffect.objects.acreate(job_id=job.id)
+
+    for _ in range(2):
+        outbox.deliver(pipeline, job_id := outbox.add())
+        assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("SUCCEEDED", 1)
+        outbox.disconnect_others()
 
 
 def test_commit_of_a_session_waits_for_the_job(outbox):
@@ -117,7 +161,13 @@ def test_obstacle_costs_no_attempt(outbox, driver, sql):
 
 
 @pytest.mark.parametrize(
-    "sql", ["set local role pg_monitor", "set local search_path = ''", "select tailcar_outbox.tailcar_cancel_job('work', 'odd')"]
+    "sql",
+    [
+        "set local role pg_monitor",
+        "set role pg_monitor",
+        "set search_path = ''",
+        "select tailcar_outbox.tailcar_cancel_job('work', 'odd')",
+    ],
 )
 def test_handler_s_role_path_or_cancellation_does_not_keep_its_job_from_finishing(outbox, driver, sql):
     job = between_neighbours(outbox, handling(driver, lambda db: driver.execute(db, sql)))
@@ -169,8 +219,7 @@ def test_call_that_was_made_is_not_repeated_because_the_connection_was_lost(outb
     @pipeline.external(WORK)
     def call(job):
         calls.append(job)
-        others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
-        outbox.db.execute(f"select pg_terminate_backend(pid, 5000) {others}")
+        outbox.disconnect_others()
 
     job_id = outbox.add("key")
 

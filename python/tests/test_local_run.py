@@ -116,7 +116,7 @@ def test_pipeline_that_only_publishes_needs_no_handler(outbox, start, tmp_path):
         ("missing", {}, "No module named 'missing'"),
         ("app:work", {}, "no tailcar.Pipeline called work"),
         ("app.py", {}, "as an import would"),
-        ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 15: the schedule "0 25 * * *" is wrong'),
+        ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 14: the schedule "0 25 * * *" is wrong'),
         ("app", {"DATABASE_URL": ""}, "DATABASE_URL is not set"),
     ],
 )
@@ -143,8 +143,7 @@ def test_chaos_leaves_each_effect_once(outbox, start):
                 run.kill()
                 run = start(DRIVER=drivers.pop())
             elif fault == "disconnect":
-                others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
-                outbox.db.execute(f"select pg_terminate_backend(pid) {others}")
+                outbox.disconnect_others()
             elif fault == "kill":
                 draw.choice(run.children()).kill()
             else:

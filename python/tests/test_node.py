@@ -46,7 +46,8 @@ def test_each_job_of_a_batch_ends_as_its_handler_says(folder, outbox):
     expected = {
         "throw": ("RETRY", None, 0),
         "refuse": ("DEAD", "REFUSED", 0),
-        "sql commit": ("DEAD", "TRANSACTION_ENDED", 1),
+        "sql commit": ("RETRY", None, 0),
+        "sql rollback": ("DEAD", "TRANSACTION_ENDED", 0),
         "sql select pg_terminate_backend(pg_backend_pid())": ("RETRY", None, 0),
         "fine": ("SUCCEEDED", None, 1),
     }

@@ -1,5 +1,7 @@
 """The fixture that users test their handlers with."""
 
+from datetime import datetime, timezone
+
 import psycopg
 import pytest
 import tailcar
@@ -45,3 +47,28 @@ def test_outcome_has_what_the_handler_raised(tailcar_jobs, outbox, way):
     outcome = getattr(tailcar_jobs(pipeline, outbox.url), way)(WORK, Work())
 
     assert (outcome.state, outcome.error) == ("dead", error)
+
+
+def test_queued_jobs_run_with_their_follow_ups_once_each_and_can_be_cleared(tailcar_jobs, outbox):
+    pipeline = tailcar.Pipeline()
+
+    @pipeline.transaction(WORK)
+    def handle(job, db):
+        if job.payload.name != "first":
+            raise ValueError(job.payload.name)
+        WORK.enqueue(db, Work("follow-up"))
+
+    WORK.enqueue(outbox.db, Work("first"), key="first")
+    WORK.enqueue(outbox.db, Work("later"), run_at=datetime(2100, 1, 1, tzinfo=timezone.utc))
+    jobs = tailcar_jobs(pipeline, outbox.url)
+
+    assert [(each.state, str(each.error)) for each in jobs.run_queued()] == [("succeeded", "None"), ("retrying", "follow-up")]
+    jobs.clear()
+    assert WORK.state(outbox.db, "first") is None
+
+
+def test_outbox_in_production_is_refused(tailcar_jobs, outbox):
+    outbox.db.execute("insert into tailcar_outbox.tailcar_runner (is_local) values (false)")
+
+    with pytest.raises(tailcar.Error, match="belongs to a deployed stack"):
+        tailcar_jobs(tailcar.Pipeline(), outbox.url)

@@ -39,7 +39,7 @@ def types() -> None:
         own = ["src/tailcar", "cli/backend.py", "bench.py"]
         for folder, files in (
             (environment.LIBRARY, own),
-            (environment.LIBRARY / "example", [".", "--exclude=test_"]),
+            (environment.LIBRARY / "example", [".", "--exclude=test"]),
             (written, ["."]),
         ):
             run_logged([*mypy, *files], HOME / "logs/mypy.log", cwd=folder, env=variables)

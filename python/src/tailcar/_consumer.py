@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import logging
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -26,10 +27,18 @@ FAIL = "select action, state from tailcar_outbox.tailcar_fail(%s, %s::uuid, %s, 
 FINISH_ALONE = "select tailcar_outbox.tailcar_finish(%s, set_config('tailcar.claim', %s, true)::uuid)"
 # Each script is one round trip, and so can have no parameters.
 # A handler may wait for another service within its transaction. If it is frozen, its locks last no longer than its claim.
+# A commit has to read the cursor, which fails: while that is open, no handler can commit its rows without the completion.
 OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {lease_ms};
+          select set_config('tailcar.role', current_setting('role'), true),
+                 set_config('tailcar.path', current_setting('search_path'), true);
+          declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
           savepoint tailcar_handler"""
-# Deferred triggers run first, while a role that the handler has assumed still holds.
-FINISH = "set constraints all immediate; set local role to default; select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"
+# Deferred triggers run first, while the handler's role and search path hold. Those are restored even if it left out LOCAL.
+FINISH = """set constraints all immediate;
+            close tailcar_guard;
+            select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
+                   pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
+            select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
 PROBE = "rollback to savepoint tailcar_handler"
 NO_TRANSACTION, NO_SAVEPOINT, CLAIM_LOST = "25P01", "3B001", "TC001"
 
@@ -62,7 +71,7 @@ class Delivered:
 class Consumer:
     def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
         self.database = Database(pipeline._driver, parameters)
-        self._handlers = pipeline._handlers
+        self._driver, self._handlers = pipeline._driver, pipeline._handlers
 
     def deliver(self, destination: str, message: str, deadline: Deadline, *, may_start: bool = True) -> Delivered:
         """Raises if the database could not be asked or told. The message must stay then."""
@@ -83,11 +92,12 @@ class Consumer:
         payload = handler.job_type._codec.decode(claim.payload)
         enqueued_at = datetime.fromtimestamp(claim.enqueued_at, timezone.utc)
         job = Job(claim.job_id, payload, claim.key, claim.attempt, claim.max_attempts, claim.deferrals, enqueued_at)
+        self._driver._before_handler()
         if handler.has_transaction:
             self._run_in_transaction(handler, job, claim, deadline)
             return
         with deadline.enforced():
-            self.wait_for(handler.function(job))
+            self.wait_for(_call(handler.function, job))
         # Work that is done is not done again because the database is away for a moment.
         self.database.call(FINISH_ALONE, [claim.job_id, claim.token], patience=deadline.remaining())
 
@@ -99,14 +109,14 @@ class Consumer:
             connection.execute(OPEN.format(token=token, lease_ms=max(int(deadline.lease().total_seconds() * 1000), 1000)))
             try:
                 with deadline.enforced(), connection.lend() as db:
-                    if inspect.isawaitable(handler.function(job, db)):
+                    if inspect.isawaitable(_call(handler.function, job, db)):
                         raise TypeError("a handler with a transaction cannot be async")
                 connection.execute(FINISH.format(job_id=job_id, token=token))
             except BaseException as error:
                 if _has_ended(connection):
                     advice = "fix the handler, check which rows exist, then redrive or dismiss the job"
                     raise Permanent(
-                        "TRANSACTION_ENDED", f"its handler committed or rolled back the transaction: {advice}"
+                        "TRANSACTION_ENDED", f"its handler ended the transaction, by a commit or a rollback: {advice}"
                     ) from error
                 raise
 
@@ -144,7 +154,12 @@ class Consumer:
         """Runs what an async handler has returned."""
         if not inspect.isawaitable(returned):
             return
-        task = asyncio.ensure_future(returned, loop=self._loop)
+
+        async def run() -> None:
+            await self._driver._before_async_handler()
+            await returned
+
+        task = self._loop.create_task(run())
         try:
             self._loop.run_until_complete(task)
         finally:
@@ -155,6 +170,20 @@ class Consumer:
         self.database.close()
         if "_loop" in vars(self):
             self._loop.close()
+
+
+def _call(function: Callable[..., object], *arguments: object) -> object:
+    """A process that the handler has forked ends here. It shares the connection, and must not go on as a second consumer."""
+    process, status = os.getpid(), 0
+    try:
+        return function(*arguments)
+    except BaseException as error:
+        code = error.code if isinstance(error, SystemExit) else 1
+        status = code if isinstance(code, int) else int(code is not None)
+        raise
+    finally:
+        if os.getpid() != process:
+            os._exit(status)
 
 
 def _has_ended(connection: Connection[Any]) -> bool:

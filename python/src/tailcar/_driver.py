@@ -68,6 +68,14 @@ class Driver(ABC, Generic[Db]):
     def _connect(self, parameters: Mapping[str, str]) -> Connection[Db]:
         """`parameters` are libpq's. There are none for the database of `_test_parameters`, if the driver knows that."""
 
+    def _before_handler(self) -> None:
+        """Where an ORM can drop those of its other connections that are broken."""
+        return
+
+    async def _before_async_handler(self) -> None:
+        """The same for those that it uses from async code."""
+        return
+
     def _test_parameters(self) -> Mapping[str, str]:
         raise Error("give the fixture the URL of a test database")
 

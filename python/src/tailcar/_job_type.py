@@ -1,6 +1,7 @@
 """A kind of work, and what a service does with its jobs."""
 
 import math
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -59,8 +60,10 @@ class JobType(Generic[P]):
         max_attempts: int | None = None,
         max_age: timedelta | None = None,
     ) -> None:
-        if not name or destination == "":
-            raise ValueError("a job type and its destination need a name")
+        if not name:
+            raise ValueError("a job type needs a name")
+        if not re.fullmatch(r"[A-Za-z0-9_-]+", name if destination is None else destination):
+            raise ValueError(f"give the job type {name} a destination of letters, digits, - and _, which can name an SQS queue")
         if max_attempts is not None and not 1 <= max_attempts <= NUMBER_MAX:
             raise ValueError(f"max_attempts must be from 1 to {NUMBER_MAX}")
         attempts, self._longest_wait = _outlasting(_seconds("retry_for", retry_for))

@@ -1,9 +1,12 @@
 """A payload on its way through `jsonb`: it reads back equal, or is refused before any statement."""
 
 import dataclasses
-import re
-from functools import cached_property
-from typing import Generic, TypeVar
+import json
+import math
+from datetime import datetime, timezone
+from decimal import Decimal
+from functools import cached_property, partial
+from typing import Any, Generic, TypeVar
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -12,8 +15,6 @@ from ._errors import PayloadError
 P = TypeVar("P")
 
 BYTES_MAX = 64 * 1024
-# Not after a backslash that is itself escaped.
-NUL = re.compile(rb"(?<!\\)(\\\\)*\\u0000")
 
 
 class Codec(Generic[P]):
@@ -29,25 +30,24 @@ class Codec(Generic[P]):
         return TypeAdapter(self._class)
 
     def encode(self, payload: P) -> str:
-        if not isinstance(payload, self._class):
+        if type(payload) is not self._class:
             raise PayloadError(f"the payload is a {type(payload).__name__}, not a {self._class.__name__}")
         try:
-            text = self._adapter.dump_json(payload, by_alias=True, round_trip=True, warnings="error")
+            dump = partial(self._adapter.dump_python, payload, by_alias=True, round_trip=True, warnings="error")
+            text = _json(dump(mode="json"), dump())
+            size = len(text.encode())
         except ValueError as error:
             raise PayloadError(f"JSON cannot hold the payload: {error}") from None
-        if not text.startswith(b"{"):
+        if not text.startswith("{"):
             raise PayloadError("the payload is not an object in JSON")
-        if len(text) > BYTES_MAX:
+        if size > BYTES_MAX:
             raise PayloadError("the payload is longer than 64 KiB; store the data and refer to them")
-        if NUL.search(text):
-            raise PayloadError("the payload has a text with a NUL, which PostgreSQL cannot store")
-        sent, arrived = (self._adapter.dump_python(each) for each in (payload, self.decode(text)))
-        if sent != arrived:
-            fields = ", ".join(name for name in sent if sent[name] != arrived.get(name))
-            raise PayloadError(f"the handler would get another value for {fields}")
-        return text.decode()
+        sent, arrived = _fields(payload), _fields(self.decode(text))
+        if changed := [name for name in sent if _comparable(sent[name]) != _comparable(arrived.get(name))]:
+            raise PayloadError(f"the handler would get another value for {', '.join(changed)}")
+        return text
 
-    def decode(self, text: str | bytes) -> P:
+    def decode(self, text: str) -> P:
         try:
             # A model says itself how strict it is.
             return self._adapter.validate_json(text, strict=None if self._is_model else True)
@@ -55,3 +55,42 @@ class Codec(Generic[P]):
             # Without the values, since the text is logged.
             faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
             raise PayloadError(f"the payload does not fit {self._class.__name__}: {faults}") from None
+
+
+def _json(value: Any, original: Any) -> str:
+    """The same text in every process, which `jsonb` gives back unchanged. `original` tells which lists were sets."""
+    if isinstance(value, dict):
+        originals = original.values() if isinstance(original, dict) and len(original) == len(value) else value.values()
+        fields = (f"{_json(name, None)}:{_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True))
+        return "{" + ",".join(fields) + "}"
+    if isinstance(value, list):
+        originals = original if isinstance(original, list | tuple) and len(original) == len(value) else value
+        items = list(map(_json, value, originals))
+        return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
+    if isinstance(value, float) and math.isfinite(value):
+        # `jsonb` writes 1e16 without an exponent, and it would come back as an integer.
+        digits = format(Decimal(repr(value)), "f")
+        return digits if "." in digits else f"{digits}.0"
+    if isinstance(value, str) and "\0" in value:
+        raise ValueError("PostgreSQL cannot store a text with a NUL")
+    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+
+
+def _fields(value: Any) -> dict[str, object]:
+    if isinstance(value, BaseModel):
+        return dict(value)
+    return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+
+
+def _comparable(value: object) -> object:
+    """Whatever `==` its classes have: a dataclass may have none."""
+    if isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type)):
+        return type(value), _comparable(_fields(value))
+    if isinstance(value, dict):
+        return {name: _comparable(each) for name, each in value.items()}
+    if isinstance(value, list | tuple):
+        return list(map(_comparable, value))
+    if isinstance(value, datetime) and value.utcoffset() is not None:
+        # A time in the hour that repeats in autumn equals none in another zone.
+        return value.astimezone(timezone.utc)
+    return value

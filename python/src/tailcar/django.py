@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
-from django.db import DEFAULT_DB_ALIAS, connections, transaction
+from asgiref.sync import sync_to_async
+from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ._driver import Connection, Driver
@@ -37,6 +38,16 @@ class Django(Driver[BaseDatabaseWrapper]):
             self._log_in(database.settings_dict, parameters)
         database.ensure_connection()
         return _Connection(database)
+
+    def _before_handler(self) -> None:
+        # As before a request.
+        for database in connections.all(initialized_only=True):
+            if database.alias != self._using:
+                database.close_if_unusable_or_obsolete()
+
+    async def _before_async_handler(self) -> None:
+        # The ORM's async methods run in a thread that has connections of its own.
+        await sync_to_async(close_old_connections)()
 
     def _test_parameters(self) -> Mapping[str, str]:
         database = connections[self._using]

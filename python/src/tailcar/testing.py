@@ -26,13 +26,22 @@ from ._job_type import JobState, JobType
 from ._login import of_url
 from ._pipeline import Pipeline
 
-__all__ = ["Jobs", "JobsFactory", "Outcome"]
+__all__ = ["Jobs", "JobsFactory", "Outcome", "install"]
 
 P = TypeVar("P")
 
 # As in a stack.
 TIMEOUT_SECONDS = 45
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
+IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner where not is_local)"
+QUEUED = """select job_id, body, job.destination
+              from tailcar_outbox.job
+              join tailcar_outbox.outbox_event using (job_id, redrive_generation)
+             where job.status = 'PENDING' and job.next_attempt_at <= now()
+               and job_type = any(%s::text[]) and job_id <> all(%s::text[])
+             order by sequence
+             limit 1"""
+CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event; delete from tailcar_outbox.lane"
 HAS_PROTOCOL = "select exists (select from pg_proc where proname = 'tailcar_claim')"
 
 
@@ -46,30 +55,42 @@ class Outcome:
 
 
 class Jobs:
-    """Each method enqueues one job and delivers it. Jobs that its handler enqueues stay queued."""
+    """Runs a pipeline's jobs in a test. Those that a handler enqueues stay queued until `run_queued`."""
 
     def __init__(self, pipeline: Pipeline[Any], parameters: Mapping[str, str]) -> None:
         self._pipeline = pipeline
         self._consumer = Consumer(pipeline, lambda: parameters)
 
     def run(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Delivers it once."""
+        """Enqueues a job, and delivers it."""
         return self._deliver(job_type, self._enqueue(job_type, payload))
 
     def deliver_twice(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Delivers its message twice, as SQS may."""
+        """Like `run`, but delivers its message twice, as SQS may."""
         job_id = self._enqueue(job_type, payload)
         first = self._deliver(job_type, job_id)
         return dataclasses.replace(self._deliver(job_type, job_id), error=first.error)
 
     def crash_and_retry(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Crashes just after its handler has returned, and then delivers it again. So the handler runs twice."""
+        """Like `run`, but crashes just after the handler has returned, and delivers it again. So the handler runs twice."""
         job_id, handler = self._enqueue(job_type, payload), self._pipeline._handlers[job_type.name]
         crashing = dataclasses.replace(handler, function=_crashing(handler.function, self._consumer))
         with pytest.MonkeyPatch.context() as patch, suppress(_Crash):
             patch.setitem(self._pipeline._handlers, job_type.name, crashing)
             return self._deliver(job_type, job_id, _Expiring(TIMEOUT_SECONDS, 0))
         return self._deliver(job_type, job_id)
+
+    def run_queued(self) -> list[Outcome]:
+        """Delivers each job that is due and has never run, oldest first, and then those that they enqueue."""
+        outcomes: dict[str, Outcome] = {}
+        while row := self._consumer.database.call(QUEUED, [list(self._pipeline._handlers), list(outcomes)], patience=0):
+            job_id, message, destination = row
+            outcomes[job_id] = self._deliver_message(destination, job_id, message)
+        return list(outcomes.values())
+
+    def clear(self) -> None:
+        """Deletes all jobs, events and pauses. A tool that empties your tables between tests leaves these."""
+        self._consumer.database.connection().execute(CLEAR)
 
     def _enqueue(self, job_type: JobType[P], payload: P) -> str:
         if job_type.name not in self._pipeline._handlers:
@@ -80,7 +101,10 @@ class Jobs:
     def _deliver(self, job_type: JobType[P], job_id: str, deadline: Deadline | None = None) -> Outcome:
         ids = {"event_id": f"{job_type.name}:{job_id}:0", "event_type": job_type.name, "job_id": job_id}
         message = json.dumps({"version": 1, **ids, "redrive_generation": 0})
-        delivered = self._consumer.deliver(job_type.destination, message, deadline or Deadline(TIMEOUT_SECONDS, 0))
+        return self._deliver_message(job_type.destination, job_id, message, deadline)
+
+    def _deliver_message(self, destination: str, job_id: str, message: str, deadline: Deadline | None = None) -> Outcome:
+        delivered = self._consumer.deliver(destination, message, deadline or Deadline(TIMEOUT_SECONDS, 0))
         [state] = self._consumer.database.call(STATE, [job_id], patience=0)
         return Outcome(state, delivered.error)
 
@@ -103,14 +127,26 @@ def tailcar_jobs() -> Iterator[JobsFactory]:
     with ExitStack() as cleanup:
 
         def make(pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs:
-            parameters = of_url(database_url) if database_url else pipeline._driver._test_parameters()
-            _install(parameters)
+            install(pipeline, database_url)
             # Django's test runner has to find its settings as it left them.
-            jobs = Jobs(pipeline, parameters if database_url else {})
+            jobs = Jobs(pipeline, of_url(database_url) if database_url else {})
             cleanup.callback(jobs._close)
             return jobs
 
         yield make
+
+
+def install(pipeline: Pipeline[Any], database_url: str | None = None) -> None:
+    """Installs the outbox in a test database that lacks it, for tests that only enqueue. The arguments are the fixture's."""
+    parameters = of_url(database_url) if database_url else pipeline._driver._test_parameters()
+    with closing(Psycopg()._connect(parameters)) as connection:
+        if not connection.execute(HAS_PROTOCOL)[0]:
+            command = shutil.which("tailcar", path=sysconfig.get_path("scripts")) or shutil.which("tailcar")
+            if command is None:
+                raise Error("the test database has no outbox: install tailcar-cli, or migrate it first")
+            connection.execute(subprocess.check_output([command, "migrate", "--print"], text=True))
+        if connection.execute(IS_IN_PRODUCTION)[0]:
+            raise Error("this outbox belongs to a deployed stack or to workers: give the tests a database of their own")
 
 
 class _Crash(BaseException):
@@ -130,13 +166,3 @@ def _crashing(function: Callable[..., object], consumer: Consumer) -> Callable[.
         raise _Crash
 
     return crash
-
-
-def _install(parameters: Mapping[str, str]) -> None:
-    with closing(Psycopg()._connect(parameters)) as connection:
-        if connection.execute(HAS_PROTOCOL)[0]:
-            return
-        command = shutil.which("tailcar", path=sysconfig.get_path("scripts")) or shutil.which("tailcar")
-        if command is None:
-            raise Error("the test database has no outbox: install tailcar-cli, or migrate it first")
-        connection.execute(subprocess.check_output([command, "migrate", "--print"], text=True))

@@ -54,6 +54,7 @@ class Case(unittest.TestCase):
         project.move_to_fresh_clone()
         del project.environment["DATABASE_URL"]
         project.run("tailcar", "init", "--check")
+        project.run("tailcar", "init", f"--stack={STACK}")
         project.run("sam", "build")
         self.assertEqual(project.run("git", "status", "--porcelain"), "")
         login = postgres.secret(project.server, project.database) | {"host": "localhost", "sslmode": "verify-full"}

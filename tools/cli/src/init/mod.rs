@@ -145,7 +145,11 @@ impl Init {
     ) -> Result<(), Error> {
         let path = self.template.with_file_name("samconfig.toml");
         if path.exists() {
-            if stack.is_some() || !(self.template.exists() || self.force) {
+            let names = |stack: &String| {
+                fs::read_to_string(&path)
+                    .is_ok_and(|text| text.contains(&format!("stack_name = \"{stack}\"")))
+            };
+            if stack.is_some_and(|stack| !names(&stack)) || !(self.template.exists() || self.force) {
                 return Err(format!(
                     "{} already names a stack, which a deploy would replace; nothing was written. \
                      Remove it, or choose another folder with --template jobs/template.yaml",

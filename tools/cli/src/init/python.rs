@@ -56,9 +56,10 @@ impl Python {
     /// Without its packages `sam build` succeeds, and then no consumer starts.
     pub fn check_requirements() {
         let listed = fs::read_to_string("requirements.txt").unwrap_or_default();
-        if !listed.contains("tailcar") {
+        if !listed.lines().any(|line| line.contains("tailcar") && !line.contains("git+")) {
             eprintln!(
-                "warning: `sam build` installs what requirements.txt lists: name tailcar and your handlers' packages there"
+                "warning: `sam build` installs what requirements.txt lists: name your handlers' packages there, \
+                 and the path of tailcar's wheel. SAM cannot install that from a git URL"
             );
         }
     }
