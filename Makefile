@@ -185,7 +185,7 @@ wheels: ## Build the two wheels for Python into target/wheels
 	python3 -m tools.python wheels
 
 .PHONY: test-python-adoption
-test-python-adoption: ## Deploy the Django example and a stack that only publishes; build optimised wheels from the last commit's git URL (ONLY="words")
+test-python-adoption: ## Deploy the Django example and a stack that only publishes; check the recipes for Terraform and CDK; build optimised wheels from the last commit's git URL (ONLY="words")
 	python3 -m tools.python.installed $(or $(ONLY),More)
 
 .PHONY: test-extending
