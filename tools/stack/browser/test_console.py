@@ -135,7 +135,7 @@ class Actions(ConsoleTest):
         site.invoke("reconciler")
         self.click("link", "Pipeline")
         self.expect_heading("Healthy")
-        expect(news.locator("figcaption")).to_contain_text("5 succeeded")  # with the four that were enqueued beside it
+        expect(news.locator("figcaption").first).to_contain_text("5 succeeded")  # with the four that were enqueued beside it
         self.click("link", "Audit log")
         expect(page.locator("td[data-heading=Action]")).to_have_text(["Redrive", "Redrive preview", "Resume news", "Pause news"])
         self.check("audit")

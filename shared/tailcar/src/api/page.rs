@@ -72,7 +72,7 @@ pub fn page(title: &str, body: &Markup) -> Markup {
                 // The list has a search of its own.
                 @if path.starts_with("/pipeline") && path != "/pipeline/jobs" {
                     form role="search" action=(address("/pipeline/jobs")) {
-                        input type="search" name="contains" aria-label="Find a job" placeholder="Find a job by key, id or text";
+                        input type="search" name="contains" aria-label="Find a job" placeholder="Find a job";
                     }
                 }
             }

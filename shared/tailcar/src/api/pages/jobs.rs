@@ -56,7 +56,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
     html! {
         form #filter .row action=(address("/pipeline/jobs")) {
             @if let Some(state) = filter.state { input type="hidden" name="state" value=(state.as_str()); }
-            input type="search" name="contains" value=[filter.text()] aria-label="Key, id or text" placeholder="Key, id, payload or error";
+            input type="search" name="contains" value=[filter.text()] aria-label="Key, id or text" placeholder="Key, id or text";
             input name="job_type" value=[&filter.job_type] aria-label="Type" placeholder="Type";
             select name="destination" aria-label="Destination" {
                 option value="" { "All destinations" }
