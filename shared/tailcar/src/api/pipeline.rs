@@ -141,9 +141,8 @@ impl Pipeline {
         };
         let destinations: Vec<_> = names.into_iter().map(destination).collect();
         let those = |is_wanted: fn(&Destination) -> bool| {
-            Vec::from_iter(
-                destinations.iter().filter(|each| is_wanted(each)).map(|each| each.destination.as_str()),
-            )
+            let wanted = destinations.iter().filter(|each| is_wanted(each));
+            wanted.map(|each| each.destination.as_str()).collect::<Vec<_>>()
         };
         let pause_reasons = waiting::pause_reasons(db, &those(|each| each.paused_by.is_some())).await?;
         let pipeline = Self {
