@@ -58,7 +58,10 @@ def deploy(*arguments):
 
 
 def dev(*arguments):
-    now = deploy_template(HOME, servers.up(), _parameters(arguments), also=["tailcar"])
+    parameters = _parameters(arguments)
+    now = deploy_template(HOME, servers.up(), parameters, also=["tailcar"])
+    if name := parameters.get("DatabaseName"):
+        now["database_url"] = postgres.url(now["postgres"], name)
     process.end(now.get("pages"))  # it has the keys of an earlier start
     now["pages"], address = pages.serve(now, HOME)
     state.save(now)
