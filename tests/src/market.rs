@@ -34,6 +34,8 @@ impl Market {
             // No third minute would confirm the jump, and each day starts at 100 again.
             .replace("confirm_jumps = true", "")
             .replace("previous_close =", "# previous_close =")
+            .replace("large_move =", "# large_move =")
+            .replace("market_move =", "# market_move =")
             .replace("# publish_to = \"moves.fifo\"", &publish_to)
             .replace("calendar = \"XNYS\"", "")
             .replace("America/New_York", "UTC")

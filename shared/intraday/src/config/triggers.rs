@@ -17,6 +17,10 @@ pub struct TriggerSettings {
     pub volatility: Option<VolatilitySettings>,
     /// The smallest move against the previous session's close, as a fraction.
     pub previous_close: Option<Decimal>,
+    /// A move of this size since the previous close is reported whatever the volatility.
+    pub large_move: Option<Decimal>,
+    /// The smallest move of the median symbol since the previous close.
+    pub market_move: Option<Decimal>,
     /// New shares for each old one, by symbol in capitals and first session at the new price.
     pub splits: BTreeMap<(String, NaiveDate), Decimal>,
     /// A jump counts only once the next bar has not taken it back.
@@ -47,6 +51,8 @@ impl TriggerSettings {
             once_per_move: flag("once_per_move"),
             group_market_moves: flag("group_market_moves"),
             volatility: volatility(&mut table),
+            large_move: since_previous_close(&mut table, "large_move"),
+            market_move: since_previous_close(&mut table, "market_move"),
             previous_close: table.optional("previous_close", SHARE, positive),
             splits: splits(table.tables("splits")),
             publish_to: table.optional(
@@ -64,6 +70,13 @@ impl TriggerSettings {
 
 pub(super) fn positive(value: &Value) -> Option<Decimal> {
     Decimal::from_str_exact(value.as_str()?).ok().filter(|number| *number > Decimal::ZERO)
+}
+
+fn since_previous_close(table: &mut Section, key: &'static str) -> Option<Decimal> {
+    if table.has(key) && !table.has("previous_close") {
+        table.error(key, "has no effect without previous_close");
+    }
+    table.optional(key, SHARE, positive)
 }
 
 fn volatility(table: &mut Section) -> Option<VolatilitySettings> {
@@ -132,6 +145,8 @@ mod tests {
         for (entry, path) in [
             ("deviations = '0'", "deviations"),
             ("warm_up_bars = 30", "warm_up_bars"),
+            ("large_move = '0.04'", "large_move"),
+            ("previous_close = '0.05'\nmarket_move = '0'", "market_move"),
             ("publish_to = 'arn:aws:sqs:us-east-1:1:moves'", "publish_to"),
             ("splits = [{ symbol = 'A', date = 2020-08-31, ratio = '4:0' }]", "splits[0].ratio"),
         ] {

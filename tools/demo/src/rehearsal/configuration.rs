@@ -9,7 +9,7 @@ use chrono_tz::Tz;
 
 /// The same as in the shipped configuration.
 const THRESHOLDS: &str = "thirty_minutes = \"0.01\"\nsession_open = \"0.04\"";
-const TRIGGERS: &str = "deviations = \"3.5\"\nprevious_close = \"0.05\"\n\
+const TRIGGERS: &str = "deviations = \"3.5\"\nprevious_close = \"0.05\"\nlarge_move = \"0.04\"\nmarket_move = \"0.015\"\n\
                         confirm_jumps = true\nonce_per_move = true\ngroup_market_moves = true";
 
 /// Extraction takes half a second and fails one time in ten. Windows must close on time nevertheless.

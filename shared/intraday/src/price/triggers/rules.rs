@@ -9,6 +9,8 @@
 //! With `once_per_move` the last line is replaced: a crossing is a signal unless its move contains an earlier signal of any
 //! rule. Such a move is a signal when it has doubled.
 //!
+//! With `large_move`, the first close that is so far from the previous close is a signal too, unless one has reported it.
+//!
 //! Every edge is inclusive: a reference of exactly 30 or 40 minutes counts, a move of exactly the
 //! threshold crosses, a crossing exactly 30 minutes ago silences.
 
@@ -183,6 +185,9 @@ impl Track {
                 }
             }
         }
+        if close.session == scope.session {
+            self.report_large_move(dataset, close, confirmation);
+        }
         // Only now, so that no close has a say in its own threshold. The cap is about five standard deviations.
         if let Some(last) = self.last.filter(|_| self.open.is_some() && dataset.triggers.volatility.is_some())
         {
@@ -190,6 +195,33 @@ impl Track {
         }
         self.open.get_or_insert(close);
         self.last = Some(close);
+    }
+
+    fn report_large_move(&mut self, dataset: &Dataset, close: Close, confirmation: Option<Close>) {
+        let Some((threshold, reference)) = dataset.triggers.large_move.zip(self.previous_close) else {
+            return;
+        };
+        for direction in Direction::ALL {
+            let is_large = |close: Close| direction.reaches(reference.price, close.price, threshold);
+            // A signal of its last small step does not tell of the move, and may be merged into the market's.
+            let reports_it = |earlier: &Signal| {
+                (earlier.direction, earlier.close.session) == (direction, close.session)
+                    && is_large(earlier.close)
+                    && earlier.size() >= threshold / Decimal::TWO
+            };
+            if is_large(close) && !self.signals.iter().any(reports_it) {
+                let (rule, checksum) = (Rule::PreviousClose, self.checksum);
+                self.signals.push(Signal {
+                    rule,
+                    direction,
+                    reference,
+                    close,
+                    threshold,
+                    confirmation,
+                    checksum,
+                });
+            }
+        }
     }
 
     fn move_lagged(&mut self, close: Close, closes: &[Close]) {

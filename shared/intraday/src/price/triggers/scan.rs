@@ -9,7 +9,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{REFERENCE_AGE_MIN, Scope, Signal, Track};
-use super::{Close, Closes, Context, MARKET, TriggerKey, Values};
+use super::{Close, Closes, Context, Direction, MARKET, Rule, TriggerKey, Values};
 use crate::config::Dataset;
 use crate::explain::evidence::Market;
 use crate::explain::market::{Moves, SAMPLE_SIZE, Sample};
@@ -136,8 +136,8 @@ impl<'a> Scan<'a> {
     /// The closes that [`finish`](Self::finish) needs.
     pub fn market(&self) -> Batch {
         let sample = self.state.sample(self.dataset);
-        let ends: BTreeSet<_> =
-            self.signals().flat_map(|(_, signal)| [signal.reference.at, signal.close.at]).collect();
+        let signals = self.signals().map(|(_, signal)| *signal).chain(self.market_checks());
+        let ends: BTreeSet<_> = signals.flat_map(|signal| [signal.reference.at, signal.close.at]).collect();
         let needed: BTreeSet<_> = ends.into_iter().flat_map(Moves::minutes).collect();
         Batch {
             symbols: self.state.tracks.keys().filter(|symbol| sample.contains(symbol)).cloned().collect(),
@@ -153,7 +153,8 @@ impl<'a> Scan<'a> {
         market_moves.retain(|earlier| Some(earlier.close.at) < since);
         // The shortest span first: it describes a move of the market best.
         let span = |(_, signal): &(&str, &Signal)| (signal.close.at, signal.close.at - signal.reference.at);
-        let mut signals: Vec<_> = self.signals().collect();
+        let checks = self.market_checks();
+        let mut signals: Vec<_> = self.signals().chain(checks.iter().map(|check| (MARKET, check))).collect();
         signals.sort_by_key(span);
 
         let mut triggers = Triggers::new();
@@ -162,11 +163,20 @@ impl<'a> Scan<'a> {
             let moves = Moves::between(sample, market, to - length, to);
             for (symbol, signal) in signals {
                 let (key, (values, context)) = trigger(symbol, signal, &moves);
-                if !(self.dataset.triggers.group_market_moves
-                    && context.market.accounts_for(values.r#move(), signal.threshold))
+                let market_threshold = if key.is_market() {
+                    let part = context.market.part().map(|part| signal.direction.along(part));
+                    (part >= Some(signal.threshold)).then_some(signal.threshold)
+                } else if self.dataset.triggers.group_market_moves
+                    && context.market.accounts_for(values.r#move(), signal.threshold)
                 {
+                    signal.rule.floor(self.dataset)
+                } else {
                     triggers.insert(key, (values, context));
-                } else if let Some(whole) = self.market_move(signal, &moves, &market_moves) {
+                    None
+                };
+                if let Some(whole) = market_threshold
+                    .and_then(|threshold| market_move(signal, threshold, &moves, &market_moves))
+                {
                     triggers.extend([trigger(MARKET, &whole, &moves)]);
                     market_moves.push(whole);
                 }
@@ -184,24 +194,27 @@ impl<'a> Scan<'a> {
         all.filter(move |(_, signal)| signal.close.session == self.session && Some(signal.close.at) >= since)
     }
 
-    /// The median's move during `signal`, as an index from 100; `None` if it was `reported` and has not doubled since.
-    fn market_move(&self, signal: &Signal, moves: &Moves<'_>, reported: &[Signal]) -> Option<Signal> {
-        let threshold = signal.rule.floor(self.dataset)?;
-        let Market { median, .. } = moves.beside(&key(MARKET, signal), threshold);
-        let level = (Decimal::ONE_HUNDRED * (Decimal::ONE + median?)).normalize();
-        let whole = Signal {
-            reference: Close { price: Decimal::ONE_HUNDRED, ..signal.reference },
-            close: Close { price: level, ..signal.close },
+    /// For `market_move`: the span from the previous close to each minute from [`since`](Self::since) on, in both directions.
+    fn market_checks(&self) -> Vec<Signal> {
+        let Some(threshold) = self.dataset.triggers.market_move else { return Vec::new() };
+        let closes = self.minutes.iter().filter_map(|&at| {
+            Some(Close { at, session: self.dataset.session_date(at)?, price: Decimal::ONE_HUNDRED })
+        });
+        let Some(reference) = closes.clone().rfind(|close| close.session < self.session) else {
+            return Vec::new();
+        };
+        let check = |close, direction| Signal {
+            rule: Rule::PreviousClose,
+            direction,
+            reference,
+            close,
             threshold,
             confirmation: None,
             checksum: 0,
-            ..*signal
         };
-        let mut parts = reported.iter().filter(|earlier| whole.contains(earlier));
-        let is_new = parts.all(|earlier| {
-            earlier.close.at < whole.close.at && whole.size() >= Decimal::TWO * earlier.size()
-        });
-        (is_new && level > Decimal::ZERO && whole.size() > Decimal::ZERO).then_some(whole)
+        let since = self.since();
+        let open = closes.filter(|close| close.session == self.session && Some(close.at) >= since);
+        open.flat_map(|close| Direction::ALL.map(|direction| check(close, direction))).collect()
     }
 
     /// Does all steps with closes that are in memory.
@@ -213,6 +226,29 @@ impl<'a> Scan<'a> {
         let market = self.market().select(closes);
         (self.since(), self.finish(&market))
     }
+}
+
+/// The median's move during `signal`, as an index from 100; `None` if it was `reported` and has not doubled since.
+fn market_move(
+    signal: &Signal,
+    threshold: Decimal,
+    moves: &Moves<'_>,
+    reported: &[Signal],
+) -> Option<Signal> {
+    let Market { median, .. } = moves.beside(&key(MARKET, signal), threshold);
+    let level = (Decimal::ONE_HUNDRED * (Decimal::ONE + median?)).normalize();
+    let whole = Signal {
+        reference: Close { price: Decimal::ONE_HUNDRED, ..signal.reference },
+        close: Close { price: level, ..signal.close },
+        threshold,
+        confirmation: None,
+        checksum: 0,
+        ..*signal
+    };
+    let mut parts = reported.iter().filter(|earlier| whole.contains(earlier));
+    let is_new = parts
+        .all(|earlier| earlier.close.at < whole.close.at && whole.size() >= Decimal::TWO * earlier.size());
+    (is_new && level > Decimal::ZERO && whole.size() > Decimal::ZERO).then_some(whole)
 }
 
 fn key(symbol: &str, signal: &Signal) -> TriggerKey {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::{fixed, shipped};
-use crate::config::Dataset;
+use crate::config::{Dataset, Session};
 use crate::explain::trigger::fixture::{at, close};
 use crate::price::triggers::scan::{Changes, Scan, State, Triggers};
 use crate::price::triggers::{Closes, TriggerKey};
@@ -42,7 +42,8 @@ fn scan(dataset: &Dataset, closes: &Closes, changes: Changes, state: &mut State,
 #[test]
 fn any_order_of_closes_ends_in_the_full_computation() {
     let mut all = Triggers::new();
-    for (seed, dataset) in (0..40).zip([fixed(), shipped()].iter().cycle()) {
+    let always_open = Dataset { zone: chrono_tz::UTC, session: Session::always(), ..shipped() };
+    for (seed, dataset) in (0..40).zip([fixed(), always_open].iter().cycle()) {
         let mut random = Rng::with_seed(seed);
         let (mut closes, mut state, mut stored) = (Closes::new(), State::default(), Triggers::new());
         for commits in history(&mut random).chunks(random.usize(4..30)) {

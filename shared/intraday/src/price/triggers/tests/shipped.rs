@@ -51,6 +51,33 @@ fn overnight_gap_is_one_trigger() {
     assert_eq!(of_steps(&[(0, "80")]), ["0 A PREVIOUS_CLOSE -20"]);
 }
 
+/// A rise of six per cent in three hours, which goes up and down by one per cent in each minute.
+fn busy_rise() -> Vec<Close> {
+    let price = |minute: i64| Decimal::new(10_000 + minute.max(0) * 10 / 3 + minute.rem_euclid(2) * 100, 2);
+    YESTERDAY.chain(0..180).map(|minute| close(minute, &price(minute).to_string())).collect()
+}
+
+#[test]
+fn large_move_is_reported_once_however_busy_the_day() {
+    let mut dataset = shipped();
+    assert_eq!(found(&dataset, vec![busy_rise()]), ["123 A PREVIOUS_CLOSE 4.1"]);
+    dataset.triggers.large_move = None;
+    assert_eq!(found(&dataset, vec![busy_rise()]), [""; 0]);
+}
+
+#[test]
+fn slow_fall_of_the_market_is_reported_and_again_when_it_has_doubled() {
+    let steps = [(0, "99.2"), (50, "98.4"), (90, "97.6"), (130, "96.7")];
+    let mut dataset = shipped();
+    assert_eq!(
+        found(&dataset, vec![series(&steps); 3]),
+        ["50 * PREVIOUS_CLOSE -1.6", "130 * PREVIOUS_CLOSE -3.3"]
+    );
+    assert_eq!(found(&dataset, vec![series(&steps); 2]), [""; 0]);
+    dataset.triggers.market_move = None;
+    assert_eq!(found(&dataset, vec![series(&steps); 3]), [""; 0]);
+}
+
 #[test]
 fn declared_split_is_no_move_and_hides_none() {
     let mut dataset = shipped();
