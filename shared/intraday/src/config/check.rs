@@ -106,21 +106,28 @@ fn dataset(name: String, mut table: Section) -> Dataset {
     dataset
 }
 
-/// Symbols and names must be unique: a text could not be matched to one instrument otherwise. A name may equal its own
-/// symbol, as Meta does.
-fn instruments(tables: Vec<Section>) -> Vec<Instrument> {
-    let mut seen = HashSet::new();
-    let instrument = |mut table: Section| {
+/// Symbols must be unique, and no name may be another instrument's symbol. A name may equal its own, as Meta does, and
+/// several instruments may share one: a text with it is about each.
+fn instruments<'e>(tables: Vec<Section<'e>>) -> Vec<Instrument> {
+    let mut symbols = HashSet::new();
+    let instrument = |mut table: Section<'e>| {
         let symbol = table.required("symbol", SYMBOL, symbol);
-        unique(&table, "symbol", &symbol, &mut seen);
+        unique(&table, "symbol", &symbol, &mut symbols);
         let names = table.list("names", TEXT, text);
-        let own_ticker = names.iter().position(|name| name.to_lowercase() == symbol.to_lowercase());
-        for (index, name) in names.iter().enumerate().filter(|(index, _)| Some(*index) != own_ticker) {
-            unique(&table, &format!("names[{index}]"), name, &mut seen);
-        }
-        Instrument { symbol, names, is_listed: false }
+        (Instrument { symbol, names, is_listed: false }, table)
     };
-    let mut instruments: Vec<Instrument> = tables.into_iter().map(instrument).collect();
+    let read: Vec<(Instrument, Section)> = tables.into_iter().map(instrument).collect();
+    for (Instrument { symbol, names, .. }, table) in &read {
+        let mut seen = HashSet::new();
+        for (index, name) in names.iter().enumerate() {
+            let lower = name.to_lowercase();
+            if lower != symbol.to_lowercase() && symbols.contains(&lower) {
+                seen.insert(lower);
+            }
+            unique(table, &format!("names[{index}]"), name, &mut seen);
+        }
+    }
+    let mut instruments: Vec<Instrument> = read.into_iter().map(|(instrument, _)| instrument).collect();
     instruments.sort_by(|a, b| ignoring_case(&a.symbol, &b.symbol));
     instruments
 }

@@ -68,7 +68,7 @@ pub struct Dataset {
     /// Time zone of the market.
     pub zone: Tz,
     pub session: Session,
-    /// Ordered by symbol, ignoring case. Symbols and names are unique.
+    /// Ordered by symbol, ignoring case. Symbols are unique.
     pub instruments: Vec<Instrument>,
     /// A file with more instruments; [`location::load`] adds them.
     pub listing: Option<Listing>,

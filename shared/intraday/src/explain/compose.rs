@@ -22,6 +22,8 @@ pub const TEXT_BYTES_MAX: usize = 2_000;
 const CAUSE_BYTES_MAX: usize = 700;
 const TITLE_CHARS_MAX: usize = 140;
 const LINK_BYTES_MAX: usize = 200;
+/// A 32-bit float is exact to so many digits.
+const PRICE_DIGITS: u32 = 6;
 
 /// What may have caused a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
@@ -86,18 +88,11 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
             .iter()
             .map(|ratio| format!("This is likely a {ratio} split, not a change in value.")),
     );
-    if !evidence.subject.key.is_market() {
-        lines.push(
-            cause.filter(|cause| cause.len() <= CAUSE_BYTES_MAX).unwrap_or_else(|| judgement(evidence)),
-        );
-    }
+    lines.push(cause.filter(|cause| cause.len() <= CAUSE_BYTES_MAX).unwrap_or_else(|| judgement(evidence)));
     let mut ending = vec![what_others_did(evidence, news.len() + 2)];
-    ending.extend(
-        prices
-            .after
-            .last()
-            .map(|last| format!("Afterwards it closed at {} at {} [1].", last.close, clock(last.at, zone))),
-    );
+    ending.extend(prices.after.last().map(|last| {
+        format!("Afterwards it closed at {} at {} [1].", rounded(last.close), clock(last.at, zone))
+    }));
 
     let mut bytes: usize = lines.iter().chain(&ending).map(|line| line.len() + 1).sum();
     let citations = news.iter().zip(2..).map(|(news, number)| citation(news, number, zone));
@@ -126,7 +121,7 @@ fn what_happened(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone
     };
     let [start, end] = [from, to].map(|price| {
         let time = clock(price.at, zone);
-        if key.is_market() { time } else { format!("{} at {time}", price.close) }
+        if key.is_market() { time } else { format!("{} at {time}", rounded(price.close)) }
     });
     let who = if key.is_market() { "The market" } else { &key.symbol };
     let (verb, size) = (verb(key.direction), percent(prices.change.abs()));
@@ -135,10 +130,21 @@ fn what_happened(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone
 
 fn judgement(evidence: &TriggerEvidence) -> String {
     let symbol = &evidence.subject.key.symbol;
-    let news = match evidence.news.first().map(|news| news.role) {
+    let role = evidence.news.first().map(|news| news.role);
+    if evidence.subject.key.is_market() {
+        return match role {
+            Some(Role::Cause) => "News about the market may explain it:",
+            _ => "No headline gives a reason for it.",
+        }
+        .to_owned();
+    }
+    let news = match role {
         Some(Role::Cause) => format!("news about {symbol} may have added to it"),
         Some(Role::Contrary) => format!("the move runs against the news about {symbol}"),
-        Some(Role::Mention) => format!("only weak or old mentions of {symbol} were found"),
+        Some(Role::Mention) => format!("the news about {symbol} gives no reason for it"),
+        None if !evidence.has_name => {
+            format!("no news has the ticker {symbol}, and the configuration has no name to look for")
+        }
         None => format!("no news about {symbol} was found since the previous close"),
     };
     match verdict(evidence) {
@@ -149,7 +155,8 @@ fn judgement(evidence: &TriggerEvidence) -> String {
 }
 
 fn citation(news: &News, number: usize, zone: Tz) -> String {
-    let kind = news.event_kind.to_lowercase();
+    let kind =
+        news.basis.map_or_else(|| news.event_kind.to_lowercase(), |basis| basis.label(&news.event_kind));
     let role = match news.role {
         Role::Cause => "",
         Role::Contrary => ", against the move",
@@ -204,6 +211,13 @@ fn verb(direction: Direction) -> &'static str {
         Direction::Down => "fell",
         Direction::Up => "rose",
     }
+}
+
+/// A price without the noise of floats: six significant digits, and at least two decimals if it has so many.
+pub fn rounded(price: Decimal) -> Decimal {
+    let digits = price.mantissa().unsigned_abs().checked_ilog10().map_or(1, |log| log + 1);
+    let decimals = (price.scale() + PRICE_DIGITS).saturating_sub(digits).max(2);
+    if decimals < price.scale() { price.round_dp(decimals).normalize() } else { price }
 }
 
 fn percent(share: Decimal) -> String {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Subject;
 use super::closes::Close;
-use super::relevance::Role;
+use super::relevance::{Basis, Role};
 use super::tone::Tone;
 
 /// With fewer other symbols, nothing is said about the market.
@@ -18,6 +18,8 @@ pub struct TriggerEvidence {
     pub prices: Prices,
     /// News about the symbol, the most telling first.
     pub news: Vec<News>,
+    /// Without a name, only news with the ticker can be found.
+    pub has_name: bool,
     /// What the other symbols did in the same time.
     pub market: Market,
 }
@@ -76,9 +78,11 @@ pub struct News {
     /// The words that the finding is based on.
     pub matched: String,
     pub tone: Tone,
-    /// Confidence times strength times freshness, from 0 to 1.
+    /// Its strength times its freshness, from 0 to 1.
     pub weight: Decimal,
     pub role: Role,
+    /// `None` for a mention.
+    pub basis: Option<Basis>,
 }
 
 /// What the other symbols of the dataset did in the same time.

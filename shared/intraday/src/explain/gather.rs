@@ -1,23 +1,22 @@
 //! Gathers the evidence around a trigger: its prices, the news about it, and what other symbols did.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::slice;
 
+use rust_decimal::Decimal;
 use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
+use super::causes::{Found, Move, most_telling};
 use super::evidence::{Market, News, Price, Prices, TriggerEvidence};
 use super::market::{Moves, Sample};
-use super::relevance::{Period, Role, strength};
+use super::relevance::{Period, Role};
 use super::tone::Tone;
 use super::trigger::{Context, Rule, TriggerKey, Values};
 use super::{Subject, closes, split};
 use crate::config::Dataset;
 use crate::config::calendar::WINDOW;
 
-/// Only this many items are cited, the most telling ones.
-const NEWS_MAX: usize = 8;
 /// How many minutes before the crossing the symbol's closes are shown.
 const BEFORE_MINUTES: i32 = 10;
 
@@ -48,10 +47,19 @@ pub async fn evidence(
         before: before(tx, subject).await?,
         after: after.into_iter().map(Price::from).collect(),
     };
+    let instrument = dataset.instruments.iter().find(|instrument| instrument.symbol == key.symbol);
+    let names = instrument.map_or(&[][..], |instrument| &instrument.names);
+    let of = Move {
+        key,
+        names,
+        period: Period::around(dataset, key.at),
+        moving: values.reference_at..key.at + WINDOW,
+    };
     Ok(TriggerEvidence {
         subject: subject.clone(),
         prices,
-        news: news(tx, dataset, key, values).await?,
+        news: most_telling(&of, findings(tx, dataset, &of).await?),
+        has_name: !names.is_empty(),
         market,
     })
 }
@@ -80,19 +88,18 @@ async fn market(
         .beside(key, key.rule.floor(dataset).unwrap_or_default()))
 }
 
-/// Each item once, with the heaviest finding of its newest text that was read.
-async fn news(
+/// The findings about the symbol in the newest text of each item that was read.
+async fn findings(
     tx: &mut PgConnection,
     dataset: &Dataset,
-    key: &TriggerKey,
-    values: &Values,
-) -> Result<Vec<News>, sqlx::Error> {
-    let period = Period::around(dataset, key.at);
+    of: &Move<'_>,
+) -> Result<Vec<Found>, sqlx::Error> {
     let findings = sqlx::query!(
         r#"
         -- explanation::gather::news
         select text.item_id, text.revision, text.feed, text.title, text.link, text.published_at,
-               finding.event_kind, finding.confidence, finding.matched, segment.body as passage
+               finding.event_kind, finding.confidence, finding.matched, segment.body as passage,
+               segment_index = 0 or coalesce(finding.read_by, 'rules') <> 'rules' as "is_main!"
           from news_finding as finding
           join news_item using (item_id, revision)
           join news_revision as text using (item_id, revision)
@@ -100,31 +107,25 @@ async fn news(
          where finding.symbol = $1
            and text.published_at >= $2
            and text.published_at < $3
+           -- A company is the same in every dataset, but each has its own market.
+           and ($4::text is null or text.dataset = $4)
            -- Most symbols have no news, and are done after this one look-up.
            and exists (select
                          from mention_bucket
                         where symbol = $1 and bucket_start > $2::timestamptz - interval '1 hour' and bucket_start < $3)
          order by text.published_at desc, text.item_id, finding.segment_index, finding.finding_index
         "#,
-        key.symbol,
-        period.published.start,
-        period.published.end,
+        of.key.symbol,
+        of.period.published.start,
+        of.period.published.end,
+        of.key.is_market().then_some(&dataset.name),
     )
     .fetch_all(tx)
     .fault_point("explanation::gather::news")
     .await?;
 
-    let moving = values.reference_at..key.at + WINDOW;
-    let weighed = findings.into_iter().map(|row| {
-        let name = name_in(dataset, &key.symbol, &row.passage);
-        let tone = match Tone::of(&row.passage, name) {
-            Tone::Unclear => Tone::of(&row.title, name),
-            tone => tone,
-        };
-        let weight =
-            row.confidence * strength(&row.event_kind, tone) * period.freshness(row.published_at, &moving);
-        let weight = weight.round_dp(2).normalize();
-        News {
+    let found = findings.into_iter().map(|row| Found {
+        news: News {
             item_id: row.item_id,
             revision: row.revision,
             feed: row.feed,
@@ -134,37 +135,13 @@ async fn news(
             event_kind: row.event_kind,
             confidence: row.confidence,
             matched: row.matched,
-            tone,
-            weight,
-            role: Role::of(weight, tone, key.direction),
-        }
+            tone: Tone::Unclear,
+            weight: Decimal::ZERO,
+            role: Role::Mention,
+            basis: None,
+        },
+        passage: row.passage,
+        is_main: row.is_main,
     });
-    Ok(most_telling(weighed.collect()))
-}
-
-/// The longest name by which `passage` calls the company, or else its symbol.
-fn name_in<'a>(dataset: &'a Dataset, symbol: &'a str, passage: &str) -> &'a str {
-    let passage = passage.to_lowercase();
-    let instrument = dataset.instruments.iter().find(|instrument| instrument.symbol == symbol);
-    let names = instrument.into_iter().flat_map(|instrument| &instrument.names);
-    names
-        .filter(|name| passage.contains(&name.to_lowercase()))
-        .max_by_key(|name| name.len())
-        .map_or(symbol, String::as_str)
-}
-
-fn most_telling(mut findings: Vec<News>) -> Vec<News> {
-    // By weight alone, so that no side remark makes a contrary item a cause.
-    findings.sort_by_key(|news| Reverse(news.weight));
-    let mut items = HashSet::new();
-    findings.retain(|news| items.insert(news.item_id.clone()));
-    // "Acme reports results" is no cause of a fall if another item says that they were good.
-    if findings.iter().any(|news| news.role == Role::Contrary) {
-        for news in findings.iter_mut().filter(|news| news.tone == Tone::Unclear) {
-            news.role = Role::Mention;
-        }
-    }
-    findings.sort_by_key(|news| news.role);
-    findings.truncate(NEWS_MAX);
-    findings
+    Ok(found.collect())
 }

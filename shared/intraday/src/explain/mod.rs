@@ -3,14 +3,17 @@
 //! If the trigger was withdrawn or replaced meanwhile, the job is stale: the newer revision has its own job.
 //! An explanation is a function of the bars and the news: whoever changes either enqueues another job ([`revise`]).
 //!
-//! [`gather`] collects the evidence, [`compose`] turns it into a verdict and a text, [`rows`] writes them and [`events`]
-//! publishes them. A model may put the cause into words ([`wording`]); verdict, figures and evidence are always computed.
+//! [`gather`] collects the evidence, `causes` weighs its news, [`compose`] turns it into a verdict and a text, [`rows`]
+//! writes them and [`events`] publishes them.
+//! A model may put the cause into words ([`wording`]); verdict, figures and evidence are always computed.
 
+mod causes;
 pub mod closes;
 pub mod compose;
 pub mod events;
 pub mod evidence;
 pub mod gather;
+pub(crate) mod headline;
 pub mod market;
 pub mod relevance;
 pub mod revise;

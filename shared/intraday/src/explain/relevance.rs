@@ -4,23 +4,30 @@ use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use rust_decimal::Decimal;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::tone::Tone;
-use super::trigger::Direction;
 use crate::config::Dataset;
 use crate::config::calendar::WINDOW;
 
-/// Reports often follow the move that their event caused. Counted from the start of the move's last minute.
+/// News counts for at least this long after a move, even beyond the close. Counted from the start of its last minute.
 pub const AFTER: TimeDelta = TimeDelta::minutes(31);
+/// And for at most this long: a day on which the clocks go back, and [`AFTER`].
+pub const AFTER_MAX: TimeDelta = TimeDelta::hours(26);
 /// For markets that never close, whose previous close may be a minute ago.
 const BEFORE_MIN: TimeDelta = TimeDelta::hours(6);
 /// Longer than any exchange's holidays.
 pub const CLOSED_MAX: TimeDelta = TimeDelta::days(14);
 /// News of this age, in minutes, has half its weight.
 const HALF_WEIGHT_AGE: i64 = 120;
+/// A report tells of the day's move, however late it is written. So many minutes after the move it has half its weight.
+const HALF_WEIGHT_DELAY: i64 = 480;
+/// Routine news is fresh within so many minutes of the move's last one, and has half its weight at twice that.
+const HALF_WEIGHT_DISTANCE: i64 = 30;
+/// News from before the open belongs to the session's own morning if it is younger than this.
+const MORNING: TimeDelta = TimeDelta::hours(6);
 /// Lighter news explains nothing. A name without an event, or a product without a sign, never reaches it.
-const WEIGHT_MIN: Decimal = tenths(3);
+pub(super) const WEIGHT_MIN: Decimal = tenths(3);
 
 /// How news bears on a move. The most telling comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -30,16 +37,29 @@ pub enum Role {
     Cause,
     /// It would explain the opposite move.
     Contrary,
-    /// It is too weak or too old to explain any.
+    /// It is too weak, too vague or too old to explain any.
     Mention,
 }
 
-impl Role {
-    pub fn of(weight: Decimal, tone: Tone, direction: Direction) -> Self {
-        match (tone, direction) {
-            _ if weight < WEIGHT_MIN => Self::Mention,
-            (Tone::Good, Direction::Down) | (Tone::Bad, Direction::Up) => Self::Contrary,
-            _ => Self::Cause,
+/// The kind of evidence that news is. The strongest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum Basis {
+    /// The headline tells of a move and gives a reason.
+    Report,
+    /// It is one of several fresh headlines about one subject.
+    Coverage,
+    /// It has an event and a clear tone.
+    Event,
+}
+
+impl Basis {
+    /// What texts and pages call it.
+    pub fn label(self, event_kind: &str) -> String {
+        match self {
+            Self::Report => "report of a move".to_owned(),
+            Self::Coverage => "one of several headlines on a subject".to_owned(),
+            Self::Event => format!("{} event", event_kind.to_lowercase()),
         }
     }
 }
@@ -52,7 +72,7 @@ pub struct Period {
 }
 
 impl Period {
-    /// From the previous close until half an hour after the minute `at`.
+    /// From the previous close until that of the minute `at`, and at least half an hour after it.
     pub fn around(dataset: &Dataset, at: DateTime<Utc>) -> Self {
         let session = dataset.session_date(at);
         let (mut open, mut close) = (at, at - WINDOW);
@@ -64,14 +84,39 @@ impl Period {
             }
             close -= WINDOW;
         }
-        Self { published: close.min(at - BEFORE_MIN)..at + AFTER, open }
+        let later = dataset.windows_between(at, at + TimeDelta::days(1));
+        let last = later.take_while(|start| dataset.session_date(*start) == session).last().unwrap_or(at);
+        Self { published: close.min(at - BEFORE_MIN)..(last + WINDOW).max(at + AFTER), open }
     }
 
     /// From 0 to 1. News is fresh while the price is `moving`, and does not age before the market opens.
     pub fn freshness(&self, published_at: DateTime<Utc>, moving: &Range<DateTime<Utc>>) -> Decimal {
         let age = (moving.start - published_at.max(self.open)).max(published_at - moving.end);
-        Decimal::from(HALF_WEIGHT_AGE) / Decimal::from(HALF_WEIGHT_AGE + age.num_minutes().max(0))
+        decay(age, HALF_WEIGHT_AGE)
     }
+
+    /// Like [`freshness`](Self::freshness), but it falls slowly after the move.
+    pub fn freshness_of_report(&self, published_at: DateTime<Utc>, moving: &Range<DateTime<Utc>>) -> Decimal {
+        if published_at > moving.end {
+            decay(published_at - moving.end, HALF_WEIGHT_DELAY)
+        } else {
+            self.freshness(published_at, moving)
+        }
+    }
+
+    /// Whether news is of the evening or the weekend before the session.
+    pub fn is_eve(&self, published_at: DateTime<Utc>) -> bool {
+        published_at < self.open - MORNING
+    }
+}
+
+/// From 0 to 1: the freshness of routine news for a move whose last minute is `at`.
+pub fn closeness(published_at: DateTime<Utc>, at: DateTime<Utc>) -> Decimal {
+    decay((published_at - at).abs() - TimeDelta::minutes(HALF_WEIGHT_DISTANCE), HALF_WEIGHT_DISTANCE)
+}
+
+fn decay(age: TimeDelta, half_weight_minutes: i64) -> Decimal {
+    Decimal::from(half_weight_minutes) / Decimal::from(half_weight_minutes + age.num_minutes().max(0))
 }
 
 /// From 0 to 1: how much such an event tends to move a price. The figures are a ranking, not fitted to data.
@@ -85,6 +130,6 @@ pub fn strength(event_kind: &str, tone: Tone) -> Decimal {
     if tone == Tone::Unclear { strength / Decimal::TWO } else { strength }
 }
 
-const fn tenths(count: u32) -> Decimal {
+pub(super) const fn tenths(count: u32) -> Decimal {
     Decimal::from_parts(count, 0, 0, false, 1)
 }

@@ -10,7 +10,7 @@ use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
 use super::Subject;
-use super::relevance::{AFTER, CLOSED_MAX, Period};
+use super::relevance::{AFTER_MAX, CLOSED_MAX, Period};
 use super::trigger::TriggerKey;
 use crate::config::Config;
 
@@ -67,7 +67,7 @@ pub async fn affected(
         &datasets as &[&str],
         &symbols as &[&str],
         &times,
-        AFTER as _,
+        AFTER_MAX as _,
         CLOSED_MAX as _,
     )
     .fetch_all(tx)

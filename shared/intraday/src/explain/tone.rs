@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 use unicode_segmentation::UnicodeSegmentation;
 
+use super::trigger::Direction;
 use crate::config::Phrase;
 
 /// These reverse a phrase that follows within two words.
@@ -35,10 +36,24 @@ pub enum Tone {
     Unclear,
 }
 
+impl From<Direction> for Tone {
+    /// The tone of news that would explain such a move.
+    fn from(direction: Direction) -> Self {
+        match direction {
+            Direction::Up => Self::Good,
+            Direction::Down => Self::Bad,
+        }
+    }
+}
+
 impl Tone {
     /// The clauses that contain `name` decide. If they say nothing, the whole passage does.
     pub fn of(passage: &str, name: &str) -> Self {
         let (passage, name) = (passage.to_lowercase(), name.to_lowercase());
+        // Korean headlines write a direction as an arrow.
+        let passage = passage.replace(['↑', '▲'], " 상승 ").replace(['↓', '▼'], " 하락 ");
+        // Korean says "despite" after what did not matter.
+        let passage = passage.rsplit("에도 ").next().unwrap_or_default().to_owned();
         let clauses = CONJUNCTIONS.iter().fold(passage, |text, word| text.replace(word, "\n"));
         let own: i32 =
             clauses.lines().filter(|clause| clause.contains(&name)).map(|clause| score(clause, &name)).sum();
@@ -85,6 +100,9 @@ mod tests {
             ("Acme receives a takeover offer", "Rival withdraws its takeover offer for Acme"),
             ("Acme misses estimates but lifts its outlook", "Acme beats estimates but lowers its outlook"),
             ("Acme did not infringe the patent", "Acme fails to beat estimates"),
+            ("Acme 순이익 28%↑", "Acme, 수주 호조에도 목표가 16%↓"),
+            ("Acme, 자사주 소각 결정", "Acme 노조, 쟁의 돌입"),
+            ("Acme 손실 감소", "Acme 적자 확대"),
             ("Acme 목표가 상향", "Acme 10만대 리콜한다"),
         ] {
             assert_eq!(

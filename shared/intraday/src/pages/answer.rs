@@ -140,7 +140,11 @@ impl Finality {
         let last = floor(to - TimeDelta::microseconds(1));
         // Earlier and later news revise an explanation, and a later bar confirms a jump.
         let inputs = match needs {
-            Needs::BarsAndReferences(_) => Period::around(dataset, from).published.start..last + AFTER,
+            Needs::BarsAndReferences(_) => {
+                let newest = dataset.windows_between(from.max(last - TimeDelta::days(1)), last).last();
+                let end = newest.map(|newest| Period::around(dataset, newest).published.end);
+                Period::around(dataset, from).published.start..end.unwrap_or(last).max(last + AFTER)
+            }
             Needs::NoBars | Needs::Bars(_) => from..to,
         };
         let row = sqlx::query!(

@@ -10,6 +10,7 @@ use super::headline::Headline;
 use super::session::Session;
 use super::text::{clock, coloured_percent, counted, grouped, percent};
 use super::triggers::Trigger;
+use crate::explain::relevance::Basis;
 use crate::explain::trigger::MARKET;
 
 /// What the pages show of the stored evidence. Earlier releases wrote none of the optional fields.
@@ -26,6 +27,7 @@ enum Exhibit {
         event_kind: String,
         matched: String,
         role: Option<String>,
+        basis: Option<Basis>,
     },
     Market {
         observed: u32,
@@ -100,6 +102,11 @@ impl<'s> Story<'s> {
             (Exhibit::Prices { likely_split: Some(ratio), .. }, _) => {
                 Some(html! { p { "Likely a " (ratio) " split." } })
             }
+            (Exhibit::News { headline, role: Some(role), .. }, _)
+                if self.trigger.symbol == MARKET && role == "CAUSE" =>
+            {
+                Some(headline.show(self.session, &html! {}))
+            }
             (Exhibit::News { headline, .. }, "NEWS") => Some(headline.show(self.session, &html! {})),
             (Exhibit::News { headline, role: Some(role), .. }, "NO_CAUSE_FOUND") if role == "CONTRARY" => {
                 Some(headline.show(self.session, &html! { " " (role_badge(role)) }))
@@ -133,9 +140,11 @@ impl<'s> Story<'s> {
                     @if let Some(threshold) = threshold { " The threshold was " (percent(*threshold).trim_start_matches('+')) "." }
                 }
             },
-            Exhibit::News { headline, event_kind, matched, role } => {
+            Exhibit::News { headline, event_kind, matched, role, basis } => {
                 let note = html! {
-                    " · " (event_kind.to_lowercase()) ", from “" bdi { (matched) } "” "
+                    " · " (basis.map_or_else(|| event_kind.to_lowercase(), |basis| basis.label(event_kind)))
+                    @if basis.is_none_or(|basis| basis == Basis::Event) { ", from “" bdi { (matched) } "”" }
+                    " "
                     @if let Some(role) = role { (role_badge(role)) }
                 };
                 headline.show(self.session, &note)
@@ -202,7 +211,7 @@ fn role_badge(role: &str) -> Markup {
         @match role {
             "CAUSE" => span.badge.other { "Possible cause" },
             "CONTRARY" => span.badge.warn { "Against the move" },
-            _ => span.badge { "Weak or old" },
+            _ => span.badge { "Mention" },
         }
     }
 }

@@ -24,7 +24,7 @@ async fn news_about_the_symbol_is_cited(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("old", "Apple unveils a phone", at(-18 * 60)).await;
     pipeline.publish("other", "Tesla recalls a car", at(20)).await;
-    pipeline.publish("late", "Apple launches a car", at(61)).await;
+    pipeline.publish("late", "Apple launches a car", at(391)).await;
     pipeline.publish("cause", "Apple raises its guidance", at(25)).await;
     pipeline.deliver_all("news").await;
     trigger(&pipeline, FLAT).await;
@@ -37,7 +37,7 @@ async fn news_about_the_symbol_is_cited(db: PgPool) {
         explanation["body"],
         "AAPL rose 2 % within 30 minutes: from 100 at 09:30 EDT to 102 at 10:00 EDT on 2018-04-04 [1].\n\
          News about AAPL may explain it:\n\
-         [2] guidance: \"Apple raises its guidance\" (wire, 2018-04-04 09:55 EDT, https://wire.example/cause)\n\
+         [2] guidance event: \"Apple raises its guidance\" (wire, 2018-04-04 09:55 EDT, https://wire.example/cause)\n\
          The market's part is +0 %, its own +2 %. 0 of 3 other symbols rose by at least 0.5 % [3]."
     );
     let cited = explanation["evidence"].as_array().unwrap();
@@ -92,7 +92,7 @@ async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPo
         ("Apple was upgraded in the morning", 10, "MENTION"),
         ("Apple jumps after an upgrade", 390, "CAUSE"),
         ("$AAPL features that you may not know", 350, "MENTION"),
-        ("Apple reports quarterly results", 350, "CAUSE"),
+        ("Apple reports quarterly results", 350, "MENTION"),
     ] {
         pipeline.publish("edited", title, at(minute)).await;
         pipeline.settle().await;
@@ -103,6 +103,31 @@ async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPo
     pipeline.publish("details", "Apple misses profit estimates", at(351)).await;
     pipeline.settle().await;
     assert_eq!(roles(&pipeline).await, ["CONTRARY", "MENTION"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn report_hours_later_revises_the_explanation_of_a_symbol_and_of_the_market(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    pipeline.config.datasets[0].triggers.group_market_moves = true;
+    pipeline.collect(0, &[&[("AAPL", "100"), ("MSFT", "100")], &FLAT[..]].concat()).await;
+    pipeline
+        .collect(30, &[("AAPL", "103.5"), ("MSFT", "102"), ("AMD", "102"), ("INTC", "102"), ("TSLA", "102")])
+        .await;
+    pipeline.settle().await;
+    let causes = "select jsonb_build_array(symbol, verdict, evidence -> 1 -> 'basis') from explanation order by symbol";
+    assert_eq!(
+        pipeline.rows(causes).await,
+        [json!(["*", "MARKET_MOVE", null]), json!(["AAPL", "NO_CAUSE_FOUND", null])]
+    );
+
+    pipeline.publish("own", "Apple soars on a pact with Ostermark", at(385)).await;
+    pipeline.publish("all", "Stocks rally as the port strike ends", at(385)).await;
+    pipeline.settle().await;
+
+    assert_eq!(
+        pipeline.rows(causes).await,
+        [json!(["*", "MARKET_MOVE", "REPORT"]), json!(["AAPL", "NEWS", "REPORT"])]
+    );
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -317,7 +317,7 @@ async fn explanation_has_the_model_s_words_with_their_evidence(db: PgPool) {
     let lines: Vec<&str> = body.as_str().unwrap().lines().collect();
     assert!(lines[0].starts_with("AAPL rose 2 %"));
     assert_eq!(lines[1], "The move may follow the news that Apple raises its guidance [2].");
-    assert!(lines[2].starts_with("[2] guidance: \"Apple raises its guidance\""));
+    assert!(lines[2].starts_with("[2] guidance event: \"Apple raises its guidance\""));
     assert_eq!(asked, 1);
 }
 

@@ -5,6 +5,7 @@ use chrono_tz::America::New_York;
 use super::*;
 use crate::explain::Subject;
 use crate::explain::evidence::{Market, OtherMove, Price, Prices};
+use crate::explain::relevance::Basis;
 use crate::explain::tone::Tone;
 use crate::explain::trigger::{MARKET, TriggerKey, fixture::at};
 
@@ -38,6 +39,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
             after: vec![price(36, "191.8")],
         },
         news,
+        has_name: true,
         market: Market {
             threshold: decimal("0.005"),
             observed: 7,
@@ -63,6 +65,7 @@ fn item(role: Role) -> News {
         tone: Tone::Bad,
         weight: decimal("0.8"),
         role,
+        basis: (role != Role::Mention).then_some(Basis::Event),
     }
 }
 
@@ -72,7 +75,7 @@ fn news_is_cited_by_number_title_time_and_link() {
         text(&evidence("-0.006", vec![item(Role::Cause)]), New_York, None),
         "AAPL fell 4 % within 30 minutes: from 200.0 at 09:35 EDT to 192.0 at 10:05 EDT on 2018-04-04 [1].\n\
          News about AAPL may explain it:\n\
-         [2] guidance: \"Apple cuts its full-year guidance\" (wire, 2018-04-04 10:00 EDT, https://wire.example/1)\n\
+         [2] guidance event: \"Apple cuts its full-year guidance\" (wire, 2018-04-04 10:00 EDT, https://wire.example/1)\n\
          The market's part is -0.6 %, its own -3.4 %. 6 of 7 other symbols fell by at least 0.5 %, led by AMD -5 % [3].\n\
          Afterwards it closed at 191.8 at 10:06 EDT [1]."
     );
@@ -83,7 +86,7 @@ fn judgement_weighs_the_markets_part_against_the_news() {
     for (median, role, expected) in [
         ("-0.0199", None, "No cause was found: no news about AAPL was found since the previous close."),
         ("-0.02", None, "It moved with the market; no news about AAPL was found since the previous close."),
-        ("0.04", Some(Role::Mention), "No cause was found: only weak or old mentions of AAPL were found."),
+        ("0.04", Some(Role::Mention), "No cause was found: the news about AAPL gives no reason for it."),
         ("0", Some(Role::Contrary), "No cause was found: the move runs against the news about AAPL."),
         ("-0.03", Some(Role::Cause), "News about AAPL may explain it:"),
         ("-0.035", Some(Role::Cause), "It moved with the market; news about AAPL may have added to it."),
@@ -100,7 +103,24 @@ fn move_of_the_whole_market_names_no_price() {
     assert_eq!(
         text(&evidence, New_York, None),
         "The market fell 4 % within 30 minutes: from 09:35 EDT to 10:05 EDT on 2018-04-04 [1].\n\
+         No headline gives a reason for it.\n\
          That is the median move. 6 of 7 symbols fell by at least 0.5 %, led by AMD -5 % [2]."
+    );
+}
+
+#[test]
+fn symbol_without_a_name_is_not_said_to_have_no_news() {
+    let evidence = TriggerEvidence { has_name: false, ..evidence("0", vec![]) };
+    assert!(judgement(&evidence).ends_with("the configuration has no name to look for."));
+}
+
+#[test]
+fn price_loses_the_noise_of_floats_and_keeps_its_ticks() {
+    let prices =
+        ["30.795000076293945", "303.159912109375", "1.08345", "0.000012345678", "612345.678", "200.0", "0"];
+    assert_eq!(
+        prices.map(|price| rounded(decimal(price)).to_string()),
+        ["30.795", "303.16", "1.08345", "0.0000123457", "612345.68", "200.0", "0"]
     );
 }
 

@@ -1,7 +1,8 @@
 //! An extractor made of rules: the same text always gives the same findings.
 //!
 //! Each segment gives one finding per symbol and kind of event. If no event is recognised, the kind is
-//! [`EventKind::Other`] and the confidence is halved: it is only a mention.
+//! [`EventKind::Other`] and the confidence is halved: it is only a mention. A headline that tells of the whole
+//! market's move mentions the symbol `*`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,8 @@ use super::symbols::{BARE_TICKER, Directory, Doubt, Mention};
 use super::words::{lower_case, words};
 use super::{Candidate, EventKind, Finding};
 use crate::config::{Config, Instrument, Vocabulary};
+use crate::explain::headline::{Headline, Mover, split_publisher};
+use crate::explain::trigger::MARKET;
 
 /// The rules' name in [`Finding::read_by`].
 pub const READER: &str = "rules";
@@ -42,6 +45,7 @@ impl RulesExtractor {
 
     /// `tags` are the tickers that the provider sent with the item.
     pub fn findings(&self, segments: &[String], tags: &[String]) -> Vec<Finding> {
+        let segments = without_publisher(segments);
         let Some(headline) = segments.first() else { return Vec::new() };
         let tagged = self.configured(tags);
         let mut found: Vec<Finding> =
@@ -54,12 +58,15 @@ impl RulesExtractor {
                 found.extend(findings(0, symbol, &format!("tagged {symbol}"), BARE_TICKER, &signs));
             }
         }
+        if Headline::new(headline, MARKET, &[]).report(Mover::Market).is_some() {
+            found.extend(findings(0, MARKET, "the market", BARE_TICKER, &[]));
+        }
         found
     }
 
     /// The companies that are named or tagged, in that order. A name that may be an everyday word counts too.
     pub fn candidates(&self, segments: &[String], tags: &[String]) -> Vec<Candidate> {
-        let named = segments.iter().flat_map(|text| {
+        let named = without_publisher(segments).into_iter().flat_map(|text| {
             let mentions = self.directory.mentions(text, &words(text), &self.vocabulary).into_iter();
             mentions
                 .filter(|one| one.doubt != Some(Doubt::Abbreviation))
@@ -107,6 +114,13 @@ impl RulesExtractor {
         });
         found.collect()
     }
+}
+
+/// A publisher may have the name of a company. Aggregators end the headline with it, and often the text.
+fn without_publisher(segments: &[String]) -> Vec<&str> {
+    let publisher = segments.first().and_then(|headline| split_publisher(headline).1);
+    let cut = |text| Some(str::strip_suffix(text, publisher?)?.trim_end_matches([' ', '-']));
+    segments.iter().map(|text| cut(text).unwrap_or(text)).collect()
 }
 
 /// One finding for each of `signs`, or a mere mention.
@@ -220,6 +234,22 @@ mod tests {
             let text = format!("{BUNDLED}\n[[datasets.us8.instruments]]\nsymbol = 'TEVA'\nnames = [{names}]");
             assert!(Config::load(&text).unwrap_err().to_string().contains("used twice"), "{names}");
         }
+    }
+
+    #[test]
+    fn short_name_may_stand_for_several_companies() {
+        let company =
+            |symbol| format!("[[datasets.us8.instruments]]\nsymbol = '{symbol}'\nnames = ['한빛누리']\n");
+        let found = read(&(company("A1") + &company("A2")), "한빛누리가 급등", &[]);
+        assert_eq!(found.iter().map(|one| &one.0).collect::<Vec<_>>(), ["A1", "A2"]);
+    }
+
+    #[test]
+    fn publisher_is_no_company() {
+        let extractor = RulesExtractor::new(&Config::load(BUNDLED).unwrap());
+        let segments = ["Intel buys back shares - Microsoft Start", "Intel buys back shares Microsoft Start"];
+        let found = extractor.findings(&segments.map(str::to_owned), &[]);
+        assert_eq!(found.iter().map(|one| &one.symbol).collect::<Vec<_>>(), ["INTC", "INTC"]);
     }
 
     #[test]
