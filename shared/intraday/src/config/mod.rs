@@ -229,8 +229,15 @@ impl Dataset {
     /// The configured spelling of `symbol`, ignoring case; `None` if it is not an instrument.
     pub fn symbol(&self, symbol: &str) -> Option<&str> {
         let found = self.instruments.binary_search_by(|instrument| ignoring_case(&instrument.symbol, symbol));
-        found.ok().map(|at| self.instruments[at].symbol.as_str())
+        let known = self.instruments[found.ok()?].symbol.as_str();
+        (known == symbol || !has_class_letter(symbol)).then_some(known)
     }
+}
+
+/// American tapes mark preferred shares, warrants and rights with one small letter: `BCpC` is not `BCPC`.
+fn has_class_letter(symbol: &str) -> bool {
+    let mut small = symbol.match_indices(char::is_lowercase);
+    symbol.len() > 2 && matches!((small.next(), small.next()), (Some((1.., "p" | "w" | "r")), None))
 }
 
 pub(crate) fn ignoring_case(a: &str, b: &str) -> Ordering {

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::header::Header;
-use super::row::{Content, RejectedRow, RowReader};
+use super::header::{Header, SymbolColumn, is_ticker_row, repeats_prices};
+use super::row::{Content, RejectedRow, RowReader, Signs};
+use super::spacing::Spacing;
 use super::{Bar, FoundBars};
 use crate::config::{Dataset, Symbols};
 use crate::input::error::Origin;
@@ -27,12 +28,18 @@ pub fn parse(
     shape: &Shape,
     wanted: impl Fn(DateTime<Utc>) -> bool,
 ) -> FoundBars {
-    let pass =
-        |numbers| BarsFile::new(origin, RowReader::new(dataset, shape, numbers), &wanted).read_all(bytes);
-    let (found, numbers) = pass(Numbers::new(shape.decimal));
-    let Some(revised) = numbers.revised() else { return found };
-    drop(found);
-    pass(revised).0
+    let pass = |numbers, signs| {
+        BarsFile::new(origin, RowReader::new(dataset, shape, &origin.file, numbers, signs), &wanted)
+            .read_all(bytes)
+    };
+    let (found, numbers, signs) = pass(Numbers::new(shape.decimal), Signs::default());
+    match (numbers.revised(), signs.revised()) {
+        (None, None) => found,
+        (numbers, signs) => {
+            drop(found);
+            pass(numbers.unwrap_or(Numbers::new(shape.decimal)), signs.unwrap_or_default()).0
+        }
+    }
 }
 
 struct BarsFile<'f, W> {
@@ -40,8 +47,13 @@ struct BarsFile<'f, W> {
     wanted: W,
     reader: RowReader<'f>,
     found: FoundBars,
-    /// Known from the first row on.
-    header: Option<Header>,
+    /// Known from the first row on. There is one for each symbol that has columns of its own.
+    headers: Vec<Header>,
+    /// The names of the columns, and the symbol of each if a second header row gives them.
+    names: Vec<String>,
+    tickers: Vec<String>,
+    has_data: bool,
+    spacing: Spacing,
     /// The symbols that were reported as unknown.
     unknown: BTreeSet<String>,
     /// The first row without prices, and how many there are.
@@ -57,30 +69,34 @@ struct BarsFile<'f, W> {
 impl<W: Fn(DateTime<Utc>) -> bool> Rows for BarsFile<'_, W> {
     fn names(&mut self, names: &[&str]) -> Result<(), String> {
         let symbol = || symbol_of_file(&self.origin.file, self.reader.dataset, &self.reader.shape.symbols);
-        self.header = Some(Header::find(names, symbol)?);
+        // The name of a file with several symbols does not matter.
+        let header = Header::find(names, || {
+            symbol().or_else(|error| repeats_prices(names).then(String::new).ok_or(error))
+        });
+        if header.is_err() && is_ticker_row(names) {
+            self.tickers = owned(names);
+        }
+        self.headers = vec![header?];
+        if !self.has_data {
+            self.names = owned(names);
+            self.apply_tickers();
+        }
         Ok(())
     }
 
     fn row(&mut self, row: Row<'_>) {
-        match self.read(&row) {
-            Ok((start, Content::Bar(bar))) => {
-                self.check(start, &bar, row.at);
-                if (self.wanted)(start) {
-                    self.found.insert(start, bar, self.origin, Some(row.at));
-                }
-            }
-            Ok((_, Content::LiveQuote)) => self.has_live_quote = true,
-            Ok((_, Content::NoTrade)) => self.without_trade.get_or_insert((row.at, 0)).1 += 1,
-            Err(RejectedRow { minute, field, message }) => {
-                if minute.map_or_else(|| !self.is_remark(&row), &self.wanted) {
-                    self.found.rejected.insert(minute);
-                }
-                self.found.errors.push(self.origin.left_out(Some(row.at), field, message));
+        if self.has_data || !self.is_header(&row) {
+            self.has_data = true;
+            for header in 0..self.headers.len().max(1) {
+                self.add(&row, header);
             }
         }
     }
 
     fn late_header(&mut self, at: Position) {
+        if !self.tickers.is_empty() {
+            return;
+        }
         self.found.errors.push(self.origin.noted(
             Some(at),
             None,
@@ -100,7 +116,11 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             wanted,
             reader,
             found: FoundBars { incomplete: true, ..FoundBars::default() },
-            header: None,
+            headers: Vec::new(),
+            names: Vec::new(),
+            tickers: Vec::new(),
+            has_data: false,
+            spacing: Spacing::default(),
             unknown: BTreeSet::new(),
             without_trade: None,
             without_volume: 0,
@@ -110,7 +130,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         }
     }
 
-    fn read_all(mut self, bytes: &[u8]) -> (FoundBars, Numbers) {
+    fn read_all(mut self, bytes: &[u8]) -> (FoundBars, Numbers, Signs) {
         match records::read(bytes, self.reader.shape, &mut self) {
             Ok(0) => {
                 self.found.incomplete = false;
@@ -119,19 +139,68 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             Ok(_) => self.check_all(),
             Err(message) => self.found.errors.push(self.origin.left_out(None, None, message)),
         }
-        (self.found, self.reader.numbers)
+        (self.found, self.reader.numbers, self.reader.signs)
+    }
+
+    /// Takes yfinance's further header rows: the symbols, and the name of the time column.
+    fn is_header(&mut self, row: &Row<'_>) -> bool {
+        let Ok(fields @ [first, others @ ..]) = row.fields else { return false };
+        if self.tickers.is_empty()
+            && is_ticker_row(fields)
+            && matches!(self.headers[..], [Header { symbol: SymbolColumn::Always(_), .. }])
+        {
+            self.tickers = owned(fields);
+            self.apply_tickers();
+            return true;
+        }
+        !self.tickers.is_empty()
+            && first.starts_with(char::is_alphabetic)
+            && others.iter().all(|field| field.is_empty())
+    }
+
+    fn apply_tickers(&mut self) {
+        let (dataset, symbols) = (self.reader.dataset, &self.reader.shape.symbols);
+        let tickers: Vec<String> =
+            self.tickers.iter().map(|ticker| symbols.meaning(ticker).to_owned()).collect();
+        let headers = Header::for_each(&self.names, &tickers);
+        let is_known = |header: &Header| matches!(&header.symbol, SymbolColumn::Always(symbol) if dataset.symbol(symbol).is_some());
+        match &headers[..] {
+            [] => {}
+            // `symbol`, or the name 005930.csv, says what the dataset calls 005930.KS.
+            [only] if symbols.fixed.is_some() || (!is_known(only) && self.headers.iter().any(is_known)) => {}
+            _ => self.headers = headers,
+        }
+    }
+
+    fn add(&mut self, row: &Row<'_>, header: usize) {
+        match self.read(row, header) {
+            Ok((start, Content::Bar(bar))) => {
+                self.check(start, &bar, row.at);
+                if (self.wanted)(start) {
+                    self.found.insert(start, bar, self.origin, Some(row.at));
+                }
+            }
+            Ok((_, Content::LiveQuote)) => self.has_live_quote = true,
+            Ok((_, Content::NoTrade)) => self.without_trade.get_or_insert((row.at, 0)).1 += 1,
+            Err(RejectedRow { minute, field, message }) => {
+                if minute.map_or_else(|| !self.is_remark(row), &self.wanted) {
+                    self.found.rejected.insert(minute);
+                }
+                self.found.errors.push(self.origin.left_out(Some(row.at), field, message));
+            }
+        }
     }
 
     fn is_remark(&self, row: &Row<'_>) -> bool {
-        matches!((&row.fields, &self.header), (Ok(fields), Some(header)) if self.reader.is_remark(fields, header))
+        matches!((&row.fields, self.headers.first()), (Ok(fields), Some(header)) if self.reader.is_remark(fields, header))
     }
 
     /// Leaves out a last line without a line end: its writer may not be finished, and `TS` may become `TSLA`.
-    fn read(&mut self, row: &Row<'_>) -> Result<(DateTime<Utc>, Content), RejectedRow> {
+    fn read(&mut self, row: &Row<'_>, header: usize) -> Result<(DateTime<Utc>, Content), RejectedRow> {
         let unreadable =
             |message: &str| RejectedRow { minute: None, field: None, message: message.to_owned() };
         let fields = row.fields.as_ref().map_err(|message| unreadable(message))?;
-        let header = self.header.as_ref().ok_or_else(|| unreadable("the row has no names"))?;
+        let header = self.headers.get(header).ok_or_else(|| unreadable("the row has no names"))?;
         let read = self.reader.read(fields, header);
         if !row.is_cut {
             return read;
@@ -145,6 +214,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
     fn check(&mut self, start: DateTime<Utc>, bar: &Bar, at: Position) {
         let dataset = self.reader.dataset;
         self.found.incomplete = false;
+        self.spacing.add(start);
         self.without_volume += usize::from(bar.volume_missing);
         self.in_session = self.in_session || dataset.session_date(start).is_some();
         if start > self.tomorrow {
@@ -185,8 +255,36 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             );
             self.found.errors.push(self.origin.noted(None, Some("volume"), message));
         }
+        for doubt in self.doubts().into_iter().flatten() {
+            self.found.errors.push(self.origin.noted(None, None, doubt));
+        }
         self.found.incomplete &= !self.has_live_quote;
     }
+
+    /// What may have been misread without an error.
+    fn doubts(&self) -> [Option<String>; 4] {
+        let RowReader { shape, signs, has_milliseconds, .. } = self.reader;
+        let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
+        let has_unread_columns = self.tickers.is_empty() && shape.fields.is_empty() && repeats_prices(&names);
+        let may_be_scaled = has_milliseconds && shape.price_unit.is_none() && !self.found.incomplete;
+        [
+            self.spacing.minutes().map(|minutes| {
+                format!("its bars are {minutes} minutes apart, but each is read as one minute")
+            }),
+            has_unread_columns.then(|| {
+                "has several columns for each price, and no row `Ticker`; the first are read".to_owned()
+            }),
+            signs
+                .are_directions
+                .then(|| "the signs of its prices are read as directions, and dropped".to_owned()),
+            may_be_scaled
+                .then(|| "has the times of LEAN, whose share prices need price_unit = \"0.0001\"".to_owned()),
+        ]
+    }
+}
+
+fn owned(texts: &[&str]) -> Vec<String> {
+    texts.iter().map(ToString::to_string).collect()
 }
 
 /// The symbol of rows that have none. A response is named after the symbol that was requested.

@@ -1,5 +1,7 @@
 //! The header of a bars file: which column holds what. Each column may have any of its usual names.
 
+use std::collections::BTreeSet;
+
 use crate::input::error::quoted;
 use crate::input::records::Names;
 
@@ -80,6 +82,32 @@ impl Header {
         };
         Ok(Self { width: names.len(), time, symbol, prices: [open, high, low, close], volume })
     }
+
+    /// One header for each symbol in `tickers`, the second header row that yfinance writes above or below `names`.
+    pub(super) fn for_each(names: &[String], tickers: &[String]) -> Vec<Self> {
+        let symbols: BTreeSet<&String> = tickers.iter().skip(1).filter(|ticker| !ticker.is_empty()).collect();
+        let header = |symbol: &String| {
+            let is_own = |at: usize| {
+                at == 0 || tickers.get(at).is_none_or(|ticker| ticker.is_empty() || ticker == symbol)
+            };
+            let own =
+                names.iter().enumerate().map(|(at, name)| if is_own(at) { name.as_str() } else { "other" });
+            Self::find(&own.collect::<Vec<_>>(), || Ok(symbol.clone())).ok()
+        };
+        symbols.into_iter().filter_map(header).collect()
+    }
+}
+
+/// Whether `fields` name the symbol of each column.
+pub(super) fn is_ticker_row(fields: &[&str]) -> bool {
+    let has_repeats = fields.iter().collect::<BTreeSet<_>>().len() < fields.len();
+    has_repeats && Names::new(&fields[..1]).find(SYMBOL_NAMES).is_some()
+}
+
+/// Whether each price has several columns.
+pub(super) fn repeats_prices(names: &[&str]) -> bool {
+    let count = |price: &str| names.iter().filter(|name| name.eq_ignore_ascii_case(price)).count();
+    NUMBERS[..4].iter().all(|price| count(price) > 1)
 }
 
 #[cfg(test)]

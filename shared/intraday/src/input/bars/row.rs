@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Display;
 
-use chrono::{DateTime, Timelike, Utc};
+use chrono::{DateTime, NaiveDate, TimeDelta, Timelike, Utc};
 use rust_decimal::Decimal;
 
 use super::Bar;
@@ -38,18 +38,48 @@ pub(super) enum Content {
     LiveQuote,
 }
 
+/// What the signs of a document's prices mean. Korean brokers write whether a price is above the previous close.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Signs {
+    /// They are dropped.
+    pub are_directions: bool,
+    has_minus: bool,
+    /// A price has a plus, or a bar's high is below its low unless their signs are dropped.
+    suggest_directions: bool,
+}
+
+impl Signs {
+    /// For a second pass, if prices were refused whose signs are directions.
+    pub(super) fn revised(self) -> Option<Self> {
+        (self.has_minus && self.suggest_directions && !self.are_directions)
+            .then_some(Self { are_directions: true, ..self })
+    }
+}
+
 /// Reads the rows of one document.
 pub(super) struct RowReader<'d> {
     pub dataset: &'d Dataset,
     pub shape: &'d Shape,
     pub numbers: Numbers,
+    pub signs: Signs,
+    /// The date in the file's name, for times that are milliseconds since midnight, and whether there was such a time.
+    date: Option<NaiveDate>,
+    pub has_milliseconds: bool,
     /// Neighbouring rows often have the same time, which is then parsed once.
     last_time: Option<(String, DateTime<Utc>)>,
 }
 
 impl<'d> RowReader<'d> {
-    pub(super) fn new(dataset: &'d Dataset, shape: &'d Shape, numbers: Numbers) -> Self {
-        Self { dataset, shape, numbers, last_time: None }
+    pub(super) fn new(
+        dataset: &'d Dataset,
+        shape: &'d Shape,
+        file: &str,
+        numbers: Numbers,
+        signs: Signs,
+    ) -> Self {
+        let mut digits = file.split(|c: char| !c.is_ascii_digit()).filter(|digits| digits.len() == 8);
+        let date = digits.find_map(|digits| NaiveDate::parse_from_str(digits, "%Y%m%d").ok());
+        Self { dataset, shape, numbers, signs, date, has_milliseconds: false, last_time: None }
     }
 
     /// The minute and the content of `fields`, which are in the order of `header`.
@@ -58,7 +88,7 @@ impl<'d> RowReader<'d> {
         fields: &[&str],
         header: &Header,
     ) -> Result<(DateTime<Utc>, Content), RejectedRow> {
-        let time = time_text(fields, header.time);
+        let time = time_text(fields, header.time, self.shape);
         let start = self.start(&time);
         let minute = start.as_ref().ok().copied().map(calendar::floor);
         let rejected = |(field, message)| RejectedRow { minute, field, message };
@@ -94,7 +124,7 @@ impl<'d> RowReader<'d> {
         let mut values = fields.iter().filter(|field| !field.is_empty());
         let is_digit = |c: char| c.is_ascii_digit();
         values.next().is_some_and(|first| !first.starts_with(is_digit))
-            && (values.count() < 2 || !time_text(fields, header.time).contains(is_digit))
+            && (values.count() < 2 || !time_text(fields, header.time, self.shape).contains(is_digit))
             && (matches!(header.symbol, SymbolColumn::Always(_))
                 || fields
                     .iter()
@@ -105,7 +135,15 @@ impl<'d> RowReader<'d> {
         if let Some((_, start)) = self.last_time.as_ref().filter(|(last, _)| last == text) {
             return Ok(*start);
         }
-        let label = TimeReader::new(self.shape, self.dataset.zone).instant(text)?;
+        let label = match (TimeReader::new(self.shape, self.dataset.zone).instant(text), since_midnight(text))
+        {
+            (Err(TimeError::Unknown), Some(time)) => {
+                self.has_milliseconds = true;
+                let midnight = chrono::NaiveDateTime::from(self.date.ok_or(TimeError::NoDate)?);
+                calendar::instant_in(self.shape.zone.unwrap_or(self.dataset.zone), midnight + time)?
+            }
+            (label, _) => label?,
+        };
         // Some sources name the last second or millisecond of the minute as its end.
         let is_last_second = self.shape.labelled_by_end && label.second() == 59;
         let start = if is_last_second { calendar::floor(label) } else { label - self.shape.label_offset() };
@@ -119,9 +157,11 @@ impl<'d> RowReader<'d> {
             SymbolColumn::Always(text) => symbol(text, self.dataset)?,
         };
         // All are read before any fails, since each may show the document's decimal mark.
-        let [open, high, low, close] = std::array::from_fn(|index| {
-            self.number(NUMBERS[index], fields[header.prices[index]]).map(|price| self.shape.price(price))
-        });
+        let [open, high, low, close] =
+            std::array::from_fn(|index| self.price(NUMBERS[index], fields[header.prices[index]]));
+        if let (Ok(high), Ok(low)) = (&high, &low) {
+            self.signs.suggest_directions |= high < low && *low < Decimal::ZERO;
+        }
         let volume = header.volume.map(|at| fields[at]).filter(|text| !text.is_empty());
         let volume = volume.map(|text| self.number("volume", text));
         let bar = Bar {
@@ -137,6 +177,13 @@ impl<'d> RowReader<'d> {
         Ok(bar)
     }
 
+    fn price(&mut self, field: &'static str, text: &str) -> Result<Decimal, RowError> {
+        let price = self.number(field, text)?;
+        self.signs.has_minus |= price < Decimal::ZERO;
+        self.signs.suggest_directions |= text.starts_with('+');
+        Ok(self.shape.price(if self.signs.are_directions { price.abs() } else { price }))
+    }
+
     fn number(&mut self, field: &'static str, text: &str) -> Result<Decimal, RowError> {
         if text.is_empty() {
             return Err((Some(field), "has no value, though other prices have".to_owned()));
@@ -145,16 +192,27 @@ impl<'d> RowReader<'d> {
     }
 }
 
-fn time_text<'f>(fields: &[&'f str], columns: TimeColumns) -> Cow<'f, str> {
+fn time_text<'f>(fields: &[&'f str], columns: TimeColumns, shape: &Shape) -> Cow<'f, str> {
     let field = |at: usize| fields.get(at).copied().unwrap_or_default();
-    match columns {
-        TimeColumns::One(at) => field(at).into(),
-        // As a number, 093000 has lost its first zero.
-        TimeColumns::Two(date, time) if field(time).len() == 5 && field(time).parse::<u32>().is_ok() => {
-            format!("{} 0{}", field(date), field(time)).into()
-        }
-        TimeColumns::Two(date, time) => format!("{} {}", field(date), field(time)).into(),
-    }
+    let (date, time) = match columns {
+        TimeColumns::One(at) => return field(at).into(),
+        TimeColumns::Two(date, time) => (field(date), field(time)),
+    };
+    // As numbers, 0930 and 093000 have lost their first zeros.
+    let width = match (shape.time.as_deref(), time.len()) {
+        _ if time.parse::<u32>().is_err() => 0,
+        (Some(format), _) if format.ends_with("%H%M%S") => 6,
+        (Some(format), _) if format.ends_with("%H%M") => 4,
+        (_, length @ (3 | 5)) => length + 1,
+        _ => 0,
+    };
+    format!("{date} {time:0>width$}").into()
+}
+
+/// A whole minute in milliseconds since midnight, as LEAN writes it.
+fn since_midnight(text: &str) -> Option<TimeDelta> {
+    let milliseconds = text.parse::<u32>().ok().filter(|count| count.is_multiple_of(60_000))?;
+    Some(TimeDelta::milliseconds(milliseconds.into())).filter(|time| *time < TimeDelta::days(1))
 }
 
 fn symbol(text: &str, dataset: &Dataset) -> Result<String, RowError> {

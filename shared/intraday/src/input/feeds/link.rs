@@ -21,7 +21,12 @@ pub(super) fn base<'b>(outermost: Option<Url>, bases: impl IntoIterator<Item = &
 
 /// The link of an entry that has no absolute one.
 pub(super) fn completed(entry: &FeedEntry, feed_base: Option<&Url>) -> Option<Url> {
-    let base = base(feed_base.cloned(), &entry.bases);
+    // A guid that is an address at least names the site, which is all that a path from the root needs.
+    let site = || {
+        address(None, entry.guid.as_deref()?)
+            .filter(|_| entry.link.as_deref().is_some_and(|link| link.trim().starts_with('/')))
+    };
+    let base = base(feed_base.cloned(), &entry.bases).or_else(site);
     let link = entry.link.as_deref().map(str::trim).and_then(|link| {
         let lacks_scheme = link.starts_with("www.") || link.starts_with("//");
         if lacks_scheme { address(None, &format!("https://{link}")) } else { address(base.as_ref(), link) }

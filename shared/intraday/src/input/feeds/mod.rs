@@ -106,12 +106,15 @@ struct FeedReader<'f> {
     guid_is_identity: bool,
     /// What links are relative to.
     base: Option<Url>,
-    /// The digest of the text of each item so far.
-    seen: HashMap<String, String>,
+    /// The items so far, by identity, as places in the feed.
+    seen: HashMap<String, usize>,
     /// The first date that cannot be read, and why.
     bad_date: Option<String>,
     /// The first link that is no address.
     bad_link: Option<String>,
+    /// How many items have a date without a time, and how many rows a text but no title.
+    without_time: usize,
+    without_title: usize,
     feed: ParsedFeed,
 }
 
@@ -126,6 +129,8 @@ impl<'f> FeedReader<'f> {
             seen: HashMap::new(),
             bad_date: None,
             bad_link: None,
+            without_time: 0,
+            without_title: 0,
             feed: ParsedFeed::default(),
         }
     }
@@ -155,18 +160,32 @@ impl<'f> FeedReader<'f> {
 
     /// Adds the item of `entry`, unless it repeats an earlier one.
     fn add(&mut self, entry: &FeedEntry) -> Result<(), String> {
-        let item = self.item(entry).ok_or("has neither a title nor a text")?;
-        match self.seen.get(&item.item_id) {
+        let mut item = self.item(entry).ok_or("has neither a title nor a text")?;
+        // Some publishers give all their items one link and one guid. Another title and date is another item.
+        let is_another = |earlier: &FeedItem| {
+            entry.guid.is_some()
+                && earlier.id_without_link == item.id_without_link
+                && earlier.title != item.title
+                && earlier.published_at != item.published_at
+        };
+        if self.earlier(&item).is_some_and(is_another) {
+            (item.item_id, item.id_without_link) = (identity::item_id(None, None, &item.title), None);
+        }
+        match self.earlier(&item) {
             None => {
-                self.seen.insert(item.item_id.clone(), item.text_digest.clone());
+                self.seen.insert(item.item_id.clone(), self.feed.items.len());
                 self.feed.items.push(item);
                 Ok(())
             }
-            Some(text) if *text == item.text_digest => Ok(()),
+            Some(earlier) if earlier.text_digest == item.text_digest => Ok(()),
             Some(_) => Err("links to the same page as an earlier item; \
                             if each item has its own guid, set guid_is_identity for this source"
                 .to_owned()),
         }
+    }
+
+    fn earlier(&self, item: &FeedItem) -> Option<&FeedItem> {
+        self.feed.items.get(*self.seen.get(&item.item_id)?)
     }
 
     /// `None` for an entry without title and text.
@@ -174,6 +193,8 @@ impl<'f> FeedReader<'f> {
         let headline = entry.title.as_deref().unwrap_or_default();
         let body = entry.content.as_deref().or(entry.summary.as_deref()).unwrap_or_default();
         let (title, text) = title_and_text(headline, body)?;
+
+        self.without_title += usize::from(entry.title.is_none() && self.shape.is_declared());
 
         // The identity follows from what the feed says, before any repair: stored items must keep theirs.
         let link = entry.link.as_deref().and_then(|link| link::address(None, link));
@@ -216,7 +237,10 @@ impl<'f> FeedReader<'f> {
     fn date(&mut self, entry: &FeedEntry) -> Option<DateTime<Utc>> {
         for text in entry.published.iter().chain(&entry.updated) {
             match self.times.publication(text) {
-                Ok(instant) => return Some(instant),
+                Ok(instant) => {
+                    self.without_time += usize::from(self.times.lacks_time(text));
+                    return Some(instant);
+                }
                 Err(error) => self.bad_date.get_or_insert_with(|| format!("{} {error}", quoted(text))),
             };
         }
@@ -233,6 +257,20 @@ impl<'f> FeedReader<'f> {
                     "{undated} item(s) have no readable date and count as published when first seen{cause}"
                 ),
             );
+        }
+        if self.without_time > 0 {
+            let (count, zone) = (self.without_time, self.shape.zone.unwrap_or(Tz::UTC));
+            let message = format!(
+                "{count} item(s) are dated without a time and count from midnight ({zone}), so they may explain earlier moves"
+            );
+            self.note(Some("date"), message);
+        }
+        if self.without_title > 0 {
+            let count = self.without_title;
+            let message = format!(
+                "{count} item(s) have none and take it from their text; if it has another name, set `fields`"
+            );
+            self.note(Some("title"), message);
         }
         if let Some(link) = self.bad_link.take() {
             self.note(

@@ -41,7 +41,7 @@ impl Rows for Items {
         if self
             .names
             .iter()
-            .any(|name| ["title", "content", "summary", "description"].contains(&name.as_str()))
+            .any(|name| ["title", "headline", "content", "summary", "description"].contains(&name.as_str()))
         {
             Ok(())
         } else {
@@ -58,7 +58,7 @@ impl Rows for Items {
             let mut entry = FeedEntry {
                 guid: field("guid").or_else(|| field("id")),
                 link: field("link").or_else(|| field("url")),
-                title: field("title"),
+                title: field("title").or_else(|| field("headline")),
                 content: field("content"),
                 summary: field("summary").or_else(|| field("description")),
                 published: self.published(fields),
@@ -66,7 +66,10 @@ impl Rows for Items {
                 ..FeedEntry::default()
             };
             entry.tag(
-                &["symbols", "tickers", "relatedtickers"].into_iter().find_map(field).unwrap_or_default(),
+                &["symbols", "tickers", "relatedtickers", "related"]
+                    .into_iter()
+                    .find_map(field)
+                    .unwrap_or_default(),
             );
             entry
         });

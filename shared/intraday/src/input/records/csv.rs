@@ -13,6 +13,8 @@ use crate::input::error::quoted;
 const LINE_BYTES_MAX: usize = 64 * 1024;
 /// Of several that occur equally often, the last is taken.
 const DELIMITERS: [char; 4] = ['|', '\t', ';', ','];
+/// One of these columns stays what it is when another price is taken from it.
+const PRICES: [&str; 4] = ["open", "high", "low", "close"];
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 /// How many lines are searched for the header and the delimiter.
 const LINES_SEARCHED: usize = 50;
@@ -37,6 +39,7 @@ pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u6
         let value = |field| if shape.is_missing(field) { "" } else { field };
         let values =
             fields.as_ref().map(|fields| fields.iter().map(|field| value(field.trim())).collect::<Vec<_>>());
+        let values = values.map(|values| table.with_copies(values));
         let fields = values.as_deref().map_err(|error| (*error).clone());
         rows.row(Row { at: Position::Line(line.number), fields, is_cut: length == line.onwards.len() });
         count += 1;
@@ -52,6 +55,8 @@ struct Table<'t> {
     /// The rows end with a delimiter, and the header does not.
     is_padded: bool,
     bytes_left: usize,
+    /// The columns that fill more than one field.
+    copies: Vec<usize>,
 }
 
 impl<'t> Table<'t> {
@@ -60,7 +65,21 @@ impl<'t> Table<'t> {
     fn new(header: &'t str, delimiter: char, width: usize, rows: &Lines) -> Self {
         let is_padded =
             rows.preview().all(|line| line.text.ends_with(delimiter) && line.width(delimiter) == width + 1);
-        Self { header, delimiter, width, is_padded, bytes_left: rows.rest.len() * READS_MAX }
+        Self {
+            header,
+            delimiter,
+            width,
+            is_padded,
+            bytes_left: rows.rest.len() * READS_MAX,
+            copies: Vec::new(),
+        }
+    }
+
+    fn with_copies<'v>(&self, mut values: Vec<&'v str>) -> Vec<&'v str> {
+        for at in &self.copies {
+            values.push(values.get(*at).copied().unwrap_or_default());
+        }
+        values
     }
 
     /// Reads `lines` up to the header. If there is none, the error is about the line with the most values.
@@ -70,13 +89,17 @@ impl<'t> Table<'t> {
             let Some(line) = lines.next() else { break };
             let delimiter = line.delimiter();
             let header = line.split(delimiter)?;
-            let named = renamed(&header, shape)
-                .and_then(|names| rows.names(&names).map_err(|error| format!("the header {error}")));
-            let Err(message) = named else {
-                if above > 0 {
-                    rows.late_header(Position::Line(line.number));
+            let named = renamed(&header, shape).and_then(|(names, copies)| {
+                rows.names(&names).map(|()| copies).map_err(|error| format!("the header {error}"))
+            });
+            let message = match named {
+                Ok(copies) => {
+                    if above > 0 {
+                        rows.late_header(Position::Line(line.number));
+                    }
+                    return Ok(Self { copies, ..Self::new(line.text, delimiter, header.len(), lines) });
                 }
-                return Ok(Self::new(line.text, delimiter, header.len(), lines));
+                Err(message) => message,
             };
             // A header may leave its first column unnamed, so a row must be clearly wider to replace it.
             let values = header.iter().filter(|name| !name.is_empty()).count();
@@ -235,8 +258,9 @@ fn unquoted(field: &str) -> Cow<'_, str> {
 }
 
 /// The header with the columns of `shape.fields` renamed to what the reader expects. A column that had such a name
-/// before is ignored.
-fn renamed<'n>(header: &'n [Cow<str>], shape: &'n Shape) -> Result<Vec<&'n str>, String> {
+/// before is ignored. A column that is needed more than once is copied to the end; those are returned too.
+fn renamed<'n>(header: &'n [Cow<str>], shape: &'n Shape) -> Result<(Vec<&'n str>, Vec<usize>), String> {
+    let mut copies = Vec::new();
     let is_replaced = |name: &str| shape.fields.iter().any(|(field, _)| field.eq_ignore_ascii_case(name));
     let mut names: Vec<&str> = header.iter().map(|name| if is_replaced(name) { "" } else { name }).collect();
     for (field, place) in &shape.fields {
@@ -246,7 +270,12 @@ fn renamed<'n>(header: &'n [Cow<str>], shape: &'n Shape) -> Result<Vec<&'n str>,
         let at = find(str::eq).or_else(|| find(str::eq_ignore_ascii_case));
         let columns = || quoted(&header.join(", "));
         let at = at.ok_or_else(|| format!("there is no column for {field}; the header has {}", columns()))?;
-        names[at] = field;
+        if is_replaced(names[at]) || PRICES.iter().any(|price| price.eq_ignore_ascii_case(names[at])) {
+            names.push(field);
+            copies.push(at);
+        } else {
+            names[at] = field;
+        }
     }
-    Ok(names)
+    Ok((names, copies))
 }

@@ -52,6 +52,10 @@ pub enum TimeError {
         "has an unknown or ambiguous time zone; set `zone` to the one that it means, such as Asia/Kolkata for IST"
     )]
     Zone,
+    #[error(
+        "may be milliseconds since midnight, which need the date in the file's name, as in 20180404_aapl.csv"
+    )]
+    NoDate,
     #[error("is not a timestamp of the declared form {0}")]
     NotAsDeclared(String),
     /// The clocks skipped this time.
@@ -86,15 +90,20 @@ impl<'s> TimeReader<'s> {
     /// The date of a news item. It may lack the time of day, and a feed may mix standard dates with declared ones.
     pub fn publication(&self, text: &str) -> Result<DateTime<Utc>, TimeError> {
         let text = text.trim();
-        self.instant(text).or_else(|error| {
-            let declared = self.format.and_then(|format| NaiveDate::parse_from_str(text, format).ok());
-            match declared.or_else(|| date_alone(text)) {
-                Some(date) => {
-                    covered(calendar::instant_in(self.source_zone.unwrap_or(Tz::UTC), date.into())?)
-                }
-                None => self.undeclared(text).and_then(covered).or(Err(error)),
-            }
+        self.instant(text).or_else(|error| match self.date(text) {
+            Some(date) => covered(calendar::instant_in(self.source_zone.unwrap_or(Tz::UTC), date.into())?),
+            None => self.undeclared(text).and_then(covered).or(Err(error)),
         })
+    }
+
+    /// Whether [`publication`](Self::publication) has to assume a time of day.
+    pub fn lacks_time(&self, text: &str) -> bool {
+        self.instant(text).is_err() && self.date(text.trim()).is_some()
+    }
+
+    fn date(&self, text: &str) -> Option<NaiveDate> {
+        let declared = self.format.and_then(|format| NaiveDate::parse_from_str(text, format).ok());
+        declared.or_else(|| date_alone(text))
     }
 
     fn zone(&self) -> Tz {

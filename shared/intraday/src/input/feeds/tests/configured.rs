@@ -99,3 +99,37 @@ fn tickers_of_a_provider_are_read_in_the_dataset_s_spelling() {
         assert_eq!(read_with(&source, text.as_bytes()).items[0].symbols, ["AAPL", "BRK.B"], "{text}");
     }
 }
+
+#[test]
+fn headline_and_tickers_in_objects_are_read() {
+    let entries = "rows = '$[*]'\nfields = { symbols = '@.about[*].ticker' }";
+    let row = br#"[{"headline": "A", "summary": "B", "datetime": 1522848600, "about": [{"ticker": "X"}, {"ticker": "Y"}]}]"#;
+    let feed = read_with(entries, row);
+    assert_eq!(
+        (feed.items[0].title.as_str(), feed.items[0].symbols.join(" "), feed.errors.total),
+        ("A", "X Y".to_owned(), 0)
+    );
+}
+
+#[test]
+fn assumed_time_and_title_are_remarked() {
+    let feed = read_with("rows = '$[*]'", br#"[{"subject": "A", "summary": "B", "date": "2018-04-04"}]"#);
+    let fields: Vec<_> = feed.errors.kept.iter().map(|error| error.field.as_deref()).collect();
+    assert_eq!((feed.items.len(), fields), (1, vec![Some("date"), Some("title")]));
+}
+
+#[test]
+fn items_with_one_link_and_one_guid_are_told_apart_by_title_and_date() {
+    let item = |title: &str, day: u32| {
+        format!(
+            "<item><title>{title}</title><link>/live</link><guid isPermaLink='false'>https://e.org/1</guid>\
+             <pubDate>2018-04-0{day} 09:30</pubDate></item>"
+        )
+    };
+    let items = |items: &[String]| {
+        read_with("", format!("<rss><channel>{}</channel></rss>", items.concat()).as_bytes()).items
+    };
+    let (alone, both) = (items(&[item("A", 4)]), items(&[item("A", 4), item("B", 3), item("A, edited", 4)]));
+    assert_eq!((both.len(), &both[0]), (2, &alone[0]));
+    assert_eq!(both[1].link.as_ref().unwrap().as_str(), "https://e.org/live");
+}

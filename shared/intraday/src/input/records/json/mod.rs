@@ -17,10 +17,13 @@ use super::shape::Place;
 use super::{Position, Row, Rows, Shape};
 use crate::input::error::quoted;
 
+/// The only field with several values for one row, so that `[*]` in its path does not mean a column.
+const LIST_FIELD: &str = "symbols";
+
 static NULL: Value = Value::Null;
 
 pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
-    let has_columns = shape.fields.iter().any(|(_, place)| place.is_column());
+    let has_columns = shape.fields.iter().any(|(field, place)| place.is_column() && field != LIST_FIELD);
     let mut reader =
         Reader { shape, rows, has_columns, members: Members::default(), named: None, count: 0, line: None };
     if syntax::has_a_value_per_line(text) {
@@ -183,16 +186,21 @@ impl<R: Rows> Reader<'_, R> {
         row: &'v Value,
         key: &'v Value,
         width: usize,
-    ) -> Result<Vec<&'v Value>, String> {
+    ) -> Result<Vec<Cow<'v, Value>>, String> {
         let places = self.shape.fields.iter();
-        let given = places.map(|(_, place)| place.find(document, row, key).first().copied().unwrap_or(&NULL));
+        let given = places.map(|(_, place)| match place.find(document, row, key) {
+            found if place.is_column() => Cow::Owned(found.into_iter().cloned().collect()),
+            found => Cow::Borrowed(found.first().copied().unwrap_or(&NULL)),
+        });
         let columns = self.shape.columns.len();
         match row {
-            Value::Array(row) if row.len() == columns => Ok(given.chain(row).collect()),
+            Value::Array(row) if row.len() == columns => {
+                Ok(given.chain(row.iter().map(Cow::Borrowed)).collect())
+            }
             Value::Array(row) => Err(format!("the row has {} fields; {columns} are expected", row.len())),
             _ => {
                 let own = row.as_object().into_iter().flat_map(|row| row.values());
-                Ok(given.chain(own).chain(std::iter::repeat(&NULL)).take(width).collect())
+                Ok(given.chain(own.chain(std::iter::repeat(&NULL)).map(Cow::Borrowed)).take(width).collect())
             }
         }
     }
@@ -212,18 +220,22 @@ impl<R: Rows> Reader<'_, R> {
         }
         for at in 0..most {
             let fields = columns.iter().map(|(place, column)| {
-                column.get(if place.is_column() { at } else { 0 }).copied().unwrap_or(&NULL)
+                Cow::Borrowed(column.get(if place.is_column() { at } else { 0 }).copied().unwrap_or(&NULL))
             });
             self.row(Ok(fields.collect()));
         }
     }
 
-    fn row(&mut self, values: Result<Vec<&Value>, String>) {
+    fn row(&mut self, values: Result<Vec<Cow<'_, Value>>, String>) {
         self.count += 1;
         let at = self.line.map_or(Position::Row(self.count), Position::Line);
-        let texts = values.map(|values| values.into_iter().map(|value| self.text(value)).collect::<Vec<_>>());
-        let fields = texts.as_ref().map(|texts| texts.iter().map(AsRef::as_ref).collect::<Vec<&str>>());
-        self.rows.row(Row { at, fields: fields.as_deref().map_err(|error| (*error).clone()), is_cut: false });
+        let values = match values {
+            Ok(values) => values,
+            Err(error) => return self.rows.row(Row { at, fields: Err(error), is_cut: false }),
+        };
+        let texts: Vec<_> = values.iter().map(|value| self.text(value)).collect();
+        let fields: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
+        self.rows.row(Row { at, fields: Ok(&fields), is_cut: false });
     }
 
     fn text<'v>(&self, value: &'v Value) -> Cow<'v, str> {

@@ -87,3 +87,98 @@ fn live_quote_is_neither_a_bar_nor_an_error() {
         (0, false, 0, 0)
     );
 }
+
+/// Each bar as "minute symbol close", and each remark.
+fn summary(entries: &str, file: &str, text: &str) -> Vec<String> {
+    let found = parse_with(entries, file, text);
+    let bars = found.bars.iter().flat_map(|(at, minute)| {
+        minute
+            .values()
+            .map(move |bar| format!("{} {} {}", at.format("%R"), bar.symbol, bar.close.normalize()))
+    });
+    bars.chain(found.errors.kept.iter().map(|error| error.message.clone())).collect()
+}
+
+#[test]
+fn second_header_row_gives_each_column_its_symbol() {
+    let (prices, tickers) = (
+        "Price,Close,Close,High,High,Low,Low,Open,Open,Volume,Volume\n",
+        "Ticker,AMD,SAP,AMD,SAP,AMD,SAP,AMD,SAP,AMD,SAP\n",
+    );
+    let rows = "Datetime,,,,,,,,,,\n2018-04-04 09:30,1,2,1,2,1,2,1,2,5,5\n";
+    for header in [[prices, tickers], [tickers, prices]] {
+        assert_eq!(summary("", "AMD_SAP.csv", &(header.concat() + rows)), ["13:30 AMD 1", "13:30 SAP 2"]);
+    }
+    assert!(
+        summary("", "AMD.csv", &[prices, rows].concat()).iter().any(|line| line.contains("several columns"))
+    );
+
+    let one = |ticker: &str| {
+        format!("Price,C,H,L,O,V\nTicker{}\n2018-04-04 09:30,1,1,1,1,5\n", format!(",{ticker}").repeat(5))
+    };
+    assert_eq!(summary("", "SAP.csv", &one("AMD")), ["13:30 AMD 1"]);
+    assert_eq!(summary("", "BRK.B.csv", &one("BRK-B")), ["13:30 BRK.B 1"]);
+}
+
+#[test]
+fn preferred_share_is_not_the_common_one() {
+    let text = "t,symbol,o,h,l,c,v\n1522848600,Snap,1,1,1,1,1\n1522848600,SNAp,2,2,2,2,1\n";
+    assert_eq!(summary("", "a.csv", text)[..2], ["13:30 SNAP 1", "13:30 SNAp 2"]);
+}
+
+#[test]
+fn signs_are_dropped_only_if_the_document_shows_that_they_are_directions() {
+    let first = |rows: &str| summary("", "AMD.csv", &format!("t,o,h,l,c,v\n1522848600,{rows},1\n")).remove(0);
+    assert_eq!(["+11,+11,-9,-9", "-8,-9,-7,-9"].map(first), ["13:30 AMD 9"; 2]);
+    assert!(
+        ["-8,-7,-9,-9", "-1,-1,-1,-1", "11,11,-9,10"]
+            .map(first)
+            .iter()
+            .all(|line| line.contains("is not a price"))
+    );
+}
+
+#[test]
+fn time_of_day_may_have_lost_its_zeros() {
+    for (entries, time, expected) in [
+        ("", "931", "13:31"),
+        ("time = '%Y%m%d %H%M'", "5", "04:05"),
+        ("time = '%Y%m%d %H%M%S'", "1500", "04:15"),
+    ] {
+        let found = summary(entries, "AMD.csv", &format!("date,time,o,h,l,c,v\n20180404,{time},1,1,1,1,1\n"));
+        assert_eq!(found[0], format!("{expected} AMD 1"));
+    }
+}
+
+#[test]
+fn one_column_may_fill_several_prices() {
+    let text = "t,close,v\n1522848600,7,1\n";
+    assert_eq!(
+        summary("fields = { open = 'close', high = 'close', low = 'close' }", "AMD.csv", text),
+        ["13:30 AMD 7"]
+    );
+    let all = "fields = { open = 'last', high = 'last', low = 'last', close = 'last' }";
+    assert_eq!(summary(all, "AMD.csv", &text.replace("close", "last")), ["13:30 AMD 7"]);
+}
+
+#[test]
+fn milliseconds_since_midnight_take_their_date_from_the_file() {
+    let (columns, row) =
+        ("columns = ['time', 'o', 'h', 'l', 'c', 'v']", "34200000,95000,95000,95000,95000,1\n");
+    assert_eq!(
+        summary(&format!("{columns}\nprice_unit = '0.0001'"), "20180404_amd_minute_trade.csv", row),
+        ["13:30 AMD 9.5"]
+    );
+    assert!(summary(columns, "20180404_amd.csv", row)[1].contains("price_unit"));
+    assert!(summary(columns, "amd.csv", row)[0].contains("the date in the file's name"));
+}
+
+#[test]
+fn bars_of_several_minutes_are_remarked_and_a_few_thin_ones_are_not() {
+    for (step, count, is_remarked) in [(5, 20, true), (1, 20, false), (5, 4, false)] {
+        let rows: Vec<_> =
+            (0..count).map(|number| format!("{},1,1,1,1,1\n", 1_522_848_600 + 60 * step * number)).collect();
+        let found = summary("", "AMD.csv", &format!("t,o,h,l,c,v\n{}", rows.concat()));
+        assert_eq!(found.last().unwrap().contains("minutes apart"), is_remarked, "{found:?}");
+    }
+}

@@ -1,0 +1,35 @@
+//! Notices a file whose bars are longer than a minute.
+
+use chrono::{DateTime, Utc};
+
+/// With fewer times, a thinly traded symbol may have only even minutes by chance.
+const STEPS_MIN: u64 = 12;
+
+#[derive(Debug, Default)]
+pub(super) struct Spacing {
+    last: Option<DateTime<Utc>>,
+    /// How often the time has changed, and the greatest common divisor of those changes in minutes.
+    steps: u64,
+    divisor: u64,
+    /// The earliest and the latest time.
+    span: Option<(DateTime<Utc>, DateTime<Utc>)>,
+}
+
+impl Spacing {
+    pub(super) fn add(&mut self, start: DateTime<Utc>) {
+        let mut step = self.last.replace(start).map_or(0, |last| (start - last).num_minutes().unsigned_abs());
+        self.steps += u64::from(step > 0);
+        while step > 0 {
+            (self.divisor, step) = (step, self.divisor % step);
+        }
+        self.span =
+            Some(self.span.map_or((start, start), |(first, last)| (first.min(start), last.max(start))));
+    }
+
+    /// `None` for bars of one minute, and if there are too few to tell.
+    pub(super) fn minutes(&self) -> Option<u64> {
+        let (first, last) = self.span?;
+        let places = (last - first).num_minutes().unsigned_abs().checked_div(self.divisor)?;
+        (self.divisor > 1 && self.steps.min(places) >= STEPS_MIN).then_some(self.divisor)
+    }
+}
