@@ -1,4 +1,4 @@
-//! Writes the session as a page: who was killed when, what came of it, and why each price moved.
+//! Writes the session as a page: why each price moved, who was killed when, and what came of it.
 //!
 //! The file needs no other, and its chart is also a picture of its own.
 
@@ -61,14 +61,14 @@ pub async fn write(
                     (counted(dataset.instruments.len(), "symbol")) ". " (injected.to_string().trim_end()) "."
                 }
             }
-            h2 { "Change since the first minute " small.nowrap { (date.format("%-d %B %Y")) " · " (dataset.zone) } }
+            h2 { (overview.title()) " " small.nowrap { (date.format("%-d %B %Y")) " · " (dataset.zone) } }
             (overview.figure())
+            (symbols(&days))
             @if !kills.is_empty() { h2 { "Interrupted jobs" } }
             div.cards {
                 @for (strike, kill) in injected.0.iter().zip(&kills) { (aftermath(stack, strike, &clock(kill.at, dataset.zone)).await?) }
             }
             (checks(verdict))
-            (symbols(&days))
         }
         script type="module" { (PreEscaped(SCRIPT)) }
     };

@@ -17,9 +17,10 @@ use super::bars::Bars;
 use super::chart::{Chart, Kind, Line, Mark, MarkKind};
 use super::headline::Headline;
 use super::news::{self, NewsFilter, NewsItem};
+use super::quotes::previous_closes;
 use super::session::Session;
 use super::story::{Story, title};
-use super::text::{coloured_percent, grouped};
+use super::text::{coloured_percent, grouped, price};
 use super::triggers::{self, Trigger, TriggerFilter};
 use crate::config::Config;
 use crate::explain::relevance::Period;
@@ -34,6 +35,7 @@ pub struct Day<'s> {
     pub triggers: Vec<Trigger>,
     /// From the previous close until the session's end.
     pub news: Vec<NewsItem>,
+    previous_close: Option<Decimal>,
     session: &'s Session<'s>,
 }
 
@@ -63,7 +65,8 @@ impl<'s> Day<'s> {
         let after = Position::before(Period::around(session.dataset, session.span.start).published.start);
         let about = Wanted { after, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
         let (bars, news) = (session.bars(db, symbol).await?, news::read(db, &about).await?);
-        Ok(Self { symbol: symbol.to_owned(), bars, triggers, news, session })
+        let previous_close = previous_closes(db, session, &[symbol]).await?.remove(symbol);
+        Ok(Self { symbol: symbol.to_owned(), bars, triggers, news, previous_close, session })
     }
 
     /// The chart and the texts that its marks lead to.
@@ -98,7 +101,11 @@ impl<'s> Day<'s> {
     }
 
     pub fn line(&self) -> Option<Line<'_>> {
-        (!self.bars.is_empty()).then_some(Line { symbol: &self.symbol, bars: &self.bars })
+        (!self.bars.is_empty()).then_some(Line {
+            symbol: &self.symbol,
+            bars: &self.bars,
+            previous_close: self.previous_close,
+        })
     }
 
     /// A mark for each sharp move. It leads to the explanation.
@@ -120,11 +127,20 @@ impl<'s> Day<'s> {
             .filter(|bar| !bar.volume_missing)
             .map(|bar| bar.volume)
             .reduce(Decimal::saturating_add);
+        let prices = [
+            ("Last", Some(last)),
+            ("Previous close", self.previous_close),
+            ("Open", Some(open)),
+            ("High", Some(high)),
+            ("Low", Some(low)),
+        ];
         Some(html! {
             dl.stats {
-                div { dt { "Since the open" } dd { (coloured_percent(change(open, last))) } }
-                @for (name, price) in [("Last", last), ("Open", open), ("High", high), ("Low", low)] {
-                    div { dt { (name) } dd { (grouped(price)) } }
+                @for (name, from) in [("Since the previous close", self.previous_close), ("Since the open", Some(open))] {
+                    @if let Some(from) = from { div { dt { (name) } dd { (coloured_percent(change(from, last))) } } }
+                }
+                @for (name, value) in prices {
+                    @if let Some(value) = value { div { dt { (name) } dd { (price(value)) } } }
                 }
                 @if let Some(volume) = volume { div { dt { "Volume" } dd { (grouped(volume.normalize())) } } }
             }

@@ -23,6 +23,7 @@ mod headline;
 pub mod inbox;
 mod news;
 mod overview;
+mod quotes;
 mod search;
 pub mod session;
 mod story;

@@ -1,5 +1,6 @@
 //! The market's page: a day's largest moves and their causes. Its size does not depend on the number of symbols.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use axum::Extension;
@@ -13,6 +14,7 @@ use tailcar::window::newest_windows;
 
 use super::answer::dataset;
 use super::chart::{Chart, Kind, Line};
+use super::quotes::{Quotes, previous_closes};
 use super::session::{Session, address};
 use super::story::Story;
 use super::text::counted;
@@ -75,8 +77,19 @@ async fn overview(
 ) -> Result<Markup, Problem> {
     let Dataset { name, instruments, .. } = session.dataset;
     let status = session.status(db, None).await?;
-    let moves = largest_moves(db, session).await?;
-    let chart = chart(db, session, &moves).await?;
+    let mut moves = largest_moves(db, session).await?;
+    let listed = instruments.iter().map(|one| one.symbol.as_str()).filter(|_| instruments.len() <= LINKS_MAX);
+    let mut listed: Vec<&str> = listed.collect();
+    let moved = moves
+        .iter()
+        .map(|trigger| trigger.symbol.as_str())
+        .filter(|symbol| *symbol != MARKET && !listed.contains(symbol));
+    let quotes = Quotes::read(db, session, &moved.chain(listed.iter().copied()).collect::<Vec<_>>()).await?;
+    quotes.rank(&mut listed);
+    moves.sort_by_key(|one| {
+        (one.symbol != MARKET, Reverse(quotes.change(&one.symbol).unwrap_or(one.change).abs()))
+    });
+    let chart = chart(db, session, &moves, &quotes).await?;
     let body = html! {
         @if days.len() > 1 {
             nav aria-label="Datasets" {
@@ -87,35 +100,48 @@ async fn overview(
         }
         h2 { "Largest moves " small { "among " (counted(instruments.len(), "symbol")) } }
         @if moves.is_empty() { p.empty { "No sharp move was found." } }
-        div.cards { @for trigger in &moves { (Story::new(session, trigger, &trigger.symbol).summary()) } }
-        h2 { "Change since the first minute" }
+        div.cards { @for trigger in &moves { (Story::new(session, trigger, &trigger.symbol).summary(quotes.change(&trigger.symbol))) } }
         (chart)
-        @if instruments.len() <= LINKS_MAX {
+        @if !listed.is_empty() {
             h2 { "Symbols" }
-            p.row { @for one in instruments { a.button href=(session.address(Some(&one.symbol))) { (one.symbol) } } }
+            (quotes.table(session, &listed))
         }
     };
     Ok(session.page("Market", None, &status, &body))
 }
 
 /// Draws the symbols that moved most, and others if there are too few.
-async fn chart(db: &PgPool, session: &Session<'_>, moves: &[Trigger]) -> Result<Markup, sqlx::Error> {
+async fn chart(
+    db: &PgPool,
+    session: &Session<'_>,
+    moves: &[Trigger],
+    quotes: &Quotes,
+) -> Result<Markup, sqlx::Error> {
     let mut symbols: Vec<&str> =
         moves.iter().map(|trigger| trigger.symbol.as_str()).filter(|symbol| *symbol != MARKET).collect();
-    let others = session.dataset.instruments.iter().map(|instrument| instrument.symbol.as_str());
+    let mut others: Vec<&str> =
+        session.dataset.instruments.iter().map(|instrument| instrument.symbol.as_str()).collect();
+    if others.len() <= LINKS_MAX && others.iter().any(|symbol| quotes.has(symbol)) {
+        others.retain(|symbol| quotes.has(symbol));
+        others.sort_by_key(|symbol| Reverse(quotes.change(symbol).map(|change| change.abs())));
+    }
     symbols.extend(
-        others.filter(|symbol| moves.iter().all(|trigger| trigger.symbol != *symbol)).take(LINES_MAX),
+        others
+            .into_iter()
+            .filter(|symbol| moves.iter().all(|trigger| trigger.symbol != *symbol))
+            .take(LINES_MAX),
     );
     symbols.truncate(LINES_MAX);
     let mut bars = Vec::new();
     for symbol in &symbols {
         bars.push(session.bars(db, symbol).await?);
     }
-    let lines = symbols
-        .iter()
-        .zip(&bars)
-        .filter(|(_, bars)| !bars.is_empty())
-        .map(|(symbol, bars)| Line { symbol, bars });
+    let previous = previous_closes(db, session, &symbols).await?;
+    let lines = symbols.iter().zip(&bars).filter(|(_, bars)| !bars.is_empty()).map(|(symbol, bars)| Line {
+        symbol,
+        bars,
+        previous_close: previous.get(*symbol).copied(),
+    });
     let lines: Vec<_> = lines.collect();
     if lines.is_empty() {
         return Ok(html! { p.empty { "No prices of " (symbols.join(", ")) " are stored for this day." } });
@@ -125,7 +151,8 @@ async fn chart(db: &PgPool, session: &Session<'_>, moves: &[Trigger]) -> Result<
         Story::new(session, trigger, &trigger.symbol).mark(&session.address(Some(&trigger.symbol)))
     });
     let (zone, minutes) = (session.dataset.zone, &session.minutes);
-    Ok(Chart { kind: Kind::Changes, zone, minutes, lines, marks: marks.collect() }.figure())
+    let chart = Chart { kind: Kind::Changes, zone, minutes, lines, marks: marks.collect() };
+    Ok(html! { h2 { (chart.title()) } (chart.figure()) })
 }
 
 /// The largest trigger of each symbol, without its text: the market's, then the others by size.

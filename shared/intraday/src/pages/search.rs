@@ -9,9 +9,10 @@ use chrono::NaiveDate;
 use maud::html;
 use serde::Deserialize;
 use sqlx::PgPool;
-use tailcar::api::{Problem, table};
+use tailcar::api::Problem;
 
 use super::answer::dataset;
+use super::quotes::Quotes;
 use super::session::Session;
 use super::text::counted;
 use crate::config::{Config, Instrument};
@@ -40,12 +41,8 @@ pub async fn show(
     if text.is_empty() || only.is_some() {
         return Ok(Redirect::to(&session.address(only.filter(|_| !text.is_empty()))).into_response());
     }
-    let rows = found.iter().take(SHOWN_MAX).map(|Instrument { symbol, names, .. }| {
-        [
-            html! { a href=(session.address(Some(symbol))) { (symbol) } },
-            html! { span.text { (names.join(", ")) } },
-        ]
-    });
+    let shown: Vec<&str> = found.iter().take(SHOWN_MAX).map(|one| one.symbol.as_str()).collect();
+    let quotes = Quotes::read(&db, &session, &shown).await?;
     let body = html! {
         @if found.is_empty() {
             p.empty { "No symbol or company matches " (quoted(text)) "." }
@@ -54,7 +51,7 @@ pub async fn show(
                 (counted(found.len(), "symbol")) " match " (quoted(text)) "."
                 @if found.len() > SHOWN_MAX { " These are the first " (SHOWN_MAX) "." }
             }
-            (table(["Symbol", "Company"], rows))
+            (quotes.table(&session, &shown))
         }
     };
     Ok(session.page("Search", None, &html! {}, &body).into_response())

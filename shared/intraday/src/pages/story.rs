@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::chart::{Mark, MarkKind};
 use super::headline::Headline;
 use super::session::Session;
-use super::text::{clock, coloured_percent, counted, grouped, percent};
+use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
 use crate::explain::relevance::Basis;
 use crate::explain::trigger::MARKET;
@@ -62,16 +62,19 @@ impl<'s> Story<'s> {
         }
     }
 
-    /// The move and its cause at a glance.
-    pub fn summary(&self) -> Markup {
+    /// The move and its cause at a glance. It leads with the symbol's `change` since the previous close, if that is known.
+    pub fn summary(&self, change: Option<Decimal>) -> Markup {
         let href = self.mark(&self.session.address(Some(self.symbol))).href;
         html! {
             article.card.mover {
                 h3 {
                     span { a href=(href) { (self.who()) } " " small { (self.session.name(self.symbol)) } }
-                    (coloured_percent(self.trigger.change))
+                    (coloured_percent(change.unwrap_or(self.trigger.change)))
                 }
-                p.row { (self.verdict()) small { (self.when()) } }
+                p.row {
+                    (self.verdict())
+                    small { @if change.is_some() { "Sharp move: " (percent(self.trigger.change)) " " } (self.when()) }
+                }
                 (self.cause())
             }
         }
@@ -130,7 +133,7 @@ impl<'s> Story<'s> {
     fn exhibit(&self, exhibit: &Exhibit) -> Markup {
         let (trigger, zone) = (self.trigger, self.session.dataset.zone);
         let price =
-            |price: Decimal| grouped(if trigger.symbol == MARKET { price.round_dp(2) } else { price });
+            |price: Decimal| text::price(if trigger.symbol == MARKET { price.round_dp(2) } else { price });
         match exhibit {
             Exhibit::Prices { threshold, .. } => html! {
                 small {

@@ -5,6 +5,8 @@ use chrono_tz::Tz;
 use maud::{Markup, html};
 use rust_decimal::Decimal;
 
+use crate::explain::compose::rounded;
+
 pub fn clock(at: DateTime<Utc>, zone: Tz) -> String {
     at.with_timezone(&zone).format("%H:%M").to_string()
 }
@@ -15,6 +17,15 @@ pub(super) fn percent(change: Decimal) -> String {
 
 pub(super) fn coloured_percent(change: Decimal) -> Markup {
     html! { span.nowrap.good[change > Decimal::ZERO].bad[change < Decimal::ZERO] { (percent(change)) } }
+}
+
+/// Without the noise of floats, and with at least two decimals unless its source writes none.
+pub(super) fn price(exact: Decimal) -> String {
+    let mut price = rounded(exact).normalize();
+    if exact.scale() > 0 && price.scale() < 2 {
+        price.rescale(2);
+    }
+    grouped(price)
 }
 
 /// With commas between the thousands. `number` is not negative.
@@ -41,6 +52,13 @@ pub fn counted(count: impl Into<Decimal>, noun: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn price_has_the_decimals_that_a_trader_expects() {
+        let prices = ["30.799999237060547", "167.4200", "1400.0", "70100", "0.00001231"]
+            .map(|text| price(text.parse().unwrap()));
+        assert_eq!(prices, ["30.80", "167.42", "1,400.00", "70,100", "0.00001231"]);
+    }
 
     #[test]
     fn numbers_are_grouped_and_nouns_agree_with_them() {

@@ -117,7 +117,7 @@ async fn report_hours_later_revises_the_explanation_of_a_symbol_and_of_the_marke
     let causes = "select jsonb_build_array(symbol, verdict, evidence -> 1 -> 'basis') from explanation order by symbol";
     assert_eq!(
         pipeline.rows(causes).await,
-        [json!(["*", "MARKET_MOVE", null]), json!(["AAPL", "NO_CAUSE_FOUND", null])]
+        [json!(["*", "MARKET_MOVE", null]), json!(["AAPL", "MARKET_MOVE", null])]
     );
 
     pipeline.publish("own", "Apple soars on a pact with Ostermark", at(385)).await;

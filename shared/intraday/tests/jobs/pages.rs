@@ -276,3 +276,35 @@ async fn bad_tick_leaves_the_scale_of_the_chart_to_the_other_prices(db: PgPool) 
     let (_, page) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
     assert!(page.contains(">100.5</text>") && page.matches("off scale").count() == 1, "{page}");
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
+    let pipeline = Pipeline::shipped(db);
+    for (minute, close) in
+        [(-1_052, "100"), (-1_051, "100"), (0, "80.00000762939453"), (1, "80"), (2, "72.0999984741211")]
+    {
+        pipeline.collect(minute, &[("AAPL", close), ("AMD", "10")]).await;
+    }
+    pipeline.settle().await;
+
+    let (_, page) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
+    let first = page.split("<dt>").nth(1).unwrap();
+    assert!(first.starts_with("Since the previous close") && first.contains("-27.90 %"), "{first}");
+    assert!(page.contains(">100</text>") && page.contains("<dd>72.10</dd>"), "the scale has the gap: {page}");
+    assert!(!page.contains("80.0000") && !page.contains("72.0999"), "{page}");
+
+    let (_, page) = get(&pipeline, "/").await;
+    let (card, list) = (page.split("<h3>").nth(1).unwrap(), page.split("<tbody>").nth(1).unwrap());
+    assert!(card.split("</h3>").next().unwrap().contains("-27.90 %") && card.contains("-20.00 %"), "{card}");
+    assert!(list.find("+0.00 %").unwrap() < list.find("-27.90 %").unwrap(), "{list}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) {
+    let pipeline = morning(db).await;
+    work(&pipeline).await;
+    for (minute, complete) in [(400, true), (380, false)] {
+        pipeline.publish(&minute.to_string(), "Apple falls after a weak forecast", at(minute)).await;
+        assert_eq!(json(&pipeline, &format!("/v1/triggers?{SPAN}")).await["complete"], complete, "{minute}");
+    }
+}

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use self::axis::{Axis, BOTTOM, TOP, spread};
 use super::bars::Bars;
-use super::text::{clock, grouped, percent};
+use super::text::{clock, grouped, percent, price};
 use crate::explain::trigger::{Direction, change};
 use crate::input::printable::shortened;
 
@@ -30,6 +30,8 @@ const MARK_ROW: f64 = BOTTOM + 14.0;
 const VOLUME_HEIGHT: f64 = 56.0;
 /// A line is interrupted where it has no bar for longer.
 const JOINED_MINUTES_MAX: usize = 10;
+/// The volume's scale ends at so many times that of a busy minute: an auction would flatten all other columns.
+const VOLUME_OUTLIER: f64 = 3.0;
 const TIME_LABELS_MAX: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -47,7 +49,7 @@ pub struct Chart<'c> {
 pub enum Kind {
     /// The prices and volume of one symbol.
     Prices,
-    /// Each symbol's change since its first close.
+    /// Each symbol's change since the previous close; since its first one, unless all have a previous close.
     Changes,
 }
 
@@ -56,6 +58,7 @@ pub struct Line<'c> {
     pub symbol: &'c str,
     /// One for each minute with a trade, oldest first; never empty.
     pub bars: &'c [Bars],
+    pub previous_close: Option<Decimal>,
 }
 
 impl Line<'_> {
@@ -112,6 +115,15 @@ impl MarkKind {
 }
 
 impl Chart<'_> {
+    /// What a chart of [`Kind::Changes`] shows.
+    pub fn title(&self) -> &'static str {
+        if self.has_previous_closes() {
+            "Change since the previous close"
+        } else {
+            "Change since the first minute"
+        }
+    }
+
     /// The picture with its legend.
     pub fn figure(&self) -> Markup {
         if self.lines.is_empty() {
@@ -132,6 +144,9 @@ impl Chart<'_> {
                     @for (line, colour) in self.lines.iter().zip(COLOURS) {
                         (key(html! { path d="M-7 0H7" stroke=(colour) stroke-width="3" {} }, line.symbol))
                     }
+                    @if self.baseline().is_some() {
+                        (key(html! { path d="M-7 0H7" stroke="currentColor" stroke-dasharray="4 2" {} }, "Previous close"))
+                    }
                     @if self.volume_max().is_some() {
                         (key(html! { path d="M-4 6V0M0 6V-6M4 6V-2" stroke="currentColor" stroke-width="3" opacity=".5" {} }, "Volume"))
                     }
@@ -148,6 +163,9 @@ impl Chart<'_> {
         html! {
             svg.chart height=(base + 22.0) overflow="visible" font-size="12" fill="currentColor" {
                 (self.grid(&axis, base))
+                @if let Some(y) = self.baseline().map(|value| axis.y(value)) {
+                    line x2="100%" y1=(y) y2=(y) stroke="currentColor" stroke-dasharray="4 2" opacity=".7" {}
+                }
                 svg height=(base) viewBox={ "-0.5 0 " (self.minutes.len()) " " (base) } preserveAspectRatio="none" {
                     @if let Some(most) = volume_max {
                         path d=(self.volume_path(most, base)) stroke="currentColor" stroke-width=".8" opacity=".35" {}
@@ -202,7 +220,11 @@ impl Chart<'_> {
 
     fn volume_path(&self, most: f64, base: f64) -> String {
         let column = |bar: &Bars| {
-            format!("M{} {base}v-{:.1}", self.position(bar.last), VOLUME_HEIGHT * float(bar.volume) / most)
+            format!(
+                "M{} {base}v-{:.1}",
+                self.position(bar.last),
+                VOLUME_HEIGHT * (float(bar.volume) / most).min(1.0)
+            )
         };
         self.lines.iter().flat_map(|line| line.bars).map(column).collect()
     }
@@ -253,10 +275,14 @@ impl Chart<'_> {
             let found = line.bars.binary_search_by_key(at, |bar| bar.last).map(|found| &line.bars[found]);
             match (found, self.kind) {
                 (Err(_), _) => vec![String::new()],
-                (Ok(bar), Kind::Changes) => vec![percent(change(line.bars[0].close, bar.close))],
+                (Ok(bar), Kind::Changes) => vec![percent(change(self.start(line), bar.close))],
                 (Ok(bar), Kind::Prices) => {
                     let volume = (!bar.volume_missing).then_some(bar.volume);
-                    [bar.open, bar.high, bar.low, bar.close].into_iter().chain(volume).map(grouped).collect()
+                    [bar.open, bar.high, bar.low, bar.close]
+                        .map(price)
+                        .into_iter()
+                        .chain(volume.map(grouped))
+                        .collect()
                 }
             }
         };
@@ -268,10 +294,28 @@ impl Chart<'_> {
 
     /// Leaves out spikes: one bad tick would flatten every line.
     fn axis(&self) -> Axis {
-        Axis::around(self.lines.iter().flat_map(|line| {
+        let values = self.lines.iter().flat_map(|line| {
             let steady = (0..line.bars.len()).filter(|at| !line.is_spike(*at));
             steady.map(|at| self.value(line, &line.bars[at]))
-        }))
+        });
+        Axis::around(values.chain(self.baseline()))
+    }
+
+    fn has_previous_closes(&self) -> bool {
+        !self.lines.is_empty() && self.lines.iter().all(|line| line.previous_close.is_some())
+    }
+
+    /// The value of the previous close. It is on the scale, so that a gap shows.
+    fn baseline(&self) -> Option<f64> {
+        match self.kind {
+            Kind::Prices => self.lines.first()?.previous_close.map(float),
+            Kind::Changes => self.has_previous_closes().then_some(0.0),
+        }
+    }
+
+    /// The price from which the changes of `line` are measured.
+    fn start(&self, line: &Line) -> Decimal {
+        line.previous_close.filter(|_| self.has_previous_closes()).unwrap_or(line.bars[0].close)
     }
 
     fn spike_labels(&self, axis: &Axis) -> Markup {
@@ -288,14 +332,18 @@ impl Chart<'_> {
     fn value(&self, line: &Line, bar: &Bars) -> f64 {
         match self.kind {
             Kind::Prices => float(bar.close),
-            Kind::Changes => 100.0 * float(change(line.bars[0].close, bar.close)),
+            Kind::Changes => 100.0 * float(change(self.start(line), bar.close)),
         }
     }
 
     /// `None` if no volume is drawn.
     fn volume_max(&self) -> Option<f64> {
-        let most = self.lines.first()?.bars.iter().map(|bar| bar.volume).max()?;
-        (self.kind == Kind::Prices && !most.is_zero()).then(|| float(most))
+        let bars = self.lines.first().filter(|_| self.kind == Kind::Prices)?.bars;
+        let mut volumes: Vec<Decimal> =
+            bars.iter().map(|bar| bar.volume).filter(|volume| !volume.is_zero()).collect();
+        volumes.sort_unstable();
+        let (most, busy) = (volumes.last()?, volumes[volumes.len() * 19 / 20]);
+        Some(float(*most).min(VOLUME_OUTLIER * float(busy)))
     }
 
     fn position(&self, at: DateTime<Utc>) -> usize {

@@ -1,0 +1,116 @@
+//! Each symbol's last price of a day, and its change since the previous close.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::ops::Range;
+
+use chrono::{DateTime, Utc};
+use maud::{Markup, html};
+use rust_decimal::Decimal;
+use sqlx::PgPool;
+use tailcar::FaultPoint;
+use tailcar::api::table;
+
+use super::session::Session;
+use super::text::{coloured_percent, price};
+use crate::explain::relevance::CLOSED_MAX;
+use crate::explain::trigger::change;
+use crate::price::triggers::scan::LEAD_IN;
+
+#[derive(Debug)]
+pub(super) struct Quotes {
+    last: HashMap<String, Decimal>,
+    previous: HashMap<String, Decimal>,
+}
+
+impl Quotes {
+    pub async fn read(db: &PgPool, session: &Session<'_>, symbols: &[&str]) -> Result<Self, sqlx::Error> {
+        let last = last_closes(db, session, symbols, session.span.clone()).await?;
+        let traded: Vec<&str> = last.keys().map(String::as_str).collect();
+        Ok(Self { previous: previous_closes(db, session, &traded).await?, last })
+    }
+
+    pub fn has(&self, symbol: &str) -> bool {
+        self.last.contains_key(symbol)
+    }
+
+    pub fn change(&self, symbol: &str) -> Option<Decimal> {
+        Some(change(*self.previous.get(symbol)?, *self.last.get(symbol)?))
+    }
+
+    /// A row for each of `symbols`, in their order.
+    pub fn table(&self, session: &Session<'_>, symbols: &[&str]) -> Markup {
+        let rows = symbols.iter().map(|&symbol| {
+            [
+                html! { a href=(session.address(Some(symbol))) { (symbol) } },
+                self.change(symbol).map_or_else(|| html! { "–" }, coloured_percent),
+                html! { (self.last.get(symbol).map_or_else(|| "–".to_owned(), |last| price(*last))) },
+                html! { span.text { (session.name(symbol)) } },
+            ]
+        });
+        table(["Symbol", "Since the previous close", "Last", "Company"], rows)
+    }
+
+    /// Orders those that rose most first, and those without a change last.
+    pub fn rank(&self, symbols: &mut [&str]) {
+        symbols.sort_by_key(|symbol| Reverse(self.change(symbol)));
+    }
+}
+
+/// The closes of the session before, adjusted for a declared split.
+pub(super) async fn previous_closes(
+    db: &PgPool,
+    session: &Session<'_>,
+    symbols: &[&str],
+) -> Result<HashMap<String, Decimal>, sqlx::Error> {
+    let open = session.span.start;
+    let mut closes = last_closes(db, session, symbols, open - CLOSED_MAX..open).await?;
+    for (symbol, close) in &mut closes {
+        let adjusted =
+            session.dataset.triggers.split(symbol, session.date).and_then(|ratio| close.checked_div(ratio));
+        *close = adjusted.unwrap_or(*close);
+    }
+    Ok(closes)
+}
+
+/// Looks only as far back from the end of `span` as the triggers do, so that a symbol without bars costs little.
+async fn last_closes(
+    db: &PgPool,
+    session: &Session<'_>,
+    symbols: &[&str],
+    span: Range<DateTime<Utc>>,
+) -> Result<HashMap<String, Decimal>, sqlx::Error> {
+    let rows = sqlx::query!(
+        r#"
+        -- pages::quotes::last_closes
+        with recent as (
+            select array(select window_start
+                           from collection_window
+                          where dataset = $1 and window_start >= $3 and window_start < $4
+                          order by window_start desc
+                          limit $5) as starts
+        )
+        select asked.symbol as "symbol!", newest.close
+          from recent
+         cross join unnest($2::text[]) as asked (symbol)
+         cross join lateral (select bar.close
+                               from unnest(starts) with ordinality as win (window_start, place)
+                              -- "offset 0" makes the planner look up each bar, and stop at the first.
+                              cross join lateral (select close
+                                                    from price_bar
+                                                   where dataset = $1 and window_start = win.window_start and symbol = asked.symbol
+                                                  offset 0) as bar
+                              order by place
+                              limit 1) as newest
+        "#,
+        session.dataset.name,
+        symbols as &[&str],
+        span.start,
+        span.end,
+        i64::from(LEAD_IN),
+    )
+    .fetch_all(db)
+    .fault_point("pages::quotes::last_closes")
+    .await?;
+    Ok(rows.into_iter().map(|row| (row.symbol, row.close)).collect())
+}
