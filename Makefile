@@ -15,8 +15,12 @@ help: ## List the targets
 ##@ Use
 
 .PHONY: demo
-demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone)
-	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(DEMO_ARGS)
+demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone, CONFIG=file with names)
+	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(if $(and $(DATA),$(CONFIG)),--names "$(CONFIG)") $(DEMO_ARGS)
+
+.PHONY: market
+market: ## Collect and explain a watch list on this machine, and serve its pages (SYMBOLS="AAPL NVDA", CONFIG=file, or both)
+	TAILCAR_CONFIG="$$CONFIG" $(TOOL) market "$$SYMBOLS"
 
 .PHONY: experiment
 experiment: ## Store requests and die before anybody is told: without the outbox, and with it

@@ -18,6 +18,7 @@ Usage: python3 -m tools.stack COMMAND
   with-temporal COMMAND …  run a command with a Temporal server, whose address is in TEMPORAL_ADDRESS
   experiment               show what the outbox is for, with processes that die at the wrong moment
   demo [ARGUMENT …]        replay a session on a separate stack; `demo --help` explains the arguments
+  market [SYMBOL …]        collect and explain a watch list, or the configuration in TAILCAR_CONFIG, without the emulator
   prepare [--check]        update schema/ and .sqlx/ from a real database; with --check only compare them, and lint
   new-template PIPELINE DESTINATION …
                            print a template for functions made with tailcar::serve; for a Pipeline use `tailcar init`

@@ -16,6 +16,7 @@ from . import tools, watched
 from .bootstraps import report as bootstraps  # noqa: F401, used as a command, like those below
 from .deploy import build, deploy as deploy_template, program
 from .experiment import run as experiment  # noqa: F401
+from .market import run as market  # noqa: F401
 from .parameters import write as parameters  # noqa: F401
 from .paths import HOME, PROJECT, REQUIREMENTS_BROWSER
 from .rehearse import run as rehearse  # noqa: F401

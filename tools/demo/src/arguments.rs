@@ -19,6 +19,11 @@ pub struct Arguments {
     #[arg(long, value_name = "FOLDER")]
     pub data: Option<PathBuf>,
 
+    /// What the news call your symbols: a configuration, or a CSV file with symbol and name. By default companies.csv in
+    /// the folder.
+    #[arg(long, value_name = "FILE", requires = "data")]
+    pub names: Option<PathBuf>,
+
     /// Time zone of timestamps without an offset.
     #[arg(long, value_name = "TZ", default_value = "America/New_York")]
     pub zone: Tz,

@@ -147,6 +147,10 @@ impl Report {
 
 impl Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "\nExplanations: {} ({})", self.explanations.len(), self.verdicts())?;
+        for explained in self.shown() {
+            explanation(f, explained)?;
+        }
         writeln!(f, "\nWindows\n{}", self.windows())?;
         writeln!(f, "\nBars and triggers\n{}", self.symbols())?;
         writeln!(f, "\nJobs\n{}", self.jobs())?;
@@ -161,10 +165,6 @@ impl Display for Report {
         )?;
         if !self.findings.is_empty() {
             writeln!(f, "{}", self.findings())?;
-        }
-        writeln!(f, "\nExplanations: {} ({})", self.explanations.len(), self.verdicts())?;
-        for explained in self.shown() {
-            explanation(f, explained)?;
         }
         writeln!(f, "\nFrom commit to done\n{}", self.latencies())
     }

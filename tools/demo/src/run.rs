@@ -86,7 +86,10 @@ async fn evidence(stack: &Stack, rehearsal: &Rehearsal, played: &Played) -> Resu
         messages: played.settled.messages,
         dead_letters: settle::messages(stack, stack.deployed.dead_letter_queues.values()).await?,
         miscounted: audit::miscounted(&stack.db).await?,
-        windows: (i64::try_from(rehearsal.windows.len())?, ours.map_or(0, |ours| ours.windows)),
+        windows: (
+            i64::try_from(rehearsal.caught_up + rehearsal.windows.len())?,
+            ours.map_or(0, |ours| ours.windows),
+        ),
         triggers: (
             rehearsal.expected.triggers.clone(),
             audit::triggers(&stack.db, &rehearsal.dataset).await?,

@@ -44,7 +44,7 @@ const LEGAL_FORMS: &[&str] = &[
 
 /// Instruments and names that the configuration has already stay as they are. A name that several instruments have
 /// belongs to the first.
-pub(super) fn add(dataset: &mut Dataset, bytes: Vec<u8>) -> Result<(), String> {
+pub fn add(dataset: &mut Dataset, bytes: Vec<u8>) -> Result<(), String> {
     let Listing { shape, warnings, .. } = dataset.listing.get_or_insert_default();
     let mut listing = Companies::default();
     let bytes = text::unpacked(bytes, BYTES_MAX)?;
@@ -112,7 +112,7 @@ impl Rows for Companies {
 }
 
 /// `Apple` and `Apple Inc.` for `Apple Inc. - Common Stock`.
-fn usual_names(official: &str) -> Vec<String> {
+pub(crate) fn usual_names(official: &str) -> Vec<String> {
     let official = official.split(" - ").next().unwrap_or_default();
     let words: Vec<&str> = official
         .split(|c: char| c == ',' || c.is_whitespace() || c.is_control())

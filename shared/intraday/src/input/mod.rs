@@ -5,7 +5,7 @@
 pub mod bars;
 pub mod error;
 pub mod feeds;
-mod listing;
+pub mod listing;
 pub mod location;
 pub mod number;
 pub mod printable;

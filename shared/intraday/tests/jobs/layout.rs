@@ -17,7 +17,7 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 fn each_stage_uses_only_those_below_it() {
     let rows = include_str!("../../src/lib.rs").lines().filter(|line| line.starts_with("//! | ["));
     let stages: Vec<_> = rows.filter_map(|row| row.split('`').nth(1)).collect();
-    assert_eq!(stages.len(), 8);
+    assert_eq!(stages.len(), 9);
     let path = Regex::new(r"crate::(\w+|\{)").unwrap();
     for (rank, stage) in stages.iter().enumerate() {
         let allowed = [&stages[rank..], &["instant", "job_types"]].concat();

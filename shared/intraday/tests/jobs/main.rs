@@ -7,6 +7,7 @@ mod events;
 mod explain;
 mod jobs_cost;
 mod layout;
+mod local;
 mod model;
 mod news;
 mod pages;

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, NaiveDate, NaiveTime, TimeDelta, Utc};
 use chrono_tz::Tz;
 use intraday::collect::LOOK_BACK;
-use intraday::config::Config;
-use intraday::config::location::BUNDLED;
+use intraday::config::{Config, Instrument};
 use intraday::input::bars::Bars;
 use intraday::input::error::InputError;
 use intraday::input::text::{end_last_line, unpacked};
 use tailcar::job::identity::sha256_hex;
 
 use super::expected::{Expected, files_in, read};
+use super::names::{self, COMPANIES};
 use super::{Rehearsal, configuration, empty};
 use crate::arguments::Arguments;
 use crate::state::PREFIX;
@@ -33,6 +33,8 @@ pub enum Error {
     Read(PathBuf, #[source] io::Error),
     #[error("no bars were found in {}: CSV files with a header are expected{}", .0.display(), listed(.1))]
     NoBars(PathBuf, Vec<InputError>),
+    #[error("the names in {} cannot be read: {}", .0.display(), .1)]
+    Names(PathBuf, String),
 }
 
 fn listed(errors: &[InputError]) -> String {
@@ -54,17 +56,43 @@ pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Re
         return Err(Error::NoBars(data, errors));
     }
 
-    let instruments = instruments(&bars);
+    let file = arguments.names.clone().or_else(|| Some(data.join(COMPANIES)).filter(|file| file.is_file()));
+    let known = names::known(file.as_deref()).map_err(|why| Error::Names(file.unwrap_or_default(), why))?;
+    let instruments = instruments(&bars, &known);
+    let mut choices = choices(&data, zone, &days, &chosen, &windows, &instruments, &errors);
+    let lead_in = lead_in(&bars, windows[0], zone);
+    choices.push(lead_in.last().map_or_else(
+        || "The files have no day before, so moves since the previous close cannot be found".to_owned(),
+        |close| format!("The previous close is that of {}", close.with_timezone(&zone).format("%F %R")),
+    ));
+    let caught_up = lead_in.len().saturating_sub(1);
+    let mut windows = [lead_in, windows].concat();
     let config = configuration::render(&dataset, zone, &windows, &folders.bars, &folders.news, &instruments);
+    let expected = Expected::of(&bars, &windows, zone);
+    windows.drain(..caught_up);
     Ok(Rehearsal {
         dataset,
-        expected: Expected::of(&bars, &windows, zone),
-        choices: choices(&data, zone, &days, &chosen, &windows, &instruments, &errors),
+        expected,
+        caught_up,
+        choices,
         afterwards: outside_sessions(&config, Utc::now()),
         windows,
         config,
         publishers: None,
     })
+}
+
+/// The end of the day before `open`: the minutes that one run of the collector takes after its last bar.
+fn lead_in(bars: &Bars, open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
+    let local = |at: &DateTime<Utc>| at.with_timezone(&zone).naive_local();
+    let Some(close) = bars.keys().rfind(|at| local(at).date() < local(&open).date()) else {
+        return Vec::new();
+    };
+    let minutes = (0..LOOK_BACK.num_minutes()).rev().map(|back| *close - TimeDelta::minutes(back));
+    // A session has the same hours on every day.
+    minutes
+        .filter(|at| local(at).date() == local(close).date() && local(at).time() >= local(&open).time())
+        .collect()
 }
 
 /// The first time in whole hours from `now` at which the collector has no window to catch up on. News of another
@@ -106,6 +134,14 @@ fn choices(
             time(windows.last()).unwrap_or_default(),
         ),
     ];
+    let nameless: Vec<&str> =
+        instruments.iter().filter(|(_, names)| names.is_empty()).map(|(symbol, _)| symbol.as_str()).collect();
+    if !nameless.is_empty() {
+        choices.push(format!(
+            "Only news with the ticker is found for {}: give their names in {COMPANIES} (symbol,name), or with CONFIG= or --names",
+            nameless.join(", ")
+        ));
+    }
     if days.len() > chosen.len() {
         choices.push(format!("--sessions {} replays them all", days.len()));
     }
@@ -116,13 +152,15 @@ fn choices(
     choices
 }
 
-/// A name that depends only on the folder and the options that change how it is read.
+/// A name that depends only on the folder, the companies' names and the options that change how it is read.
 fn dataset_name(data: &Path, arguments: &Arguments) -> String {
     let stem = data.file_stem().and_then(OsStr::to_str).unwrap_or("data").to_lowercase();
     let plain: String =
         stem.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(40).collect();
-    let Arguments { zone, sessions, minutes, .. } = arguments;
-    let way = format!("{} {zone} {sessions} {minutes:?}", data.display());
+    let Arguments { zone, sessions, minutes, names, .. } = arguments;
+    // News are read once, so other names need another dataset.
+    let names = std::fs::read(names.clone().unwrap_or_else(|| data.join(COMPANIES))).unwrap_or_default();
+    let way = format!("{} {zone} {sessions} {minutes:?} {}", data.display(), sha256_hex(&names));
     format!("{PREFIX}-{plain}-{}", &sha256_hex(way.as_bytes())[..6])
 }
 
@@ -151,7 +189,7 @@ impl Folders {
         for folder in [data, &own.bars, &own.news].into_iter().filter(|folder| folder.is_dir()) {
             files.extend(files_in(folder)?);
         }
-        for file in files {
+        for file in files.into_iter().filter(|file| *file != data.join(COMPANIES)) {
             let name = file.file_name().unwrap_or_default().to_string_lossy();
             let uncompressed = name.trim_end_matches(".gz");
             if is_bars(uncompressed) {
@@ -191,16 +229,21 @@ fn windows(bars: &Bars, days: &[NaiveDate], zone: Tz, minutes: Option<usize>) ->
     days.iter().flat_map(session).collect()
 }
 
-/// The symbols of `bars`, with their names from the product's own configuration.
-fn instruments(bars: &Bars) -> Vec<(String, Vec<String>)> {
+/// The symbols of `bars`, each with the names of the first that is `known` by it.
+fn instruments(bars: &Bars, known: &[Instrument]) -> Vec<(String, Vec<String>)> {
     let symbols: BTreeSet<&String> = bars.values().flat_map(BTreeMap::keys).collect();
-    let known = Config::load(BUNDLED).map(|config| config.datasets).unwrap_or_default();
-    let names = |symbol: &str| {
-        let instruments = known.iter().flat_map(|dataset| &dataset.instruments);
-        let mut same = instruments.filter(|instrument| instrument.symbol.eq_ignore_ascii_case(symbol));
-        same.next().map(|instrument| instrument.names.clone()).unwrap_or_default()
+    let is_other_symbol = |name: &str, own: &str| {
+        symbols.iter().any(|symbol| *symbol != own && symbol.eq_ignore_ascii_case(name))
     };
-    symbols.into_iter().map(|symbol| (symbol.clone(), names(symbol))).collect()
+    let names = |symbol: &str| {
+        let same = known.iter().find(|one| one.symbol.eq_ignore_ascii_case(symbol) && !one.names.is_empty());
+        same.iter()
+            .flat_map(|one| &one.names)
+            .filter(|name| !is_other_symbol(name, symbol))
+            .cloned()
+            .collect()
+    };
+    symbols.iter().map(|symbol| ((*symbol).clone(), names(symbol))).collect()
 }
 
 #[cfg(test)]

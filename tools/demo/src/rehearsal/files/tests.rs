@@ -53,15 +53,15 @@ fn replay(folder: &Folder, more: &[&str]) -> Result<Rehearsal, Error> {
 }
 
 #[test]
-fn latest_session_is_replayed_from_its_first_minute_to_its_last() {
+fn latest_session_is_replayed_after_the_previous_close() {
     let folder = own_folders("latest");
 
     let rehearsal = replay(&folder, &["--sessions", "1"]).unwrap();
 
     let starts: Vec<String> =
         rehearsal.windows.iter().map(|start| start.format("%F %R").to_string()).collect();
-    assert_eq!(starts, ["2026-01-07 14:31", "2026-01-07 14:32"]);
-    assert_eq!(rehearsal.expected.bars, 3);
+    assert_eq!(starts, ["2026-01-06 14:32", "2026-01-07 14:31", "2026-01-07 14:32"]);
+    assert_eq!((rehearsal.caught_up, rehearsal.expected.bars), (1, 4));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn news_of_other_days_is_collected_while_nothing_is_traded() {
     let config = replay(&folder, &[]).unwrap().config;
     let instant = |text: &str| text.parse::<DateTime<Utc>>().unwrap();
 
-    // The session of Wednesdays is 09:31 to 09:32 in New York; its look-back ends an hour later.
+    // The session of Tuesdays and Wednesdays is 09:31 to 09:32 in New York; its look-back ends an hour later.
     assert_eq!(
         outside_sessions(&config, instant("2026-01-07T14:32:30Z")),
         Some(instant("2026-01-07T16:32:30Z"))
@@ -114,7 +114,7 @@ fn zone_decides_when_a_naive_time_was() {
 
     let rehearsal = replay(&folder, &["--zone", "Asia/Seoul"]).unwrap();
 
-    assert_eq!(rehearsal.windows[0].format("%F %R").to_string(), "2026-01-07 00:31");
+    assert_eq!(rehearsal.windows[1].format("%F %R").to_string(), "2026-01-07 00:31");
 }
 
 #[test]
@@ -143,5 +143,18 @@ fn last_line_counts_without_a_line_end_and_hidden_files_do_not() {
     let folder = Folder::new("unended");
     folder.write("b.csv", BARS.trim_end());
     folder.write(".b.csv", &BARS.replace("ABC", "XYZ"));
-    assert_eq!(replay(&folder, &[]).unwrap().expected.bars, 3);
+    assert_eq!(replay(&folder, &[]).unwrap().expected.bars, 4);
+}
+
+#[test]
+fn names_come_from_the_folder_and_a_symbol_without_one_is_reported() {
+    let folder = own_folders("names");
+    assert!(
+        replay(&folder, &[]).unwrap().choices.iter().any(|line| line.contains("ticker is found for ABC"))
+    );
+
+    folder.write("companies.csv", "symbol,name\nabc,Ostermark Inc\n");
+
+    let config = Config::load(&replay(&folder, &[]).unwrap().config).unwrap();
+    assert_eq!(config.datasets[0].instruments[1].names, ["Ostermark", "Ostermark Inc"]);
 }

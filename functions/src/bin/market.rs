@@ -1,0 +1,81 @@
+//! The market on one machine, without Lambda: `market FOLDER [SYMBOL …]`. `make market` starts it with a PostgreSQL.
+//!
+//! It keeps its objects in `FOLDER`, and reads `DATABASE_URL`, `TAILCAR_CONFIG` and `TAILCAR_PORT`.
+
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "it runs in a terminal")]
+
+use std::net::Ipv4Addr;
+use std::process::ExitCode;
+
+use aws_config::environment::EnvironmentVariableRegionProvider;
+use aws_config::meta::region::RegionProviderChain;
+use aws_config::profile::ProfileFileRegionProvider;
+use intraday::config::Config;
+use intraday::input::location;
+use intraday::input::printable::printable;
+use intraday::local::{Market, configuration};
+use tailcar::Failed;
+use tailcar::lambda::aws;
+use tailcar::lambda::telemetry::Chain;
+use tailcar::sqlx::postgres::PgPoolOptions;
+use tokio::net::TcpListener;
+
+/// Beside the 4780 of `tailcar open` and the 4781 of a local run.
+const DEFAULT_PORT: u16 = 4782;
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    tracing_subscriber::fmt().with_ansi(false).with_target(false).with_max_level(tracing::Level::WARN).init();
+    let Err(error) = Box::pin(run()).await else { return ExitCode::SUCCESS };
+    eprintln!("{}", Chain(&*error));
+    ExitCode::FAILURE
+}
+
+async fn run() -> Result<(), Failed> {
+    let mut arguments = std::env::args().skip(1);
+    let folder = arguments.next().ok_or("usage: market FOLDER [SYMBOL …]")?;
+    let given = if variable("TAILCAR_CONFIG").is_some() { Some(location::load().await?) } else { None };
+    let config = configuration(given, &arguments.collect::<Vec<_>>())?;
+    let db =
+        PgPoolOptions::new().connect(&variable("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;
+    // The default chain would ask EC2 for a region.
+    let region = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
+        .or_else(ProfileFileRegionProvider::new());
+    let market =
+        Market::prepare(config, db, folder.into(), &aws::defaults().region(region).load().await).await?;
+    let pages = listen().await?;
+    show_names(market.config());
+    println!("The pages are at http://{}/ and fill within a minute. Ctrl-C stops.", pages.local_addr()?);
+    tailcar::api::link_home("Market");
+    market.run_until(pages, std::future::pending::<()>()).await
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.trim().is_empty())
+}
+
+/// Without `TAILCAR_PORT` it takes any free port if the default is in use.
+async fn listen() -> Result<TcpListener, Failed> {
+    let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    let Some(port) = variable("TAILCAR_PORT") else {
+        return Ok(match bind(DEFAULT_PORT).await {
+            Ok(listener) => listener,
+            Err(_) => bind(0).await?,
+        });
+    };
+    let number = port.parse().map_err(|_| format!("TAILCAR_PORT {port:?} is not a port"))?;
+    Ok(bind(number).await.map_err(|error| format!("cannot listen on TAILCAR_PORT {port}: {error}"))?)
+}
+
+fn show_names(config: &Config) {
+    for instrument in
+        config.datasets.iter().flat_map(|dataset| &dataset.instruments).filter(|one| !one.is_listed)
+    {
+        let names = match &instrument.names[..] {
+            [] => "no name was found, so only news with the ticker counts; a configuration can give one"
+                .to_owned(),
+            names => names.join("; "),
+        };
+        println!("  {}", printable(&format!("{}: {names}", instrument.symbol)));
+    }
+}

@@ -1,0 +1,100 @@
+//! The whole market pipeline in one process, on nothing but PostgreSQL: the collector, a worker and the pages.
+//!
+//! It may be killed at any time. The next start collects what is missing and finishes the open jobs.
+
+mod objects;
+mod schedule;
+mod watchlist;
+
+use std::path::PathBuf;
+
+use aws_config::SdkConfig;
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use chrono::Utc;
+use sqlx::PgPool;
+use tailcar::lambda::aws;
+use tailcar::{Failed, Pipeline, Worker, api};
+use tokio::net::TcpListener;
+
+use self::objects::Folder;
+pub use self::watchlist::configuration;
+use crate::collect::Collector;
+use crate::config::Config;
+use crate::config::calendar::WINDOW;
+use crate::explain::ExplainHandler;
+use crate::input::sources::Fetcher;
+use crate::job_types::{EXPLAIN, NEWS, PRICE};
+use crate::model::Model;
+use crate::news::NewsHandler;
+use crate::pages;
+use crate::price::PriceHandler;
+
+pub struct Market {
+    collector: Collector<Folder>,
+}
+
+impl Market {
+    /// Migrates `db` and looks for the names that `config` lacks. Objects are kept in `folder`.
+    pub async fn prepare(
+        mut config: Config,
+        db: PgPool,
+        folder: PathBuf,
+        aws: &SdkConfig,
+    ) -> Result<Self, Failed> {
+        tailcar::database::migrate::install_shared(&db).await?;
+        let fetcher = Fetcher::new(aws::s3(aws))?;
+        for dataset in &mut config.datasets {
+            // There is no queue to publish to.
+            dataset.triggers.publish_to = None;
+            if let Some(&last) = schedule::wanted(dataset, Utc::now()).last() {
+                watchlist::find_names(dataset, &fetcher, last..last + WINDOW).await;
+            }
+        }
+        Ok(Self { collector: Collector { config, db, artifacts: Folder(folder), fetcher } })
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.collector.config
+    }
+
+    /// Collects, runs the jobs and serves the pages until `stop` is ready.
+    pub async fn run_until(&self, pages: TcpListener, stop: impl Future) -> Result<(), Failed> {
+        let Collector { config, db, artifacts, .. } = &self.collector;
+        let routes = api::routes().merge(pages::routes(config.clone()));
+        let router = api::router(routes, db.clone()).layer(from_fn(refuse_other_sites));
+        let (config, objects) = (config.clone(), artifacts.clone());
+        // The jobs of a session's prices wait for each other's lock.
+        let worker =
+            Worker::new(db.clone(), move || pipeline(config, objects)).concurrency(PRICE.destination, 1);
+        tokio::select! {
+            ended = worker.run_until(stop) => Ok(ended?),
+            ended = axum::serve(pages, router) => Ok(ended?),
+            never = Box::pin(schedule::run(&self.collector)) => match never {},
+        }
+    }
+}
+
+fn pipeline(config: Config, objects: Folder) -> Pipeline {
+    let (news, explain) = (config.clone(), config.clone());
+    Pipeline::new()
+        .handler_with(config.limits(NEWS), async move |start| {
+            Ok(NewsHandler::new(news.clone(), objects, Model::configured(&news, start)))
+        })
+        .handler_with(config.limits(EXPLAIN), async move |start| {
+            Ok(ExplainHandler { model: Model::configured(&explain, start), config: explain })
+        })
+        .handler(PriceHandler(config))
+}
+
+/// A site in the user's browser could read from loopback by pointing its own name there.
+async fn refuse_other_sites(request: Request, next: Next) -> Response {
+    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    if matches!(host.split(':').next(), Some("127.0.0.1" | "localhost")) {
+        next.run(request).await
+    } else {
+        (StatusCode::FORBIDDEN, "Open these pages at 127.0.0.1 or localhost.").into_response()
+    }
+}

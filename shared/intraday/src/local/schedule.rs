@@ -1,0 +1,142 @@
+//! Runs the collector as a stack's schedule would, and collects what it missed while it was not running.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use tailcar::lambda::telemetry::Chain;
+use tailcar::lambda::time_left::TimeLeft;
+use tailcar::window::{database_now, read_many};
+use tracing::warn;
+
+use super::objects::Folder;
+use crate::collect::{CollectError, CollectRequest, Collector, LOOK_BACK};
+use crate::config::Dataset;
+use crate::config::calendar::{WINDOW, floor};
+use crate::explain::relevance::CLOSED_MAX;
+
+/// Today's, or the newest, and the one before.
+const SESSIONS: usize = 2;
+/// So many minutes before those give the first its previous close.
+const LEAD_IN: usize = 30;
+const RUN_TIME: Duration = Duration::from_mins(5);
+/// Providers need a moment to close a minute's bar.
+const DELAY: TimeDelta = TimeDelta::seconds(5);
+
+pub(super) async fn run(collector: &Collector<Folder>) -> std::convert::Infallible {
+    let mut schedules: Vec<Schedule> = collector.config.datasets.iter().map(Schedule::new).collect();
+    loop {
+        for schedule in &mut schedules {
+            let ran = async { schedule.tick(collector, database_now(&collector.db).await?).await };
+            if let Err(error) = ran.await {
+                warn!("collecting failed, and is tried again in a minute: {}", Chain(&error));
+            }
+        }
+        let now = Utc::now();
+        tokio::time::sleep((floor(now) + WINDOW + DELAY - now).to_std().unwrap_or_default()).await;
+    }
+}
+
+/// The minutes that are kept complete, oldest first.
+pub(super) fn wanted(dataset: &Dataset, now: DateTime<Utc>) -> Vec<DateTime<Utc>> {
+    let mut windows: Vec<_> = dataset.windows_between(now - CLOSED_MAX, now - WINDOW).collect();
+    let dates: BTreeSet<_> = windows.iter().map(|start| dataset.session_date(*start)).collect();
+    let first = dates.into_iter().nth_back(SESSIONS - 1).flatten();
+    let earlier = windows.partition_point(|start| dataset.session_date(*start) < first);
+    windows.split_off(earlier.saturating_sub(LEAD_IN))
+}
+
+struct Schedule<'d> {
+    dataset: &'d Dataset,
+    last_run: Option<DateTime<Utc>>,
+    /// The first minute of a pause in which news may have been missed. A range reaches only to its last minute, so
+    /// the news of a night are collected once the next session has begun.
+    paused_at: Option<DateTime<Utc>>,
+}
+
+impl<'d> Schedule<'d> {
+    fn new(dataset: &'d Dataset) -> Self {
+        Self { dataset, last_run: None, paused_at: None }
+    }
+
+    async fn tick(&mut self, collector: &Collector<Folder>, now: DateTime<Utc>) -> Result<(), CollectError> {
+        let name = &self.dataset.name;
+        let wanted = wanted(self.dataset, now);
+        let stored = read_many(&collector.db, name, &wanted).await?;
+        let missing =
+            wanted.iter().copied().find(|start| !stored.contains_key(start) && *start < now - LOOK_BACK);
+
+        let has_woken = self.last_run.is_none_or(|last| now - last > LOOK_BACK / 2);
+        if has_woken {
+            let before = wanted.iter().rfind(|start| Some(**start) <= self.last_run).or(wanted.first());
+            self.paused_at = self.paused_at.or(before.copied());
+        }
+        let is_open = self.dataset.session_date(floor(now) - WINDOW).is_some();
+        let unread = self
+            .paused_at
+            .filter(|_| has_woken || is_open)
+            .map(|at| wanted.first().map_or(at, |first| at.max(*first)));
+
+        let mut from = missing.into_iter().chain(unread).min();
+        while let Some((start, &to)) = from.zip(wanted.last()) {
+            let request = CollectRequest::Range { dataset: name.clone(), from: start, to, backfill: false };
+            let report = collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
+            from = report.datasets.iter().find_map(|report| report.next).filter(|next| *next > start);
+        }
+        if is_open {
+            self.paused_at = None;
+        }
+        let request = CollectRequest::Schedule { dataset: Some(name.clone()), at: Some(now) };
+        collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
+        self.last_run = Some(now);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::config::location::BUNDLED;
+    use crate::explain::trigger::fixture::at;
+    use crate::fixture;
+    use crate::local::Market;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn minutes_that_it_slept_through_are_collected_with_their_jobs(db: sqlx::PgPool) {
+        let row = |minute| format!("{},AAPL,1,1,1,1,1\n", at(minute).timestamp());
+        let rows: String = (0..200).map(row).collect();
+        let files = fixture::Folder::with(&[("a.csv", &format!("t,symbol,o,h,l,c,v\n{rows}"))]);
+        let text = BUNDLED.replace("\"input/bars\"", &format!("{:?}", files.path())).replace(
+            "\"Mon\", \"Tue\", \"Wed\", \"Thu\", \"Fri\"]",
+            "\"Wed\"]\nholidays = ['2018-03-21', '2018-03-28']",
+        );
+        let aws =
+            aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
+        let market =
+            Market::prepare(Config::load(&text).unwrap(), db.clone(), files.path().join("objects"), &aws)
+                .await
+                .unwrap();
+        let mut schedule = Schedule::new(&market.config().datasets[0]);
+
+        for minute in [3, 100] {
+            schedule.tick(&market.collector, at(minute)).await.unwrap();
+        }
+
+        let jobs = "select count(*) from job where job_type = 'price'";
+        assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 100);
+    }
+
+    #[test]
+    fn two_sessions_and_the_close_before_them_are_wanted() {
+        let dataset = Config::load(BUNDLED).unwrap().datasets.remove(0);
+        // Good Friday was 30 March.
+        for (now, first, last) in
+            [("04-03T14:00", "03-29T19:31", "04-03T13:59"), ("04-03T12:00", "03-28T19:31", "04-02T20:00")]
+        {
+            let instant = |text: &str| format!("2018-{text}:00Z").parse::<DateTime<Utc>>().unwrap();
+            let wanted = wanted(&dataset, instant(now));
+            assert_eq!((wanted[0], wanted[wanted.len() - 1]), (instant(first), instant(last)));
+        }
+    }
+}

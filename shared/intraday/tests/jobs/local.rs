@@ -1,0 +1,96 @@
+//! A watch list in one process, against a provider on loopback that answers like Yahoo.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use axum::extract::{Path, Query};
+use axum::routing::get;
+use axum::{Json, Router};
+use chrono::{DateTime, NaiveTime, TimeDelta, Utc};
+use intraday::config::Config;
+use intraday::local::{Market, configuration};
+use serde_json::json;
+use sqlx::PgPool;
+use tokio::net::TcpListener;
+
+/// The newest session has ten minutes and opened at least two hours ago, so the schedule alone would not reach it.
+fn open() -> DateTime<Utc> {
+    (Utc::now() - TimeDelta::hours(14)).date_naive().and_time(NaiveTime::MIN).and_utc() + TimeDelta::hours(12)
+}
+
+/// ACME opens the newest session 8 % higher. The provider has no name for the other symbol.
+async fn provider(open: DateTime<Utc>) -> String {
+    let chart = async move |Path(symbol): Path<String>, Query(span): Query<HashMap<String, i64>>| {
+        let times: Vec<i64> = (span["from"]..span["to"])
+            .filter(|at| (43_200..43_800).contains(&(at % 86_400)))
+            .step_by(60)
+            .collect();
+        let is_acme = symbol == "ACME";
+        let prices: Vec<u32> =
+            times.iter().map(|at| if is_acme && *at >= open.timestamp() { 108 } else { 100 }).collect();
+        let quote = json!({"open": prices, "high": prices, "low": prices, "close": prices, "volume": prices});
+        let meta = json!({"symbol": symbol, "longName": is_acme.then_some("Ostermark Robotics, Inc.")});
+        Json(
+            json!({"chart": {"result": [{"meta": meta, "timestamp": times, "indicators": {"quote": [quote]}}]}}),
+        )
+    };
+    let item = json!({"uuid": "1", "title": "Ostermark Robotics jumps on a harbour order", "providerPublishTime": open.timestamp()});
+    let router = Router::new()
+        .route("/chart/{symbol}", get(chart))
+        .route("/news", get(async move || Json(json!({"news": [item]}))));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, router).into_future());
+    address
+}
+
+fn config(provider: &str, open: DateTime<Utc>) -> Config {
+    let text = format!(
+        "[datasets.own]
+         zone = 'UTC'
+         thresholds = {{ thirty_minutes = '0.01', session_open = '0.04' }}
+         triggers = {{ previous_close = '0.05' }}
+         instruments = [{{ symbol = 'AAPL' }}]
+         sources.bars = [{{ name = 'bars', preset = 'yahoo', url = '{provider}/chart/{{symbol}}?from={{from}}&to={{to}}' }}]
+         sources.news = [{{ name = 'news', preset = 'yahoo', url = '{provider}/news' }}]
+         [datasets.own.session]
+         first_window = '12:00'
+         last_window = '12:09'
+         weekdays = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun']
+         holidays = ['{}']",
+        (open + TimeDelta::days(1)).date_naive()
+    );
+    configuration(Some(Config::load(&text).unwrap()), &["acme".to_owned(), "LORN".to_owned()]).unwrap()
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool) {
+    let (open, folder) = (open(), std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4())));
+    let aws =
+        aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
+    let market =
+        Market::prepare(config(&provider(open).await, open), db.clone(), folder.clone(), &aws).await.unwrap();
+    let names: Vec<_> =
+        market.config().datasets[0].instruments.iter().map(|one| one.names.first().cloned()).collect();
+    assert_eq!(names, [Some("Ostermark Robotics".to_owned()), None]);
+    let pages = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}/", pages.local_addr().unwrap());
+
+    let read = async {
+        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        loop {
+            let page = client.get(&address).send().await.unwrap().text().await.unwrap();
+            if page.contains("jumps on a harbour order") {
+                assert!(page.contains("+8.00 %"), "{page}");
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!(client.get(&address).header("host", "example.org").send().await.unwrap().status(), 403);
+    };
+    tokio::time::timeout(Duration::from_mins(1), market.run_until(pages, read)).await.unwrap().unwrap();
+
+    let windows = sqlx::query_scalar::<_, i64>("select count(*) from collection_window").fetch_one(&db).await;
+    assert_eq!(windows.unwrap(), 2 * 10 + 30, "two sessions, and the minutes for the previous close");
+    std::fs::remove_dir_all(folder).unwrap();
+}
