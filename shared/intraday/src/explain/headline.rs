@@ -280,7 +280,9 @@ impl Sentence {
 
     fn reports(&self, mover: Mover) -> Vec<Report> {
         let words = borrowed(&self.words);
-        if self.is_question || WORDS.periods.occur_in(&words) {
+        // A reason may name a period: "Acme jumps after its best quarter in years".
+        let reason = WORDS.reasons.places(&words).first().map_or(words.len(), |reason| reason.start);
+        if self.is_question || WORDS.periods.occur_in(&words[..reason]) {
             return Vec::new();
         }
         let market = || {

@@ -80,6 +80,7 @@ fn preview_opinion_question_unclear_tone_and_bystander_are_no_cause() {
     for title in [
         "Intel earnings loom as its profit grows",
         "Intel is expected to beat estimates",
+        "Intel poised to win approval",
         "Intel's profit could soar",
         "Did Intel's earnings beat estimates?",
         "Intel reports quarterly results",

@@ -20,6 +20,7 @@ fn move_with_a_reason_is_a_report_in_any_word_order() {
         ("Acme's shares plunge 12% as talks end - Daily Wire", Down),
         ("Acme, Lorne and Ostermark Holdings rally amid hopes of a truce", Up),
         ("Acme beats estimates, but ACME stock slips on its chief's remarks", Down),
+        ("Acme jumps after its best quarter in years", Up),
         ("Export rules sink Acme stock", Down),
         ("Harbour order sends Acme soaring", Up),
         ("Acme Stock Tumbles. Why Lorne Downgraded It.", Down),

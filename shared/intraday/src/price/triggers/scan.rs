@@ -18,6 +18,8 @@ use crate::explain::relevance::CLOSED_MAX;
 /// How many windows before a session lead in to it. In a market that never closes, the thirty-minute rule looks back this
 /// many minutes: 40 to a reference, 40 to the reference of the previous bar, and 30 of silence.
 pub const LEAD_IN: u8 = 110;
+/// A large move is the market's only if that has made this share of it: three quarters.
+const LARGE_MOVE_SHARE: Decimal = Decimal::from_parts(75, 0, 0, false, 2);
 /// How many closes are held in memory at once.
 const BATCH_CLOSES_MAX: usize = 50_000;
 
@@ -166,9 +168,7 @@ impl<'a> Scan<'a> {
                 let market_threshold = if key.is_market() {
                     let part = context.market.part().map(|part| signal.direction.along(part));
                     (part >= Some(signal.threshold)).then_some(signal.threshold)
-                } else if self.dataset.triggers.group_market_moves
-                    && context.market.accounts_for(values.r#move(), signal.threshold)
-                {
+                } else if self.is_merged(signal, &context.market) {
                     signal.rule.floor(self.dataset)
                 } else {
                     triggers.insert(key, (values, context));
@@ -192,6 +192,19 @@ impl<'a> Scan<'a> {
         let all = tracks
             .flat_map(|(symbol, track)| track.signals.iter().map(move |signal| (symbol.as_str(), signal)));
         all.filter(move |(_, signal)| signal.close.session == self.session && Some(signal.close.at) >= since)
+    }
+
+    /// Whether the market's trigger stands for `signal`.
+    fn is_merged(&self, signal: &Signal, market: &Market) -> bool {
+        let (settings, size) = (&self.dataset.triggers, signal.size());
+        let is_large =
+            signal.rule == Rule::PreviousClose && settings.large_move.is_some_and(|large| size >= large);
+        let part = signal.direction.along(market.part().unwrap_or_default());
+        // On a strong day, half of a large move with its own news is the market's. A sampled market has thousands of those.
+        let stands_out = is_large && !market.sampled && part < size * LARGE_MOVE_SHARE;
+        settings.group_market_moves
+            && market.accounts_for(signal.direction.along(size), signal.threshold)
+            && !stands_out
     }
 
     /// For `market_move`: the span from the previous close to each minute from [`since`](Self::since) on, in both directions.

@@ -66,6 +66,15 @@ fn large_move_is_reported_once_however_busy_the_day() {
 }
 
 #[test]
+fn large_move_has_its_own_trigger_unless_the_market_made_nearly_all_of_it() {
+    let beside = |others| {
+        found(&shipped(), ["104.4", others, others, others].map(|price| series(&[(0, price)])).into())
+    };
+    assert_eq!(beside("102.5"), ["0 * PREVIOUS_CLOSE 2.5", "0 A PREVIOUS_CLOSE 4.4"]);
+    assert_eq!(beside("103.5"), ["0 * PREVIOUS_CLOSE 3.5"]);
+}
+
+#[test]
 fn slow_fall_of_the_market_is_reported_and_again_when_it_has_doubled() {
     let steps = [(0, "99.2"), (50, "98.4"), (90, "97.6"), (130, "96.7")];
     let mut dataset = shipped();
