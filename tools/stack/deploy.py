@@ -57,7 +57,7 @@ def build(names, log, elsewhere=False):
     # Names no packages, so that dependencies get the same features as for the tests.
     members = ["--workspace", "--exclude", "system-tests"] if elsewhere else []
     command = ["cargo", "build", "--target-dir", _target(), *members, *(part for name in names for part in ("--bin", name))]
-    with step(f"Building {len(names)} programs") as running:
+    with step(f"Building {len(names)} program{'s' * (len(names) != 1)}") as running:
         run_logged(command, log, running, cwd=PROJECT, env={**os.environ, **say.CARGO_COUNTS})
 
 

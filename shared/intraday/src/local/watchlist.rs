@@ -13,6 +13,17 @@ use crate::input::location::BUNDLED;
 use crate::input::records;
 use crate::input::sources::{Fetcher, FileKind, Wanted, WantedFiles};
 
+/// Headlines leave these words out at the end of a name.
+const TRADES: [&str; 8] = [
+    "technology",
+    "technologies",
+    "platforms",
+    "systems",
+    "global",
+    "pharmaceuticals",
+    "therapeutics",
+    "com",
+];
 const LOOK_UP_TIME: Duration = Duration::from_secs(20);
 
 /// `config` with `symbols` in place of its instruments. Without one, US shares from Yahoo with the shipped triggers.
@@ -26,15 +37,15 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
         None if symbols.is_empty() => {
             return Err("name some symbols or a configuration: make market SYMBOLS=\"AAPL NVDA\"".into());
         }
-        None => yahoo()?,
+        None => Config::load(include_str!("watchlist.toml"))?,
     };
-    let dataset = &mut config.datasets[0];
+    let (dataset, shipped) = (&mut config.datasets[0], Config::load(BUNDLED)?.datasets.remove(0));
     let instrument = |symbol: &String| {
         if symbol.is_empty() || symbol.contains(|c: char| c.is_whitespace() || c.is_control()) {
             return Err(format!("{} is not a symbol", quoted(symbol)));
         }
-        let known =
-            dataset.instruments.iter().find(|known| Some(known.symbol.as_str()) == dataset.symbol(symbol));
+        let mut known = dataset.instruments.iter().chain(&shipped.instruments);
+        let known = known.find(|known| known.symbol.eq_ignore_ascii_case(symbol) && !known.names.is_empty());
         let symbol = if symbol.contains(char::is_uppercase) { symbol.clone() } else { symbol.to_uppercase() };
         Ok(known.cloned().unwrap_or(Instrument { symbol, names: Vec::new(), is_listed: false }))
     };
@@ -42,13 +53,6 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
     instruments.sort_by(|a, b| ignoring_case(&a.symbol, &b.symbol));
     instruments.dedup_by(|a, b| a.symbol.eq_ignore_ascii_case(&b.symbol));
     dataset.instruments = instruments;
-    Ok(config)
-}
-
-fn yahoo() -> Result<Config, Failed> {
-    let mut config = Config::load(include_str!("watchlist.toml"))?;
-    // For their names.
-    config.datasets[0].instruments = Config::load(BUNDLED)?.datasets.remove(0).instruments;
     Ok(config)
 }
 
@@ -75,10 +79,18 @@ pub(super) async fn find_names(
                 .iter_mut()
                 .find(|one| one.symbol == document.name && one.names.is_empty());
             if let Some((instrument, name)) = instrument.zip(name) {
-                instrument.names = usual_names(name);
+                instrument.names = names(name);
             }
         }
     }
+}
+
+/// `Micron`, `Micron Technology` and `Micron Technology Inc.` for the last.
+fn names(official: &str) -> Vec<String> {
+    let usual = usual_names(official);
+    let short = usual.first().and_then(|name| name.rsplit_once([' ', '.']));
+    let short = short.filter(|(_, last)| TRADES.contains(&last.to_lowercase().as_str()));
+    short.map(|(short, _)| short.to_owned()).into_iter().chain(usual.clone()).collect()
 }
 
 #[cfg(test)]
@@ -97,6 +109,15 @@ mod tests {
             own.instruments.iter().map(|one| (one.symbol.as_str(), one.names.len())).collect();
         assert_eq!(named, [("AAPL", 2), ("MU", 0)]);
         assert_eq!((own.thresholds, own.triggers), (shipped.thresholds, shipped.triggers));
+    }
+
+    #[test]
+    fn official_name_is_shortened_as_headlines_do() {
+        assert_eq!(
+            ["Lorne Technologies, Inc.", "Lorne.com Inc", "Lorne Mills plc"]
+                .map(|name| names(name).remove(0)),
+            ["Lorne", "Lorne", "Lorne Mills"]
+        );
     }
 
     #[test]
