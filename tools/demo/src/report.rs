@@ -133,10 +133,12 @@ impl Report {
         counted.map(|same| format!("{} {}", same.len(), same[0])).collect::<Vec<_>>().join(", ")
     }
 
-    /// A few explanations, with as many different verdicts as possible.
+    /// The largest moves, with as many different verdicts as possible.
     fn shown(&self) -> Vec<&Explained> {
+        let mut largest: Vec<&Explained> = self.explanations.iter().collect();
+        largest.sort_by_key(|one| std::cmp::Reverse(one.movement.abs()));
         let mut seen = Vec::new();
-        let (first, more): (Vec<&Explained>, Vec<&Explained>) = self.explanations.iter().partition(|one| {
+        let (first, more): (Vec<&Explained>, Vec<&Explained>) = largest.into_iter().partition(|one| {
             let new = !seen.contains(&&one.verdict);
             seen.push(&one.verdict);
             new
