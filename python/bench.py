@@ -64,8 +64,9 @@ def fill_tailcar(db: psycopg.Connection) -> None:
 
 def fill_procrastinate(_: psycopg.Connection) -> None:
     async def fill() -> None:
+        jobs: list[dict[str, Any]] = [{"number": number} for number in range(JOBS)]
         async with app.open_async():
-            await write_async.batch_defer_async(*[{"number": number} for number in range(JOBS)])
+            await write_async.batch_defer_async(*jobs)
 
     asyncio.run(fill())
 

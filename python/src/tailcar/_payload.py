@@ -64,8 +64,8 @@ def _json(value: Any, original: Any) -> str:
         fields = (f"{_json(name, None)}:{_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True))
         return "{" + ",".join(fields) + "}"
     if isinstance(value, list):
-        originals = original if isinstance(original, list | tuple) and len(original) == len(value) else value
-        items = list(map(_json, value, originals))
+        in_order = original if isinstance(original, list | tuple) and len(original) == len(value) else value
+        items = list(map(_json, value, in_order))
         return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
     if isinstance(value, float) and math.isfinite(value):
         # `jsonb` writes 1e16 without an exponent, and it would come back as an integer.

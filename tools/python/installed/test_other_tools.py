@@ -1,4 +1,4 @@
-"""The manual's recipes for Terraform and CDK, as far as they can be checked without AWS. A Python stack is the quickest to build."""
+"""The manual's recipes for Terraform and CDK, as far as that goes without AWS. A Python stack is the quickest to build."""
 
 import json
 import re

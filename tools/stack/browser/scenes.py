@@ -13,7 +13,8 @@ BUSY = """
            jsonb_build_object('webhooks', case when n between 100 and 108 then 170 else 0 end)
       from generate_series(0, 1440) as n;
     update tailcar_throughput
-       set waited = (select jsonb_object_agg(key, jsonb_build_object('jobs', value::int, 'total_ms', value::int * ms, 'longest_ms', 4 * ms))
+       set waited = (select jsonb_object_agg(key, jsonb_build_object('jobs', value::int, 'total_ms', value::int * ms,
+                                                                     'longest_ms', 4 * ms))
                        from jsonb_each_text(succeeded), lateral (select (300 + value::int + 400 * random())::int as ms) as mean);
     insert into tailcar_job_type
     values ('close-month', 'invoices', 58, null, '2 s', '1 hour', '{"CRON_TZ=Europe/Berlin 0 3 1 * *"}', '', now() + '1 hour'),
