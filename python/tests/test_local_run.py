@@ -137,7 +137,9 @@ def test_chaos_leaves_each_effect_once(outbox, start):
     run = start(DRIVER=drivers.pop())
 
     for number, fault in enumerate(faults, 1):
-        until(lambda number=number: outbox.value(SUCCEEDED) >= jobs * 0.8 * number / len(faults))
+        # Some more in any case, so that a new run has started.
+        due = min(max(jobs * 0.8 * number / len(faults), outbox.value(SUCCEEDED) + 10), jobs)
+        until(lambda due=due: outbox.value(SUCCEEDED) >= due)
         with suppress(psutil.NoSuchProcess, IndexError):
             if fault == "restart":
                 run.kill()

@@ -14,4 +14,6 @@ def variables() -> dict[str, str]:
     """Activates it, and puts the workspace's programs on the path."""
     tools.ensure(VENV, Path(__file__).with_name("requirements.txt"), "Installing the Python library's tools")
     path = os.pathsep.join([str(VENV / "bin"), str(deploy.program("tailcar").parent), os.environ["PATH"]])
-    return os.environ | {"VIRTUAL_ENV": str(VENV), "PATH": path, "PYTHONPATH": str(LIBRARY / "src")}
+    # Without compiled modules, each process that a test starts would take seconds to import the ORMs.
+    inherited = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    return inherited | {"VIRTUAL_ENV": str(VENV), "PATH": path, "PYTHONPATH": str(LIBRARY / "src")}
