@@ -26,7 +26,6 @@ pub struct Declaration {
 
 impl Declaration {
     pub fn new(job_type: &JobType, schedules: Vec<String>) -> Self {
-        let text = |duration| format!("{} microseconds", interval(duration).microseconds);
         let declaration = Self {
             job_type: job_type.name,
             destination: job_type.destination,
@@ -39,6 +38,13 @@ impl Declaration {
         };
         Self { digest: sha256_hex(serde_json::json!(declaration).to_string().as_bytes()), ..declaration }
     }
+}
+
+/// As an interval. PostgreSQL 14 reads each number in one as 32 bits.
+fn text(duration: Duration) -> String {
+    let microseconds = interval(duration).microseconds;
+    let (minutes, rest) = (microseconds / 60_000_000, microseconds % 60_000_000);
+    format!("{minutes} minutes {rest} microseconds")
 }
 
 /// For a migrator, whose deploy may still fail and leave the old code running.
