@@ -6,6 +6,7 @@ import sys
 import time
 from contextlib import suppress
 from datetime import timedelta
+from types import SimpleNamespace
 
 import django.db
 import pytest
@@ -194,23 +195,29 @@ def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_
     assert "time ran out" in job.last_error
 
 
-def test_running_out_of_time_is_an_attempt_only_for_a_job_that_had_nearly_all_of_it(outbox):
+def test_running_out_of_time_is_an_attempt_only_for_a_job_that_had_nearly_all_of_it(outbox, monkeypatch):
     pipeline, stopped = tailcar.Pipeline(), []
+    # Only the slow job moves it, so a busy machine does not change whose fault it is.
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr("tailcar._deadline.time", clock)
 
     @pipeline.external(WORK)
     async def wait(job):
+        if job.payload.name == "slow":
+            clock.now += 0.25
+            return
         try:
-            await asyncio.sleep(float(job.payload.name))
+            await asyncio.Event().wait()
         except asyncio.CancelledError:
             stopped.append(job.payload.name)
             raise
 
-    slow, late, first = outbox.add("0.25"), outbox.add("60"), outbox.add("61")
+    slow, late, first = outbox.add("slow"), outbox.add("late"), outbox.add("first")
     outbox.deliver(pipeline, slow, late, seconds=3)
     outbox.deliver(pipeline, first, seconds=2)
 
     assert [outbox.job(job_id).attempt_count for job_id in (slow, late, first)] == [1, 0, 1]
-    assert stopped == ["60", "61"]
+    assert stopped == ["late", "first"]
 
 
 def test_call_that_was_made_is_not_repeated_because_the_connection_was_lost(outbox, driver):
