@@ -126,18 +126,10 @@ class Consumer:
         if sqlstate(error) == CLAIM_LOST:
             log.warning("%s job %s: the claim was lost; nothing was written", claim.job_type, claim.job_id, extra=fields)
             return Delivered(True, "lost")
-        # First, since the database may not take it.
-        is_expected = failure.kind != "transient"
-        level = logging.INFO if failure.kind in ("later", "busy", "blocked") else logging.WARNING
-        log.log(
-            level,
-            "%s job %s: %s",
-            claim.job_type,
-            claim.job_id,
-            failure.text,
-            exc_info=None if is_expected else error,
-            extra=fields,
-        )
+        # Logged before it is stored, since the database may be unavailable.
+        level = logging.WARNING if failure.kind in ("transient", "permanent") else logging.INFO
+        traceback = error if failure.kind == "transient" else None
+        log.log(level, "%s job %s: %s", claim.job_type, claim.job_id, failure.text, exc_info=traceback, extra=fields)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
         if state == "dead":
