@@ -19,7 +19,7 @@ AS $function$
         select format('unknown field %s', to_json(key))
           from json_object_keys(case json_typeof(asked.job) when 'object' then asked.job else '{}' end) as key
          where key not in ('job_type', 'destination', 'identity', 'payload', 'artifact', 'window',
-                           'max_attempts', 'max_age_seconds', 'ordering_key', 'trace_header')
+                           'max_attempts', 'max_age_seconds', 'ordering_key', 'trace_header', 'group')
         union all
         select name || ' is missing, empty or not text'
           from unnest(array['job_type', 'destination']) as name
@@ -34,8 +34,10 @@ AS $function$
                     then tailcar_payload_is_too_long((asked.job -> 'payload')::jsonb) end
         union all
         select name || ' is not text'
-          from unnest(array['ordering_key', 'trace_header']) as name
+          from unnest(array['ordering_key', 'trace_header', 'group']) as name
          where json_typeof(asked.job -> name) not in ('string', 'null')
+        union all
+        select error from tailcar_group_error(asked.job ->> 'group') as error where error is not null
         union all
         select name || ' is not a whole number between 1 and 999999999'
           from unnest(array['max_attempts', 'max_age_seconds']) as name

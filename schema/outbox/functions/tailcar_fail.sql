@@ -18,8 +18,8 @@ declare
     ending text;
     ended  record;
 begin
-    if kind is null or kind not in ('transient', 'permanent', 'later', 'busy', 'blocked') then
-        raise invalid_parameter_value using message = 'kind is none of transient, permanent, later, busy and blocked';
+    if kind is null or kind not in ('transient', 'permanent', 'later', 'busy', 'group_busy', 'blocked') then
+        raise invalid_parameter_value using message = 'kind is none of transient, permanent, later, busy, group_busy and blocked';
     end if;
     select job.job_type, job.destination, job.max_attempts, attempt_count, redrive_generation, blocked_count, deferred_count,
            backoff_base, backoff_cap
@@ -34,7 +34,7 @@ begin
     end if;
 
     ending := case when kind = 'permanent' then 'bury'
-                   when kind in ('later', 'busy') then 'defer'
+                   when kind in ('later', 'busy', 'group_busy') then 'defer'
                    -- A job with a single attempt must not start twice.
                    when kind = 'blocked' and held.max_attempts > 1 then 'block'
                    else 'retry'
@@ -43,6 +43,8 @@ begin
         -- Enough for a daily quota, and a limit to a wrong Retry-After.
         wait := least(greatest(wait, base), interval '24 hours');
         perform tailcar_pause(held.destination, wait, greatest(wait, cap));
+    elsif kind = 'group_busy' then
+        wait := least(greatest(coalesce(wait, tailcar_backoff(base, cap, held.deferred_count)), base), interval '24 hours');
     elsif wait is not null then
         wait := least(greatest(wait, interval '0'), interval '1000 years');
     else
@@ -52,9 +54,13 @@ begin
             else tailcar_backoff(coalesce(held.backoff_base, base), coalesce(held.backoff_cap, cap), held.attempt_count - 1)
         end;
     end if;
-    ended := tailcar_give_back(job_id, token, held.attempt_count, held.redrive_generation, ending, wait,
-                               left(coalesce(error, 'unknown'), 2000),
-                               case when reason collate "C" ~ '^[A-Z][A-Z0-9_]*$' then reason else 'UNNAMED' end);
+    error := left(coalesce(error, 'unknown'), 2000);
+    if kind = 'group_busy' then
+        ended := tailcar_pause_group(job_id collate "C", token, held.attempt_count, held.redrive_generation, wait, error collate "C");
+    else
+        ended := tailcar_give_back(job_id, token, held.attempt_count, held.redrive_generation, ending, wait, error,
+                                   case when reason collate "C" ~ '^[A-Z][A-Z0-9_]*$' then reason else 'UNNAMED' end);
+    end if;
 
     state := case ended.outcome when 'dead' then 'dead' else 'retrying' end;
     action := case when ended.outcome <> 'waiting' then 'DELETE'

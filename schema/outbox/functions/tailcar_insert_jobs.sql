@@ -14,15 +14,17 @@ declare
     too_long  bigint;
 begin
     with asked as materialized (
-        select *, tailcar_due_at(run_at) as due_at, row_number() over (partition by job_id order by place) as turn
+        select *, tailcar_due_at(run_at) as due_at, row_number() over (partition by job_id order by place) as turn,
+               case when group_name is not null then tailcar_parked() end as parked
           from tailcar_job_rows(jobs)
     ), inserted as (
         insert into job (job_id, job_type, destination, payload, dataset, window_start, window_generation,
                          artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
-                         job_key, enqueued_at, next_attempt_at)
+                         job_key, enqueued_at, next_attempt_at, group_name, ready_at)
         select job_id, job_type, destination, payload, dataset, window_start, window_generation,
                artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
-               key, coalesce(due_at, clock_timestamp()), coalesce(due_at, now())
+               key, coalesce(due_at, clock_timestamp()), coalesce(parked, due_at, now()),
+               group_name, case when group_name is not null then coalesce(due_at, now()) end
           from asked
          where turn = 1
          order by job_id -- so that overlapping calls do not deadlock
@@ -35,12 +37,12 @@ begin
                '{"version":1,"event_id":' || pg_catalog.to_json(event_id)::text
                || ',"event_type":' || pg_catalog.to_json(job_type)::text
                || ',"job_id":"' || job_id || '","redrive_generation":0}',
-               ordering_key, trace_header, coalesce(due_at, now()), coalesce(due_at, now())
+               ordering_key, trace_header, coalesce(due_at, now()), coalesce(parked, due_at, now())
           from inserted
           join asked using (job_id)
          cross join lateral (select tailcar_event_id(job_type, job_id, 0)) as named (event_id)
          where turn = 1
-         order by job_id
+         order by case when group_name is not null then place end, job_id -- the sequence is the order in a group
     )
     select pg_catalog.array_agg(job_id order by place), array(select job_id from inserted),
            min(place) filter (where tailcar_payload_text(payload) is null and payload is not null)

@@ -2,7 +2,7 @@
 
 -- Jobs as rows, in order.
 CREATE FUNCTION tailcar_job_rows(jobs json)
- RETURNS TABLE(job_id text, job_type text, destination text, payload jsonb, dataset text, window_start timestamp with time zone, window_generation integer, artifact_key text, artifact_offset bigint, artifact_length bigint, max_attempts integer, max_age interval, trace_header text, ordering_key text, place bigint, key text, run_at timestamp with time zone)
+ RETURNS TABLE(job_id text, job_type text, destination text, payload jsonb, dataset text, window_start timestamp with time zone, window_generation integer, artifact_key text, artifact_offset bigint, artifact_length bigint, max_attempts integer, max_age interval, trace_header text, ordering_key text, place bigint, key text, run_at timestamp with time zone, group_name text)
  LANGUAGE sql
  STABLE
 AS $function$
@@ -10,13 +10,13 @@ AS $function$
            tied_to ->> 'dataset', (tied_to ->> 'start')::timestamptz, (tied_to ->> 'generation')::integer,
            artifact ->> 'key', (artifact ->> 'offset')::bigint, (artifact ->> 'length')::bigint,
            coalesce(max_attempts, 8), make_interval(secs => max_age_seconds), trace_header, ordering_key, place,
-           left(coalesce(key, identity ->> 'key'), 256), run_at
+           left(coalesce(key, identity ->> 'key'), 256), run_at, group_name
       from rows from (
                json_to_recordset(jobs) as (job_id text, job_type text, destination text, identity json, payload jsonb,
                                            "window" json, artifact json, max_attempts integer,
                                            max_age_seconds double precision, trace_header text, ordering_key text,
-                                           key text, run_at timestamptz)
+                                           key text, run_at timestamptz, "group" text)
            ) with ordinality
            as asked (job_id, job_type, destination, identity, payload, tied_to, artifact, max_attempts,
-                     max_age_seconds, trace_header, ordering_key, key, run_at, place)
+                     max_age_seconds, trace_header, ordering_key, key, run_at, group_name, place)
 $function$;

@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Calls tailcar_resend if the job waits for more than a minute or its destination is paused.
+-- Calls tailcar_resend if the job waits for more than a minute, or its destination is paused or has a rate.
 CREATE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation integer, queue text, due timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -11,7 +11,8 @@ AS $function$
 begin
     -- `make smoke` needs the messages of its jobs in the queue, to purge them.
     if (due <= clock_timestamp() + interval '1 minute' or job_type = 'tailcar-smoke')
-       and not exists (select from lane where destination = queue and paused_until > now()) then
+       and not exists (select from lane where destination = queue and paused_until > now())
+       and (job_type = 'tailcar-smoke' or not exists (select from tailcar_limit where destination = queue and rate is not null)) then
         return false;
     end if;
     return tailcar_resend(job_type, job_id, generation, due);

@@ -66,6 +66,11 @@ CREATE TABLE job (
     -- The ordering_key of the event that a cancellation deleted. It is written only then, so it costs enqueuing
     -- nothing.
     kept_ordering_key text COLLATE "C",
+    -- Null for a job that takes no turn. Empty for one without a group that has to wait for the rate of its
+    -- destination.
+    group_name text COLLATE "C",
+    -- Set exactly while the job is parked: what next_attempt_at would be.
+    ready_at timestamp with time zone,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT job_is_valid CHECK (tailcar_check_job(job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, deferred_count, redrive_generation, requeue_count, claimed_by, lease_until, dead_reason, finished_at, dismissed_at, enqueued_at, next_attempt_at, max_age, artifact_key, artifact_offset, artifact_length, dataset, window_start, window_generation)) NOT VALID
@@ -89,7 +94,17 @@ CREATE CONSTRAINT TRIGGER job_cancelled AFTER UPDATE OF dismissed_at ON job DEFE
 
 CREATE TRIGGER job_deleted AFTER DELETE ON job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION tailcar_delete_events();
 
+CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
+
 CREATE TRIGGER job_failed AFTER UPDATE ON job FOR EACH ROW WHEN (old.claimed_by IS DISTINCT FROM new.claimed_by AND old.status = 'CLAIMED'::text AND (new.status = ANY (ARRAY['CLAIMED'::text, 'RETRY'::text, 'DEAD'::text])) AND new.attempt_count >= old.attempt_count AND new.dead_reason IS DISTINCT FROM 'STALE'::text) EXECUTE FUNCTION tailcar_keep_failure();
+
+CREATE TRIGGER job_groups_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_line_up();
+
+CREATE CONSTRAINT TRIGGER job_leaves_group AFTER DELETE ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (old.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
+
+CREATE CONSTRAINT TRIGGER job_lines_up AFTER INSERT OR UPDATE OF next_attempt_at, dead_reason, finished_at, dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (new.group_name IS NOT NULL AND COALESCE(new.ready_at, new.finished_at) IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
+
+CREATE TRIGGER job_parked BEFORE UPDATE OF next_attempt_at, dead_reason ON job FOR EACH ROW WHEN (new.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_park();
 
 CREATE TRIGGER job_redriven BEFORE UPDATE OF redrive_generation ON job FOR EACH ROW WHEN (new.redrive_generation > old.redrive_generation) EXECUTE FUNCTION tailcar_carry_workflow();
 

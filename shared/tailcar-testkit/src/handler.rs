@@ -222,7 +222,7 @@ impl<H: Handler> HandlerKit<H> {
         .await
         .unwrap();
         sqlx::query(
-            "update tailcar_outbox.job set next_attempt_at = now(), enqueued_at = least(enqueued_at, now())
+            "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null, enqueued_at = least(enqueued_at, now())
               where job_id = $1 and status in ('PENDING', 'RETRY')",
         )
         .bind(job.as_str())
@@ -236,7 +236,7 @@ impl<H: Handler> HandlerKit<H> {
         let rows: Vec<(String, i32)> = sqlx::query_as(
             "select job_id, attempt_count from tailcar_outbox.job
               where destination = $1 and job_type = coalesce($2, job_type) and finished_at is null
-                and (status <> 'PENDING' or next_attempt_at <= now())
+                and (status <> 'PENDING' or coalesce(ready_at, next_attempt_at) <= now())
               order by enqueued_at, job_id",
         )
         .bind(self.handler().job_type().destination)

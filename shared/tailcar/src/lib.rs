@@ -10,6 +10,7 @@
 //! | commit a job with your rows | [`Payload::key`] and [`JobRequest::enqueue`]; [`enqueue_all`] for many |
 //! | do so with another driver | [`JobRequest::statement`] |
 //! | run it later, or periodically | [`JobRequest::run_at`], [`Pipeline::every`] |
+//! | limit, order or debounce the jobs of each customer | [`JobRequest::group`], [`Limit`] |
 //! | cancel it, move it, or ask how it went | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
 //! | do the work | [`Pipeline::external`] or [`Pipeline::transaction`], with a closure that gets a [`Job`] |
 //! | say whether and when to try again | [`JobType::retry_for`], [`Failure`] |
@@ -60,7 +61,7 @@ pub use job::state::IllegalMove;
 pub use job::window;
 pub use job::{
     Backoff, Cancellation, DeadReason, Enqueued, EnqueuedJob, Error, EventId, Identity, JobId, JobRequest,
-    JobState, JobStatus, JobType, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling,
+    JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling,
     Statement, Transition, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish,
     reschedule,
 };

@@ -2,7 +2,9 @@
 
 use chrono::{DateTime, Utc};
 use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle, Width};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use tailcar::repair::operator::turn::Turn;
 use tailcar::repair::operator::wire::{Entry, Report};
 use terminal_size::terminal_size;
 
@@ -50,10 +52,15 @@ pub fn jobs(found: &Value) -> String {
 
 pub fn job(seen: &Value) -> String {
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
+    let turn = Turn::deserialize(&seen["turn"]).ok();
+    let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
     let job = json!({
-        "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"], "state": state,
+        "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
+        "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
+        "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "wait_ends_at": seen["turn"]["until"],
+        "jobs_ahead": seen["turn"]["ahead"],
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
-        "due_at": row["finished_at"].is_null().then_some(&row["next_attempt_at"]), "finished_at": row["finished_at"],
+        "due_at": row["finished_at"].is_null().then_some(due_at), "finished_at": row["finished_at"],
         "error": row["last_error"], "payload": row["payload"],
     });
     let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();

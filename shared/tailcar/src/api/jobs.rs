@@ -31,6 +31,7 @@ pub struct ListedJob {
     pub job_id: String,
     pub job_type: String,
     pub key: Option<String>,
+    pub group: Option<String>,
     pub destination: String,
     #[serde(serialize_with = "as_word")]
     #[schema(value_type = String)]
@@ -141,6 +142,7 @@ impl JobList {
                 job_id: row.job_id,
                 job_type: row.job_type,
                 key: row.key,
+                group: row.group,
                 destination: row.destination,
                 state: JobState::parse(&row.state)?,
                 attempts: row.attempts,

@@ -5,9 +5,10 @@
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- `(select $8)` hides that limit from the planner, which would sort a table rather than read so much of an index.
-select job_id as "job_id!", job_type as "job_type!", job_key as key, destination as "destination!", state as "state!",
+select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(group_name, '') as "group",
+       destination as "destination!", state as "state!",
        attempt_count as "attempts!", max_attempts as "max_attempts!",
-       coalesce(finished_at, case state when 'retrying' then next_attempt_at end, enqueued_at) as "at!",
+       coalesce(finished_at, case state when 'retrying' then coalesce(ready_at, next_attempt_at) end, enqueued_at) as "at!",
        case when state <> 'succeeded' then left(last_error, 500) end as error,
        dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
   from unnest($2::text[]) as place
@@ -49,7 +50,7 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, destination
                            and job_type = coalesce($10, job_type)
                            and ($11::text is null
                                 -- A larger payload is compressed or in another table, and reading thousands would take seconds.
-                                or strpos(lower(concat_ws(e'\n', job_key collate "default", last_error,
+                                or strpos(lower(concat_ws(e'\n', job_key collate "default", group_name, last_error,
                                                           case when pg_column_size(payload) <= 2048
                                                                 and pg_column_compression(payload) is null then payload::text
                                                           end)),

@@ -6,6 +6,7 @@
 mod act;
 mod filter;
 mod format;
+mod groups;
 mod jobs;
 mod json;
 mod page;

@@ -24,9 +24,10 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 /// A page belongs to the last section whose path begins its own.
-const SECTIONS: [(&str, &str); 5] = [
+const SECTIONS: [(&str, &str); 6] = [
     ("Pipeline", "/pipeline"),
     ("Jobs", "/pipeline/jobs"),
+    ("Groups", "/pipeline/groups"),
     ("Job types", "/pipeline/types"),
     ("Quarantine", "/pipeline/quarantine"),
     ("Audit log", "/pipeline/actions"),

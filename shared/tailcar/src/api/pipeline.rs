@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use super::verdict::{self, Evidence, Finding, RECENT};
 use super::waiting::{self, Retrying};
-use super::{quarantine, state};
+use super::{groups, quarantine, state};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
@@ -48,6 +48,8 @@ pub struct Destination {
     pub running: u64,
     /// Of these: wait for another attempt.
     pub retrying: u64,
+    /// Of these: wait for their turn in a group, or for the destination's rate. That wait is not in `oldest_seconds`.
+    pub parked: u64,
     pub oldest_seconds: u64,
     /// Jobs that wait for a person.
     pub dead: u64,
@@ -118,18 +120,20 @@ impl Pipeline {
             let unsent = new.iter().find(|events| events.destination == *name);
             let ages = jobs().map(|jobs| jobs.oldest).chain(unsent.map(|events| events.oldest_for_others));
             let lane = lanes.iter().find(|lane| lane.destination == *name);
+            let parked = jobs().map(|jobs| jobs.parked).sum();
             Destination {
                 destination: name.clone(),
                 unsent: unsent.map_or(0, |events| events.count),
                 unfinished: jobs().map(|jobs| jobs.count).sum(),
                 running: in_state("CLAIMED"),
                 retrying: in_state("RETRY"),
+                parked,
                 oldest_seconds: ages.max().unwrap_or_default().as_secs(),
                 dead: causes.iter().filter(|cause| cause.destination == *name).map(|cause| cause.jobs).sum(),
                 trouble: match lane {
                     Some(lane) => trouble(lane),
                     // A relay declares all its lanes at once.
-                    None => (unsent.is_some() && !lanes.is_empty())
+                    None => ((unsent.is_some() || parked > 0) && !lanes.is_empty())
                         .then(|| "no relay knows this destination, nor any worker".to_owned()),
                 },
                 scheduled: scheduled.get(name).copied().unwrap_or(0),
@@ -157,6 +161,7 @@ impl Pipeline {
         let evidence = Evidence {
             failing: failing::attempts(db).await?,
             pause_reasons,
+            blocked_groups: groups::blocked(db).await?,
             failed_starts: failing::starts(db).await?,
             quarantined: quarantine::recently_seen(db).await?,
             last_reconciled: minutes.last().map(|minute| minute.start),

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use super::filter::Filter;
 use super::format::{at_least, caller, duration, number, plural};
+use super::groups::Blocked;
 use super::pipeline::{Cause, Destination, Pipeline};
 use super::state::is_capped;
 use crate::job::JobState;
@@ -29,7 +30,8 @@ pub enum Severity {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Finding {
     pub severity: Severity,
-    /// `blocked`, `paused`, `cannot_start`, `failing`, `stalled`, `behind`, `dead_jobs`, `quarantine` or `reconciler`.
+    /// `blocked`, `paused`, `cannot_start`, `failing`, `stalled`, `behind`, `blocked_group`, `dead_jobs`, `quarantine` or
+    /// `reconciler`.
     pub kind: &'static str,
     pub destination: Option<String>,
     pub summary: String,
@@ -55,6 +57,7 @@ pub struct Evidence {
     pub failed_starts: Vec<FailedStart>,
     /// By destination.
     pub pause_reasons: BTreeMap<String, String>,
+    pub blocked_groups: Vec<Blocked>,
     /// Those that were seen recently.
     pub quarantined: u64,
     pub last_reconciled: Option<DateTime<Utc>>,
@@ -62,7 +65,14 @@ pub struct Evidence {
 
 /// The most severe come first.
 pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
-    let Evidence { failing: attempts, failed_starts, pause_reasons, quarantined, last_reconciled } = evidence;
+    let Evidence {
+        failing: attempts,
+        failed_starts,
+        pause_reasons,
+        blocked_groups,
+        quarantined,
+        last_reconciled,
+    } = evidence;
     let now = pipeline.read_at;
     let of_destinations = pipeline.destinations.iter().flat_map(|each| {
         let commonest = pipeline.retrying.iter().find(|cause| cause.destination == each.destination);
@@ -73,7 +83,7 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
             .or_else(|| cannot_start(each, failed_starts))
             .or_else(|| failing(each, attempts, error))
             .or_else(|| late(each));
-        [flow, dead(each, &pipeline.causes)]
+        [flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
     });
     let of_stack = [last_reconciled.and_then(|last| reconciler(now - last)), quarantine(*quarantined)];
     let mut findings: Vec<_> = of_destinations.chain(of_stack).flatten().collect();
@@ -110,7 +120,7 @@ fn quoted(error: Option<&str>) -> String {
 
 fn blocked(each: &Destination) -> Option<Finding> {
     // A relay that dies after it sent the last event leaves the failures of a queue that works again.
-    let trouble = each.trouble.as_ref().filter(|_| each.unsent > 0)?;
+    let trouble = each.trouble.as_ref().filter(|_| each.unsent + each.parked > 0)?;
     let name = &each.destination;
     let advice = format!(
         "Check that writers mean this destination, and that the relay may send to its queue: {trouble}"
@@ -165,7 +175,7 @@ fn late(each: &Destination) -> Option<Finding> {
             JobState::Retrying,
             "Its jobs wait for another attempt. Read their errors, fix the cause, then run them now.",
         )
-    } else if each.unsent * 2 > each.unfinished {
+    } else if each.unsent * 2 > each.unfinished - each.parked || each.unfinished == each.parked {
         (
             JobState::Queued,
             "Its messages have not been sent. Check the relay's schedule and log, or that enough workers run.",
@@ -184,6 +194,19 @@ fn late(each: &Destination) -> Option<Finding> {
     let name = &each.destination;
     let summary = format!("{name} is {kind}: its oldest work has waited {}", duration(each.oldest_seconds));
     Some(Finding::new(severity, kind, summary, advice).about(name, state))
+}
+
+fn blocked_group(each: &Destination, blocked: &[Blocked]) -> Option<Finding> {
+    let name = &each.destination;
+    let groups: Vec<_> = blocked.iter().filter(|group| group.destination == *name).collect();
+    let summary = match groups[..] {
+        [] => return None,
+        [only] => format!("A dead job blocks the group \"{}\" in {name}", only.group),
+        _ => format!("Dead jobs block {} groups in {name}", number(u64::try_from(groups.len()).ok()?)),
+    };
+    let advice = "The later jobs of a group wait in order until you redrive, dismiss or cancel its dead one.";
+    let finding = Finding::new(Severity::Error, "blocked_group", summary, advice);
+    Some(Finding { destination: Some(name.clone()), link: Some("/pipeline/groups".to_owned()), ..finding })
 }
 
 fn dead(each: &Destination, causes: &[Cause]) -> Option<Finding> {

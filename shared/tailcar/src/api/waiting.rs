@@ -34,7 +34,7 @@ pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying
           from unnest($1::text[]) as place
          -- Equal errors first, since finding a cause takes a regular expression.
          cross join lateral (select left(last_error, 500) as error, count(*) as jobs, min(next_attempt_at) as due
-                               from (select status, last_error, next_attempt_at
+                               from (select status, last_error, coalesce(ready_at, next_attempt_at) as next_attempt_at
                                        from tailcar_outbox.job
                                       where finished_at is null and destination = place and enqueued_at <= now()
                                       order by enqueued_at

@@ -34,6 +34,7 @@ pub struct Claim {
     blocked_count: i32,
     deferred_count: i32,
     job_age: Duration,
+    group: Option<String>,
 }
 
 impl Claim {
@@ -69,6 +70,10 @@ impl Claim {
     /// How long before this claim the job was enqueued or redriven, by the database's clock.
     pub fn job_age(&self) -> Duration {
         self.job_age
+    }
+
+    pub(super) fn group(&self) -> Option<&str> {
+        self.group.as_deref()
     }
 
     pub(super) fn workflow_generation(&self) -> i32 {
@@ -282,6 +287,7 @@ struct Row {
     age_ms: Option<i64>,
     lease_until: Option<DateTime<Utc>>,
     trace_header: Option<String>,
+    group_name: Option<String>,
 }
 
 impl Row {
@@ -304,6 +310,7 @@ impl Row {
             blocked_count: self.blocked_count?,
             deferred_count: self.deferred_count?,
             job_age: milliseconds(self.age_ms?),
+            group: self.group_name,
         };
         let window = match (self.dataset, self.window_start, self.window_generation) {
             (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),

@@ -60,10 +60,23 @@ impl Failure {
         Self::Busy { after, source: source.into() }
     }
 
+    /// For a `429` that concerns one customer: no job of this job's [group](crate::JobRequest::group) starts while it waits.
+    ///
+    /// It is a [`Later`](Self::Later), and for a job without a group nothing more. It waits for 2 s at least, and a day at most.
+    pub fn group_busy(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        Self::later(after, GroupBusy(source.into()))
+    }
+
     /// It will never succeed. Operators filter by `word` (`[A-Z][A-Z0-9_]*`); any other text becomes `UNNAMED`.
     pub fn permanent(word: &'static str, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         let word = if is_word(word) { word } else { "UNNAMED" };
         Self::Permanent { reason: DeadReason::Handler(word), source: source.into() }
+    }
+
+    pub(super) fn pauses_group(&self) -> bool {
+        let Self::Later { source, .. } = self else { return false };
+        std::iter::successors(Some(&**source as &dyn Error), |cause| (*cause).source())
+            .any(<dyn Error>::is::<GroupBusy>)
     }
 
     fn cause(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
@@ -87,6 +100,11 @@ impl Failure {
         }
     }
 }
+
+/// Marks the cause of a [`Failure::Later`], since a new variant would break the programs that match them all.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct GroupBusy(Failed);
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -187,6 +205,8 @@ mod tests {
             for failure in every_kind() {
                 assert_eq!(outcome(&failure), outcome(&Failure::from(wrap(failure))));
             }
+            assert!(Failure::from(wrap(Failure::group_busy(None, "no"))).pauses_group());
+            assert!(!Failure::from(wrap(Failure::later(None, "no"))).pauses_group());
         }
     }
 

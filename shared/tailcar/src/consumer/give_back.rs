@@ -6,7 +6,7 @@
 //! [`release`], [`defer`] and [`skip`] subtract it. So an attempt's number can repeat. `claimed_by` never does,
 //! so the guards still hold.
 //!
-//! A wait of over a minute, or in a pause, is spent in the outbox: the same statement makes the job's event NEW again.
+//! A wait of over a minute, in a pause or in a group is spent in the outbox: the same statement makes the job's event NEW again.
 
 use std::time::Duration;
 
@@ -35,6 +35,17 @@ pub enum ClaimEnd {
     Lost,
 }
 
+impl ClaimEnd {
+    fn read(outcome: &str, wait_ms: Option<i64>) -> Self {
+        match outcome {
+            "waiting" => Self::Waiting { wait: milliseconds(wait_ms.unwrap_or(0)) },
+            "in_outbox" => Self::InOutbox,
+            "dead" => Self::Dead,
+            _ => Self::Lost,
+        }
+    }
+}
+
 /// Gives back a job that could not be done because of time, a lock or a connection: RETRY after `delay`.
 ///
 /// This costs no attempt, except every 20th time in a row, when it does the same as [`retry`].
@@ -56,6 +67,32 @@ pub async fn defer(
     why: &str,
 ) -> Result<ClaimEnd, Error> {
     give_back(db, claim, delay, why, Ending::Defer).await
+}
+
+/// Like [`defer`], and no other job of its group starts until this one is due.
+pub async fn pause_group(
+    db: impl PgExecutor<'_>,
+    claim: &Claim,
+    delay: Duration,
+    why: &str,
+) -> Result<ClaimEnd, Error> {
+    let ended = sqlx::query!(
+        r#"
+        -- give_back::pause_group
+        select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
+          from tailcar_outbox.tailcar_pause_group($1, $2, $3, $4, $5, $6)
+        "#,
+        claim.job_id().as_str(),
+        claim.claimed_by(),
+        claim.attempt_count(),
+        claim.redrive_generation(),
+        interval(delay),
+        error_text(why),
+    )
+    .fetch_one(db)
+    .fault_point("give_back::pause_group")
+    .await?;
+    Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
 }
 
 /// Gives back a job that was not started, such as in a pause: RETRY after `delay`, and nothing is counted.
@@ -130,10 +167,5 @@ async fn give_back(
     .fetch_one(db)
     .fault_point("give_back::give_back")
     .await?;
-    Ok(match ended.outcome.as_str() {
-        "waiting" => ClaimEnd::Waiting { wait: milliseconds(ended.wait_ms.unwrap_or(0)) },
-        "in_outbox" => ClaimEnd::InOutbox,
-        "dead" => ClaimEnd::Dead,
-        _ => ClaimEnd::Lost,
-    })
+    Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
 }

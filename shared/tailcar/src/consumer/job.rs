@@ -61,6 +61,11 @@ impl<P> Job<P> {
         self.claimed.claim.deferred_count()
     }
 
+    /// The [group](crate::JobRequest::group) that it was enqueued in.
+    pub fn group(&self) -> Option<&str> {
+        self.claimed.claim.group()
+    }
+
     /// How often it was redriven, or rescheduled with a new message.
     pub fn redrive_generation(&self) -> i32 {
         self.claimed.claim.redrive_generation()

@@ -34,6 +34,7 @@ enum End<'a> {
     Retry(Duration),
     Release(Duration),
     Defer(Duration),
+    PauseGroup(Duration),
     Skip,
     Bury(&'a DeadReason),
 }
@@ -44,6 +45,7 @@ impl End<'_> {
             Self::Retry(delay) => give_back::retry(db, claim, delay, why).await,
             Self::Release(delay) => give_back::release(db, claim, delay, why).await,
             Self::Defer(delay) => give_back::defer(db, claim, delay, why).await,
+            Self::PauseGroup(delay) => give_back::pause_group(db, claim, delay, why).await,
             Self::Skip => give_back::skip(db, claim, BLOCKED.base, why).await,
             Self::Bury(reason) => give_back::bury(db, claim, reason, why).await,
         }
@@ -54,7 +56,7 @@ impl End<'_> {
         match self {
             Self::Retry(_) => "retried",
             Self::Release(_) | Self::Skip => "released",
-            Self::Defer(_) => "deferred",
+            Self::Defer(_) | Self::PauseGroup(_) => "deferred",
             Self::Bury(_) => "dead",
         }
     }
@@ -88,6 +90,7 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
     }
 
     async fn fail(&self, attempt: &Attempt<'_>, stage: &'static str, failure: Failure) -> MessageAction {
+        let pauses_group = failure.pauses_group();
         match failure {
             Failure::Transient(source) if crate::job::is_obstacle(&*source) => {
                 self.release(attempt, &with_causes(&*source)).await
@@ -102,6 +105,18 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
             Failure::Stale => {
                 info!("the job's subject has changed");
                 self.give_back(attempt, End::Bury(&DeadReason::Stale), "its subject has changed").await
+            }
+            Failure::Later { after, source } if pauses_group => {
+                let grown = || Backoff::DEFAULT.delay(attempt.claim.deferred_count() + 1, 1.0);
+                let (delay, why) =
+                    (pause::backoff(Some(after.unwrap_or_else(grown))).base, with_causes(&*source));
+                info!(
+                    why,
+                    group = attempt.claim.group(),
+                    delay_s = delay.as_secs_f64(),
+                    "the job's group pauses"
+                );
+                self.give_back(attempt, End::PauseGroup(delay), &why).await
             }
             Failure::Later { after, source } => {
                 let grown = || Backoff::DEFAULT.delay(attempt.claim.deferred_count() + 1, fastrand::f64());

@@ -8,7 +8,7 @@ use serde::Serialize;
 use sqlx::PgExecutor;
 
 use crate::fault::FaultPoint;
-use crate::job::values::interval;
+use crate::job::values::{interval, interval_text};
 use crate::{Error, JobType, sha256_hex};
 
 /// A job type with its schedules.
@@ -30,21 +30,14 @@ impl Declaration {
             job_type: job_type.name,
             destination: job_type.destination,
             max_attempts: job_type.max_attempts,
-            max_age: job_type.max_age.map(text),
-            backoff_base: text(job_type.backoff.base),
-            backoff_cap: text(job_type.backoff.cap),
+            max_age: job_type.max_age.map(interval_text),
+            backoff_base: interval_text(job_type.backoff.base),
+            backoff_cap: interval_text(job_type.backoff.cap),
             schedules,
             digest: String::new(),
         };
         Self { digest: sha256_hex(serde_json::json!(declaration).to_string().as_bytes()), ..declaration }
     }
-}
-
-/// As an interval. PostgreSQL 14 reads each number in one as 32 bits.
-fn text(duration: Duration) -> String {
-    let microseconds = interval(duration).microseconds;
-    let (minutes, rest) = (microseconds / 60_000_000, microseconds % 60_000_000);
-    format!("{minutes} minutes {rest} microseconds")
 }
 
 /// For a migrator, whose deploy may still fail and leave the old code running.

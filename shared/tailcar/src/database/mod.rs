@@ -1,9 +1,11 @@
 //! The outbox's database: its pools, its migrations, its roles, and who runs its jobs.
 
 mod citus;
+mod declarations;
 mod index_build;
 pub mod job_types;
 mod layout;
+pub mod limits;
 pub mod migrate;
 mod permissions;
 pub mod pool;
@@ -14,6 +16,7 @@ mod session;
 mod shared_layout;
 mod version;
 
+pub use declarations::Declarations;
 pub use layout::Layout;
 
 #[cfg(feature = "lambda")]

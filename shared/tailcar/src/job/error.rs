@@ -27,7 +27,7 @@ pub enum Error {
     )]
     Conflict(JobId),
     /// The payload is no object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX), or would not reach
-    /// its handler as it is; the text says which. A bug of the caller. No statement was sent.
+    /// its handler as it is, or its group has no valid name; the text says which. A bug of the caller. No statement was sent.
     #[error("job {} cannot be enqueued: {}", .0, .0.remark().unwrap_or("its payload is invalid"))]
     Payload(JobId),
     /// SQS could not take the event, or its id stands for another one. A bug of the caller. Nothing was written.
@@ -74,11 +74,17 @@ impl Error {
     pub(super) fn of_writer(error: sqlx::Error) -> Self {
         const NO_SUCH_SCHEMA: &str = "3F000";
         const NO_SUCH_FUNCTION: &str = "42883";
-        let is_missing = error.as_database_error().is_some_and(|refusal| {
-            matches!(refusal.code().as_deref(), Some(NO_SUCH_SCHEMA | NO_SUCH_FUNCTION))
-                && refusal.message().contains("tailcar_outbox")
+        let missing = error.as_database_error().and_then(|refusal| match refusal.code().as_deref() {
+            Some(NO_SUCH_SCHEMA | NO_SUCH_FUNCTION) => Some(refusal.message()),
+            _ => None,
         });
-        if is_missing { Self::no_schema() } else { Self::Database(error) }
+        match missing {
+            Some(message) if message.contains("tailcar_outbox.tailcar_with_groups") => {
+                Self::SchemaTooOld { needed: "0034 groups".to_owned(), there: "only earlier ones".to_owned() }
+            }
+            Some(message) if message.contains("tailcar_outbox") => Self::no_schema(),
+            _ => Self::Database(error),
+        }
     }
 
     /// Whether the same call may succeed later.

@@ -16,6 +16,7 @@ pub mod enqueue;
 pub mod error;
 pub mod identity;
 pub mod job_type;
+pub mod limit;
 mod lookup;
 pub mod message;
 pub(crate) mod payload;
@@ -35,6 +36,7 @@ pub use enqueue::{Enqueued, NewJob, PAYLOAD_BYTES_MAX, Part, enqueue, enqueue_on
 pub use error::{Error, is_obstacle};
 pub use identity::{EventId, Identity, JobId, event_id};
 pub use job_type::JobType;
+pub use limit::Limit;
 pub use lookup::{JobState, job_state};
 pub use message::Message;
 pub use payload::read as read_payload;

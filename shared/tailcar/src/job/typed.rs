@@ -57,6 +57,11 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
         JobRequest::from(self).run_at(time)
     }
 
+    /// A job without a key in the group `name`. See [`JobRequest::group`].
+    fn group(self, name: impl Into<String>) -> JobRequest {
+        JobRequest::from(self).group(name)
+    }
+
     /// Enqueues a job without a key, which is always a new one. See [`JobRequest::enqueue`].
     fn enqueue(self, tx: &mut PgConnection) -> impl Future<Output = Result<EnqueuedJob, Error>> + Send {
         JobRequest::from(self).enqueue(tx)
@@ -102,6 +107,7 @@ pub struct JobRequest {
     job: NewJob,
     key: Option<String>,
     run_at: Option<DateTime<Utc>>,
+    group: Option<String>,
     ignores_conflict: bool,
     /// Why its payload cannot be enqueued.
     refusal: Option<Refusal>,
@@ -109,7 +115,7 @@ pub struct JobRequest {
 
 impl From<NewJob> for JobRequest {
     fn from(job: NewJob) -> Self {
-        Self { job, key: None, run_at: None, ignores_conflict: false, refusal: None }
+        Self { job, key: None, run_at: None, group: None, ignores_conflict: false, refusal: None }
     }
 }
 
@@ -145,6 +151,14 @@ impl JobRequest {
     /// [`Payload::reschedule`] changes that.
     pub fn run_at(self, time: impl Into<DateTime<Utc>>) -> Self {
         Self { run_at: Some(time.into().max(DateTime::UNIX_EPOCH)), ..self }
+    }
+
+    /// Puts the job into a group of its destination, such as that of a customer or a document. [`Limit`](crate::Limit)s count
+    /// each group apart.
+    ///
+    /// `name` is any text of 1 to 256 characters without a NUL. If the job's key exists already, that job keeps its group.
+    pub fn group(self, name: impl Into<String>) -> Self {
+        Self { group: Some(name.into()), ..self }
     }
 
     /// Lets the key alone decide: if it exists with another payload or destination, that job stays and this one is not
@@ -191,9 +205,9 @@ impl JobRequest {
     /// [`Error::Payload`].
     pub fn statement(&self) -> Result<Statement, Error> {
         let sql = if self.ignores_conflict {
-            "select job_id, is_new from tailcar_outbox.tailcar_write_request($1::text::json, true)"
+            "select job_id, is_new from tailcar_outbox.tailcar_write_request(tailcar_outbox.tailcar_with_groups($1::text::json), true)"
         } else {
-            "select job_id, is_new from tailcar_outbox.tailcar_write_request($1::text::json, false)"
+            "select job_id, is_new from tailcar_outbox.tailcar_write_request(tailcar_outbox.tailcar_with_groups($1::text::json), false)"
         };
         Ok(Statement { sql, parameter: json(&[self.row()?])? })
     }
@@ -202,7 +216,7 @@ impl JobRequest {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().of_job(self.id()));
         }
-        Row::new(&self.job, self.key.as_deref(), self.run_at)
+        Row::new(&self.job, self.key.as_deref(), self.run_at)?.in_group(self.group.as_deref())
     }
 }
 

@@ -17,6 +17,13 @@ pub(crate) fn interval(duration: Duration) -> PgInterval {
     PgInterval { months: 0, days: 0, microseconds }
 }
 
+/// `duration` as the text of an interval. PostgreSQL 14 reads each number in one as 32 bits.
+pub(crate) fn interval_text(duration: Duration) -> String {
+    let microseconds = interval(duration).microseconds;
+    let (minutes, rest) = (microseconds / 60_000_000, microseconds % 60_000_000);
+    format!("{minutes} minutes {rest} microseconds")
+}
+
 /// Milliseconds from the database; a negative number is zero.
 pub(crate) fn milliseconds(count: i64) -> Duration {
     Duration::from_millis(u64::try_from(count).unwrap_or(0))

@@ -7,6 +7,7 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use sqlx::PgConnection;
 
+use super::limit::check_group;
 use super::values::interval;
 use super::{Enqueued, Error, JobId, NewJob, Part, WindowRef, payload};
 use crate::fault::FaultPoint;
@@ -33,6 +34,8 @@ pub(crate) struct Row<'a> {
     key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "unsigned_year")]
     run_at: Option<DateTime<Utc>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a str>,
 }
 
 impl<'a> Row<'a> {
@@ -56,7 +59,13 @@ impl<'a> Row<'a> {
             trace_header: job.trace_header.as_deref(),
             key,
             run_at,
+            group: None,
         })
+    }
+
+    pub(super) fn in_group(self, group: Option<&'a str>) -> Result<Self, Error> {
+        group.map_or(Ok(()), check_group).map_err(|refusal| refusal.of_job(self.job_id.clone()))?;
+        Ok(Self { group, ..self })
     }
 }
 
@@ -81,7 +90,7 @@ pub(crate) fn json(rows: &[Row<'_>]) -> Result<String, Error> {
 pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
     match rows {
         [] => Ok(Vec::new()),
-        [row @ Row { artifact: None, window: None, .. }] => Ok(vec![write_one(tx, row).await?]),
+        [row @ Row { artifact: None, window: None, group: None, .. }] => Ok(vec![write_one(tx, row).await?]),
         _ => write_many(tx, rows).await,
     }
 }
@@ -114,7 +123,7 @@ async fn write_many(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enque
     let outcomes = sqlx::query_scalar!(
         r#"
         -- enqueue::enqueue
-        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
+        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups($1::text::json))
         "#,
         json(rows)?,
     )

@@ -31,7 +31,9 @@ pub struct Unfinished {
     /// PENDING, CLAIMED or RETRY.
     pub status: String,
     pub count: u64,
-    /// How long ago the oldest was enqueued or redriven.
+    /// Of these: wait for their turn.
+    pub parked: u64,
+    /// How long ago the oldest was enqueued or redriven. A wait that a limit asks for does not count.
     pub oldest: Duration,
 }
 
@@ -94,45 +96,16 @@ pub(crate) async fn scheduled(db: impl PgExecutor<'_>) -> Result<BTreeMap<String
 }
 
 async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<Unfinished>, Error> {
-    let rows = sqlx::query!(
-        r#"
-        -- gauges::first_unfinished
-        with recursive place (destination) as (
-            (select destination from tailcar_outbox.job where finished_at is null order by 1 limit 1)
-            union all
-            select (select destination
-                      from tailcar_outbox.job
-                     where finished_at is null and destination > place.destination
-                     order by 1
-                     limit 1)
-              from place
-             where place.destination is not null
-        )
-        select place.destination as "destination!", job_type as "job_type!", status as "status!", count(*) as "count!",
-               (extract(epoch from now() - min(enqueued_at)) * 1000)::bigint as "oldest_ms!"
-          from place
-         -- Two branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
-         cross join lateral ((select job_type, status, enqueued_at from tailcar_outbox.job
-                               where $2 and finished_at is null and destination = place.destination and enqueued_at <= now()
-                               order by enqueued_at limit (select $1::bigint))
-                             union all
-                             (select job_type, status, enqueued_at from tailcar_outbox.job
-                               where not $2 and finished_at is null and destination = place.destination and enqueued_at > now()
-                               order by enqueued_at limit (select $1::bigint))) as oldest
-         group by place.destination, job_type, status
-         order by place.destination, job_type, status
-        "#,
-        COUNT_MAX,
-        are_due,
-    )
-    .fetch_all(db)
-    .fault_point("gauges::first_unfinished")
-    .await?;
+    let rows = sqlx::query_file!("src/monitor/unfinished.sql", COUNT_MAX, are_due)
+        .fetch_all(db)
+        .fault_point("gauges::first_unfinished")
+        .await?;
     let unfinished = rows.into_iter().map(|row| Unfinished {
         destination: row.destination,
         job_type: row.job_type,
         status: row.status,
         count: unsigned(row.count),
+        parked: unsigned(row.parked),
         oldest: milliseconds(row.oldest_ms),
     });
     Ok(unfinished.collect())
@@ -215,7 +188,7 @@ pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> 
     Ok(unsigned(jobs))
 }
 
-/// NEW events by destination, those due first, without those of jobs that wait for their time or their next attempt.
+/// NEW events by destination, those due first, without those of jobs that wait for their time, their turn or their next attempt.
 pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error> {
     let rows = sqlx::query!(
         r#"
@@ -242,6 +215,7 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
                               order by next_attempt_at, sequence
                               limit (select $1::bigint)) as first
          where created_at <= now()
+           and next_attempt_at <> tailcar_outbox.tailcar_parked()
            and (next_attempt_at <= now() or send_round = 0 or last_error is not null)
          group by place.destination
          order by place.destination

@@ -13,10 +13,10 @@ use super::{MakeHandler, Pipeline, function};
 use crate::job::payload;
 use crate::lambda::deploy::Needs;
 use crate::process::Failed;
-use crate::{Backoff, JobRequest, JobType};
+use crate::{Backoff, JobRequest, JobType, Limit};
 
 /// Of the description. It rises when this code could not honour a newer one.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// Stands for Lambda in a local run.
 pub trait Consumers {
@@ -39,6 +39,8 @@ struct Description {
     job_types: Vec<DescribedType>,
     schedules: Vec<DescribedSchedule>,
     event_queues: Vec<String>,
+    #[serde(default)]
+    limits: Vec<DescribedLimit>,
 }
 
 /// Its times are seconds.
@@ -57,8 +59,27 @@ struct DescribedSchedule {
     schedule: String,
     job_type: String,
     payload: Box<RawValue>,
+    group: Option<String>,
     /// File and line.
     place: String,
+}
+
+#[derive(Deserialize)]
+struct DescribedLimit {
+    destination: String,
+    rule: DescribedRule,
+    place: String,
+}
+
+/// Its times are microseconds.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum DescribedRule {
+    Concurrency(u32),
+    InOrder,
+    Latest(u64, u64),
+    GroupRate(u32, u64),
+    DestinationRate(u32, u64),
 }
 
 /// The pipeline of `description`. It leaks the names, so call it once.
@@ -66,20 +87,21 @@ pub fn pipeline(description: &str, consumers: Option<Rc<dyn Consumers>>) -> Resu
     if serde_json::from_str::<Versioned>(description)?.version > VERSION {
         return Err("the library is newer than this command: upgrade tailcar-cli".into());
     }
-    let Description { job_types, schedules, event_queues } = serde_json::from_str(description)?;
+    let Description { job_types, schedules, event_queues, limits } = serde_json::from_str(description)?;
     let handlers = job_types.into_iter().map(|described| (described.into(), no_handler())).collect();
     let mut pipeline = Pipeline { handlers, event_queues, foreign: consumers, ..Pipeline::new() };
-    for DescribedSchedule { schedule, job_type: name, payload, place } in schedules {
+    for DescribedSchedule { schedule, job_type: name, payload, group, place } in schedules {
         let job_type = pipeline.job_types().into_iter().find(|known| known.name == name);
         let job_type =
             job_type.ok_or(format!("{place}: the job type {name} has a schedule but no handler"))?;
-        let schedule = schedule
-            .parse()
-            .map_err(|error| format!("{place}: the schedule {schedule:?} is wrong: {error}"))?;
+        let Some(schedule) = pipeline.parsed(&schedule, place) else { continue };
         let payload: Value = payload::read(payload.get())?;
-        pipeline
-            .periodic
-            .add_with(job_type, schedule, move |_, key| JobRequest::untyped(&job_type, key, payload.clone()));
+        pipeline.periodic.add_with(job_type, schedule, move |_, key| {
+            group.iter().fold(JobRequest::untyped(&job_type, key, payload.clone()), JobRequest::group)
+        });
+    }
+    for DescribedLimit { destination, rule, place } in limits {
+        pipeline.add_limit(&destination, rule.into(), place);
     }
     pipeline.check()?;
     Ok(pipeline)
@@ -107,6 +129,19 @@ impl From<DescribedType> for JobType {
     }
 }
 
+impl From<DescribedRule> for Limit {
+    fn from(described: DescribedRule) -> Self {
+        let time = Duration::from_micros;
+        match described {
+            DescribedRule::Concurrency(jobs) => Self::concurrency(jobs),
+            DescribedRule::InOrder => Self::in_order(),
+            DescribedRule::Latest(quiet, at_most) => Self::latest(time(quiet), time(at_most)),
+            DescribedRule::GroupRate(jobs, period) => Self::group_rate(jobs, time(period)),
+            DescribedRule::DestinationRate(jobs, period) => Self::destination_rate(jobs, time(period)),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -127,7 +162,7 @@ mod tests {
     fn description_that_cannot_run_is_refused_with_its_cause() {
         assert_eq!(refusal(1, "mail", "0 3 * * *", "mail"), None);
         for (refusal, cause) in [
-            (refusal(2, "mail", "0 3 * * *", "mail"), "upgrade tailcar-cli"),
+            (refusal(VERSION + 1, "mail", "0 3 * * *", "mail"), "upgrade tailcar-cli"),
             (refusal(1, "a.b", "0 3 * * *", "mail"), "cannot name an SQS queue"),
             (refusal(1, "mail", "0 25 * * *", "mail"), "jobs.py:7: the schedule"),
             (

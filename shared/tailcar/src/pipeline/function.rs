@@ -7,7 +7,6 @@ use sqlx::PgPool;
 
 use super::Pipeline;
 use super::router::UNKNOWN_GRACE;
-use crate::database::job_types;
 use crate::job::job_type::destinations;
 use crate::lambda::deploy::{self, Needs, Plan, Tables};
 use crate::lambda::{api, functions};
@@ -16,7 +15,7 @@ use crate::relay::Settings;
 
 /// Two runs of the reconciler, so that a late one delays no periodic job.
 const TICKS_AHEAD: TimeDelta = TimeDelta::minutes(2);
-/// Likewise, so that a late one lets no older version change the job types back.
+/// Likewise, so that a late one lets no older version change the job types or limits back.
 const TYPES_LAST: Duration = Duration::from_secs(150);
 
 /// Serves the function that `TAILCAR_FUNCTION` names.
@@ -31,7 +30,7 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
         "reconciler" => {
             let declarations = pipeline.declarations();
             let first = async |db: &PgPool| {
-                let kept = job_types::keep(db, &declarations, TYPES_LAST).await;
+                let kept = declarations.keep(db, TYPES_LAST).await;
                 pipeline.periodic.enqueue(db, TICKS_AHEAD).await.and(kept)
             };
             functions::reconciler(first).await
@@ -43,7 +42,7 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
             deploy::serve(Plan {
                 own: pipeline.migrations,
                 needs: Some(needs(&pipeline)),
-                job_types: pipeline.declarations(),
+                declarations: pipeline.declarations(),
                 ..Plan::new(Tables::OwnSchema)
             })
             .await

@@ -12,7 +12,7 @@ mod run;
 mod upkeep;
 mod worker;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::Location;
 
@@ -24,11 +24,13 @@ use self::router::Router;
 pub use self::worker::{StartError, Worker};
 use crate::consumer::dispatch::AnyHandler;
 use crate::consumer::{ExternalClosure, Start, TransactionClosure};
-use crate::database::job_types::Declaration;
-use crate::periodic::PeriodicJobs;
+use crate::database::{Declarations, job_types, limits};
+use crate::job::job_type::destinations;
+use crate::job::limit::{Limits, check_group};
+use crate::periodic::{PeriodicJobs, Schedule};
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
-use crate::{Handler, JobType, Payload};
+use crate::{Handler, JobType, Limit, Payload};
 
 /// The job types of a service, each with its handler.
 ///
@@ -57,7 +59,10 @@ pub struct Pipeline {
     artifacts: bool,
     for_workers: BTreeSet<String>,
     periodic: PeriodicJobs,
-    bad_schedules: Vec<String>,
+    /// By destination, with the place of its first.
+    limits: BTreeMap<String, (Limits, String)>,
+    /// Each begins with its place in the source.
+    mistakes: Vec<String>,
     /// They run the jobs of a local run, in place of `handlers`.
     #[cfg(feature = "pipeline")]
     foreign: Option<std::rc::Rc<dyn foreign::Consumers>>,
@@ -142,12 +147,33 @@ impl Pipeline {
         schedule: &str,
         payload: impl Fn(DateTime<FixedOffset>) -> P + 'static,
     ) -> Self {
-        match schedule.parse() {
-            Ok(schedule) => self.periodic.add(schedule, payload),
-            Err(error) => self
-                .bad_schedules
-                .push(format!("{}: the schedule {schedule:?} is wrong: {error}", Location::caller())),
+        if let Some(schedule) = self.parsed(schedule, Location::caller()) {
+            self.periodic.add(schedule, payload);
         }
+        self
+    }
+
+    /// Like [`every`](Self::every), with the jobs in a [group](crate::JobRequest::group). With a [`Limit`], a job then waits
+    /// for that of the tick before.
+    #[track_caller]
+    pub fn every_in_group<P: Payload + Clone>(mut self, group: &str, schedule: &str, payload: P) -> Self {
+        if let Err(refusal) = check_group(group) {
+            self.mistakes.push(format!("{}: {refusal}", Location::caller()));
+        }
+        if let Some(schedule) = self.parsed(schedule, Location::caller()) {
+            let group = group.to_owned();
+            self.periodic.add_with(P::TYPE, schedule, move |_, key| payload.clone().key(key).group(&group));
+        }
+        self
+    }
+
+    /// Adds a limit to `destination`. It can have one of `concurrency`, `in_order` and `latest`, and each of the two rates.
+    ///
+    /// A limit holds for all consumers and workers together. One that is changed or removed applies to the jobs that
+    /// already wait.
+    #[track_caller]
+    pub fn limit(mut self, destination: &str, limit: Limit) -> Self {
+        self.add_limit(destination, limit, Location::caller());
         self
     }
 
@@ -208,10 +234,33 @@ impl Pipeline {
         run::locally_until(self, db, stop).await
     }
 
-    fn declarations(&self) -> Vec<Declaration> {
-        let declare =
-            |job_type: &JobType| Declaration::new(job_type, self.periodic.schedules_of(job_type.name));
-        self.job_types().iter().map(declare).collect()
+    fn parsed(&mut self, schedule: &str, place: impl fmt::Display) -> Option<Schedule> {
+        let mistake = |error| format!("{place}: the schedule {schedule:?} is wrong: {error}");
+        schedule.parse().map_err(|error| self.mistakes.push(mistake(error))).ok()
+    }
+
+    fn add_limit(&mut self, destination: &str, limit: Limit, place: impl fmt::Display) {
+        let first = || (Limits::default(), place.to_string());
+        if let Err(error) = self.limits.entry(destination.to_owned()).or_insert_with(first).0.add(limit) {
+            self.mistakes.push(format!("{place}: this limit of {destination:?} is wrong: {error}"));
+        }
+    }
+
+    fn declarations(&self) -> Declarations {
+        let of_type = |job_type: &JobType| {
+            job_types::Declaration::new(job_type, self.periodic.schedules_of(job_type.name))
+        };
+        let of_destination = |name: &str| {
+            limits::Declaration::new(
+                name,
+                self.limits.get(name).map(|(limits, _)| *limits).unwrap_or_default(),
+            )
+        };
+        let job_types = self.job_types();
+        Declarations {
+            job_types: job_types.iter().map(of_type).collect(),
+            limits: destinations(&job_types).into_iter().map(of_destination).collect(),
+        }
     }
 
     fn check(&self) -> Result<(), Failed> {
@@ -219,8 +268,16 @@ impl Pipeline {
         if job_types.is_empty() && self.event_queues.is_empty() {
             return Err("the pipeline is empty: add a handler".into());
         }
-        if !self.bad_schedules.is_empty() {
-            return Err(self.bad_schedules.join("; ").into());
+        if !self.mistakes.is_empty() {
+            return Err(self.mistakes.join("; ").into());
+        }
+        let known = destinations(&job_types);
+        if let Some((name, (_, place))) = self.limits.iter().find(|(name, _)| !known.contains(&name.as_str()))
+        {
+            return Err(format!(
+                "{place}: {name:?} has a limit, but the job types have only the destinations {known:?}"
+            )
+            .into());
         }
         if let Some(name) =
             self.periodic.job_types().find(|name| job_types.iter().all(|known| known.name != *name))

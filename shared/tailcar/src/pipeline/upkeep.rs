@@ -11,7 +11,7 @@ use chrono::TimeDelta;
 use sqlx::PgPool;
 use tokio::time::{sleep, timeout};
 
-use crate::database::job_types::{self, Declaration};
+use crate::database::Declarations;
 use crate::monitor::throughput;
 use crate::periodic::PeriodicJobs;
 use crate::process::telemetry::Chain;
@@ -22,10 +22,12 @@ use crate::repair::reconciler::{self, Pace, Position};
 /// The time that a step gets. After twice that it is given up: a server that has died may never say so.
 pub(super) const STEP: Duration = Duration::from_mins(1);
 
+const DECLARING: &str = "record of job types and limits";
+
 pub(super) struct Upkeep {
     pub db: PgPool,
     pub periodic: PeriodicJobs,
-    pub declarations: Vec<Declaration>,
+    pub declarations: Declarations,
     /// The pause of the quickest loop.
     pub tick: Duration,
 }
@@ -43,10 +45,21 @@ impl Upkeep {
         }
     }
 
-    pub async fn keep_job_types(&self) -> Infallible {
+    /// Returns once the database has the job types and limits, so that no job starts without its limit.
+    pub async fn declare(&self) {
+        let declare = async || {
+            self.declarations.add_missing(&self.db).await?;
+            self.declarations.keep(&self.db, 5 * self.tick).await
+        };
+        while step(DECLARING, declare()).await.is_none() {
+            sleep(self.tick).await;
+        }
+    }
+
+    pub async fn keep_declared(&self) -> Infallible {
         loop {
-            step("record of job types", job_types::keep(&self.db, &self.declarations, 5 * self.tick)).await;
             sleep(2 * self.tick).await;
+            step(DECLARING, self.declarations.keep(&self.db, 5 * self.tick)).await;
         }
     }
 

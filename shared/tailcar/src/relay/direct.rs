@@ -3,11 +3,13 @@
 //! A received event stays NEW and is only due later, as SQS hides a message. So no message lives in a process, a worker
 //! takes no more than it can start, and a stack's relay can take over at any moment.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use sqlx::{PgExecutor, PgPool};
 
+use super::admission::Gate;
 use super::outbox::{self, EventKey};
 use crate::Error;
 use crate::consumer::answer::MessageAction;
@@ -64,20 +66,43 @@ pub async fn hide(db: impl PgExecutor<'_>, waits: &[(EventKey, Duration)]) -> Re
 }
 
 pub(crate) struct Direct {
-    pub db: PgPool,
-    pub destination: &'static str,
+    db: PgPool,
+    destination: &'static str,
+    gate: Mutex<Gate>,
+}
+
+impl Direct {
+    pub fn new(db: PgPool, destination: &'static str) -> Self {
+        Self { db, destination, gate: Mutex::default() }
+    }
+
+    fn gate(&self) -> MutexGuard<'_, Gate> {
+        self.gate.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Source for Direct {
     fn receive(&self, most: usize, hidden_for: Duration) -> BoxFuture<'_, Result<Vec<Delivery>, Failed>> {
         Box::pin(async move {
-            let events = receive(&self.db, self.destination, most, hidden_for).await?;
+            let mut gate = *self.gate();
+            let is_open = gate.open(&self.db, self.destination).await?;
+            *self.gate() = gate;
+            if !is_open {
+                return Ok(Vec::new());
+            }
+            let mut events = receive(&self.db, self.destination, most, hidden_for).await?;
+            gate.sift(&self.db, &mut events, |(key, _)| &key.event_id).await?;
             let delivery = |(key, body): (EventKey, String)| {
                 let receipt = format!("{}:{}", key.send_round, key.event_id);
                 Delivery::new(key.event_id, Some(receipt), 1, &body)
             };
             Ok(events.into_iter().map(delivery).collect())
         })
+    }
+
+    fn next_turn(&self) -> Option<Duration> {
+        let gate = self.gate();
+        (gate.is_used() || gate.has_work()).then(|| gate.wait())
     }
 
     fn settle<'a>(&'a self, actions: &'a [(String, MessageAction)]) -> BoxFuture<'a, Result<(), Failed>> {

@@ -16,6 +16,7 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use tokio::sync::Semaphore;
 
+use super::admission::Gate;
 use super::batch::{self, CALL_BYTES_MAX, Outgoing};
 use super::burial::Unsendable;
 use super::lane::{Lane, Stop};
@@ -39,6 +40,7 @@ pub(super) struct Place {
     renewed_at: Instant,
     /// How long the first read of the last pass took.
     pub first_read: Duration,
+    pub gate: Gate,
 }
 
 impl Place {
@@ -49,6 +51,7 @@ impl Place {
             key: String::new(),
             renewed_at: Instant::now(),
             first_read: Duration::ZERO,
+            gate: Gate::default(),
         }
     }
 
@@ -146,6 +149,7 @@ impl<'a, S: Sender> Pass<'a, S> {
 
     async fn try_read(&self) -> Result<(Vec<Event>, bool), Stop> {
         self.keep_lane().await?;
+        let Some(gate) = self.admit().await.map_err(Stop::Database)? else { return Ok((Vec::new(), false)) };
         let (cursor, began) = (self.state().place.cursor, Instant::now());
         let bounds = if self.probes { PROBE } else { READ };
         let Lane { db, destination, .. } = *self.lane;
@@ -155,7 +159,8 @@ impl<'a, S: Sender> Pass<'a, S> {
         } else {
             outbox::read_due(db, destination, cursor, bounds).await
         };
-        let batch = batch.map_err(Stop::Database)?;
+        let mut batch = batch.map_err(Stop::Database)?;
+        gate.sift(db, &mut batch.events, |event| &event.key.event_id).await.map_err(Stop::Database)?;
         let is_empty = batch.events.is_empty();
         self.lane.note(|report| {
             report.reads += 1;
@@ -165,14 +170,23 @@ impl<'a, S: Sender> Pass<'a, S> {
         if !state.found {
             state.place.first_read = began.elapsed();
         }
+        state.place.cursor = batch.cursor;
         if let Some(last) = batch.events.last() {
-            state.place.cursor = batch.cursor;
             state.place.key = last.ordering_key.clone().unwrap_or_default();
             state.found = true;
         }
         // A probe that found nothing after the last key of a FIFO lane still has to try the first.
         let goes_on = batch.more && (!self.probes || is_empty) && self.started.elapsed() < PASS_MAX;
         Ok((batch.events, goes_on))
+    }
+
+    /// Gives parked jobs their turn. Returns the lane's gate, if that is open.
+    async fn admit(&self) -> Result<Option<Gate>, crate::Error> {
+        let mut gate = self.state().place.gate;
+        // A FIFO queue has no jobs.
+        let is_open = self.lane.is_fifo() || gate.open(self.lane.db, self.lane.destination).await?;
+        self.state().place.gate = gate;
+        Ok(is_open.then_some(gate))
     }
 
     /// Renews the lease when a third of it is over. Called before each read and each call, so that slow calls

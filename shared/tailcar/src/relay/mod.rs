@@ -9,9 +9,10 @@
 //! work    take a lane, drain it, give it back      rhythm    when to look again
 //! drain   one pass over a lane: read ▸ send        batch     what fits into a call
 //! call    one call, its results ▸ settle           classify  who is responsible for a refusal
-//! sender  the interface to a queue
+//! sender  the interface to a queue                 admission gives the jobs of groups their turn
 //! ```
 
+pub mod admission;
 pub(crate) mod batch;
 pub mod burial;
 mod call;
@@ -96,6 +97,7 @@ impl<S: Sender> Relay<S> {
 
     /// Makes events DEAD that no relay will ever send; returns how many.
     async fn bury_unroutable(&self, configured: &[String]) -> Result<u64, crate::Error> {
+        admission::admit_unroutable(&self.db, configured).await?;
         let unroutable =
             burial::find_unroutable(&self.db, configured, self.settings.unknown_grace, UNROUTABLE_MAX)
                 .await?;

@@ -73,10 +73,11 @@ impl<S: Sender> Lane<'_, S> {
                         info!(destination = self.destination, "lane {} has recovered", self.destination);
                     }
                 }
+                Ok(None) if place.gate.has_work() => {}
                 Ok(None) if self.is_one_shot() || rhythm.pause >= self.time_left() => {
                     return self.give_back(lease, Ending::Drained).await;
                 }
-                Ok(None) => tokio::time::sleep(rhythm.next_pause()).await,
+                Ok(None) => tokio::time::sleep(rhythm.next_pause().min(place.gate.wait())).await,
                 Err(stop) => return self.stop(lease, stop).await,
             }
         }

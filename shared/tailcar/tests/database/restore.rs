@@ -65,7 +65,7 @@ async fn restore_without_roles(old: &Server, options: &str) -> Server {
     assert_eq!(texts(&new.owner, OPEN_FUNCTIONS).await, [""; 0]);
     let relay = new.login("tailcar_relay_login");
     require(&relay).await.unwrap();
-    assert_eq!(texts(&relay, "select body from outbox_event").await, ["hello"]);
+    assert_eq!(texts(&relay, "select body from outbox_event where job_id is null").await, ["hello"]);
     new
 }
 
@@ -92,6 +92,27 @@ async fn dump_of_the_first_release_is_upgraded_on_a_server_without_its_roles() {
 
     migrate(&old.owner).await.unwrap();
     assert_same_permissions(&old.owner, &new.owner).await;
+}
+
+#[tokio::test]
+async fn parked_jobs_keep_their_order_through_a_restore() {
+    let old = Server::start().await;
+    migrate(&old.owner).await.unwrap();
+    let enqueue = |key| format!("select tailcar_enqueue_in_group('acme', 'sync', key => '{key}');");
+    let limit =
+        "insert into tailcar_limit (destination, concurrency, in_order, digest, held_until, applied_until)
+                 values ('sync', 1, true, '', now(), 'infinity');";
+    execute(&old.owner, &[limit, &enqueue("first"), &enqueue("second")].concat()).await;
+
+    let new = restore_without_roles(&old, "").await;
+
+    execute(&new.owner, &enqueue("third")).await;
+    for next in ["first", "second", "third"] {
+        execute(&new.login("tailcar_relay_login"), "select tailcar_admit('sync')").await;
+        let admitted = "select job_key from job where finished_at is null and ready_at is null";
+        assert_eq!(texts(&new.owner, admitted).await, [next]);
+        execute(&new.owner, &format!("select tailcar_cancel_job('sync', '{next}')")).await;
+    }
 }
 
 #[tokio::test]

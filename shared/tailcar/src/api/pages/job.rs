@@ -3,20 +3,22 @@
 use axum::extract::{Path, State};
 use chrono::{DateTime, Utc};
 use maud::{Markup, html};
+use serde::Deserialize;
 use serde_json::Value;
 use sqlx::PgPool;
 
-use super::parts::{absolute, action_buttons, actions_for, badge, live, relative};
+use super::parts::{absolute, action_buttons, actions_for, badge, job_link, live, relative};
 use crate::api::filter::Filter;
-use crate::api::format::{caller, label};
+use crate::api::format::{at_least, caller, label, plural};
 use crate::api::jobs::{JobList, ListedJob};
 use crate::api::json::{inspected, unknown_job};
 use crate::api::page::address;
-use crate::api::state::is_history;
+use crate::api::state::{is_capped, is_history};
 use crate::api::{Problem, pipeline};
 use crate::job::JobState;
 use crate::monitor::gauges;
 use crate::repair::operator::inspect::{indented, with_payload_as_text};
+use crate::repair::operator::turn::Turn;
 
 pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Markup, Problem> {
     let json = inspected(&db, &id).await?;
@@ -38,6 +40,7 @@ pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Ma
     let body = html! {
         div.row.spread { h1 { (title) " " (badge(&job)) } (action_buttons(actions, &[("job_id", &id)])) }
         @if let Some(reason) = open_reason { div.banner.bad { strong { (reason) } p { (pipeline::advice(reason)) } } }
+        @if let Ok(turn) = Turn::deserialize(&rows["turn"]) { (waiting(&turn, now)) }
         div.cards {
             section.card { h2 { "Timeline" } (timeline(&job, &rows, now)) }
             section.card {
@@ -54,11 +57,26 @@ pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Ma
     Ok(live(title, now, &body))
 }
 
+fn waiting(turn: &Turn, now: DateTime<Utc>) -> Markup {
+    html! {
+        div #turn .banner.bad[turn.is_held_by_dead_job()] {
+            strong { "It waits for " (turn.waits_for()) }
+            p {
+                @if let Some(holder) = &turn.holder { "Job " (job_link(holder)) " holds the group. " }
+                @if turn.is_held_by_dead_job() { "Redrive, dismiss or cancel that one. " }
+                @if let Some(until) = turn.until { "The wait ends " (relative(until, now)) ". " }
+                @if turn.ahead > 0 { "It is behind " (plural(at_least(turn.ahead, is_capped(turn.ahead)), "waiting job")) "." }
+            }
+        }
+    }
+}
+
 fn facts(job: &ListedJob, rows: &Value, is_paused: bool) -> Markup {
     html! {
         dl.facts {
             dt { "Id" } dd { code { (job.job_id) } }
             @if let Some(key) = &job.key { dt { "Key" } dd { code { (key) } } }
+            @if let Some(group) = &job.group { dt { "Group" } dd { code { (group) } } }
             dt { "Destination" }
             dd {
                 a href=(address(&Filter::of(&job.destination, None).link())) { (job.destination) }
@@ -126,6 +144,9 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a>
     let is_unsent = list(&rows["events"]).last().is_some_and(|event| event["status"] == "NEW");
     let (tone, title) = match job.state {
         JobState::Scheduled => ("other", "Scheduled to run".to_owned()),
+        JobState::Queued | JobState::Retrying if !rows["turn"].is_null() => {
+            ("quiet", "Waiting for its turn".to_owned())
+        }
         JobState::Queued if is_unsent => ("quiet", "Waiting for the relay".to_owned()),
         JobState::Queued => ("quiet", "Waiting for a consumer".to_owned()),
         JobState::Running if at > now => {

@@ -4,6 +4,7 @@ pub mod action;
 mod audit;
 mod cause;
 mod chart;
+mod groups;
 mod job;
 mod jobs;
 mod overview;
@@ -24,6 +25,7 @@ pub fn routes() -> OpenApiRouter<PgPool> {
         .route("/pipeline/causes/{cause}", get(cause::show))
         .route("/pipeline/jobs", get(jobs::show))
         .route("/pipeline/jobs/{job_id}", get(job::show))
+        .route("/pipeline/groups", get(groups::show))
         .route("/pipeline/types", get(types::show))
         .route("/pipeline/pause", get(pause::pause))
         .route("/pipeline/resume", get(pause::resume))

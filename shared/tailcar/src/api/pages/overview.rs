@@ -144,6 +144,7 @@ fn counts(each: &Destination) -> Markup {
             @for (state, jobs) in [(JobState::Queued, queued), (JobState::Running, each.running), (JobState::Retrying, each.retrying)] {
                 a.quiet href=(address(&list(state))) { (at_least(jobs, is_capped(each.unfinished))) " " (state.as_str()) }
             }
+            @if each.parked > 0 { a.quiet href=(address("/pipeline/groups")) { (count(each.parked)) " waiting for their turn" } }
             @if each.unsent > 0 { span { (count(each.unsent)) " not sent" } }
         }
     }

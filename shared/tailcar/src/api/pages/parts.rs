@@ -53,6 +53,10 @@ pub fn badge(job: &ListedJob) -> Markup {
     html! { span.badge.(tone) { (text) } }
 }
 
+pub fn job_link(id: &str) -> Markup {
+    html! { a href={ (address("/pipeline/jobs/")) (id) } { code.nowrap { (format!("{id:.8}")) } } }
+}
+
 pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTime<Utc>) -> Markup {
     let rows = jobs.into_iter().map(|job| {
         let name = html! {

@@ -5,7 +5,7 @@
 with fenced (relation, events) as (values
     -- Each new job has an event, so this covers enqueuing as well as publishing.
     ('outbox_event', 'insert'),
-    -- Completing and cancelling.
+    -- Completing and cancelling. Turns and notes change only together with one of these two.
     ('job', 'update of status'),
     ('artifact', 'update of state'),
     ('collection_window', 'insert or update')

@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::function_login::FunctionLogin;
 use super::{Plan, Tables};
-use crate::database::{job_types, migrate, roles, runner};
+use crate::database::{migrate, roles, runner};
 use crate::lambda::postgres::{self, Postgres, SecretError};
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
@@ -210,7 +210,7 @@ impl Migration<'_> {
             return Err(Error::OtherPipeline);
         }
         runner::mark_deployed(db).await?;
-        job_types::add_missing(db, &self.plan.job_types).await?;
+        self.plan.declarations.add_missing(db).await?;
         if self.logins {
             roles::create_logins(db).await?;
         }

@@ -21,7 +21,7 @@ use self::function_login::FunctionLogin;
 pub use self::migration::Error;
 use self::migration::Migration;
 pub use self::needs::Needs;
-use crate::database::job_types::Declaration;
+use crate::database::Declarations;
 use crate::lambda::functions;
 use crate::process::Failed;
 use crate::process::settings::{Reader, environment};
@@ -36,7 +36,7 @@ pub struct Plan<'a> {
     /// What the code needs, to be compared with the template's `TAILCAR_PIPELINE`.
     pub needs: Option<Needs>,
     /// Those of a `Pipeline`.
-    pub job_types: Vec<Declaration>,
+    pub declarations: Declarations,
     /// Anything else that has to hold in a deploy.
     pub check: Option<fn() -> Check>,
 }
@@ -54,7 +54,7 @@ pub enum Tables {
 
 impl Plan<'_> {
     pub fn new(tables: Tables) -> Self {
-        Self { tables, own: None, needs: None, job_types: Vec::new(), check: None }
+        Self { tables, own: None, needs: None, declarations: Declarations::default(), check: None }
     }
 }
 

@@ -64,8 +64,12 @@ impl Components {
         own.set_connect_options((*own.connect_options()).clone().application_name(runner::LOCAL_RELAY));
         let relay = Relay::new(own, sender, settings);
         let consumer_timeout = start.settings.function_timeout;
+        let upkeep = Upkeep { db: db.clone(), periodic: pipeline.periodic, declarations, tick: TICK };
+        if !takes_over {
+            upkeep.declare().await;
+        }
         Ok(Self {
-            upkeep: Upkeep { db: db.clone(), periodic: pipeline.periodic, declarations, tick: TICK },
+            upkeep,
             db,
             relay,
             lanes,
@@ -135,14 +139,14 @@ impl Components {
         }
     }
 
-    /// Leaves a stack's job types alone, and its history, whose retention may be longer than the default.
+    /// Leaves a stack's job types and limits alone, and its history, whose retention may be longer than the default.
     async fn keep_up(&self) -> Infallible {
         let upkeep = &self.upkeep;
         tokio::select! {
             never = self.reconcile() => never,
             never = upkeep.enqueue_periodic() => never,
             never = upkeep.record_throughput() => never,
-            never = upkeep.keep_job_types(), if !self.takes_over => never,
+            never = upkeep.keep_declared(), if !self.takes_over => never,
             never = upkeep.clean_up(Retention::default()), if !self.takes_over => never,
         }
     }

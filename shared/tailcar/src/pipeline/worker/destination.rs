@@ -82,7 +82,11 @@ impl Destination {
             match taken {
                 Ok(taken) if taken.is_empty() => {
                     (empty_looks, errors) = (empty_looks.saturating_add(1), 0);
-                    self.pause(IDLE.delay(empty_looks, fastrand::f64())).await;
+                    let (idle, turn) = (IDLE.delay(empty_looks, fastrand::f64()), self.source.next_turn());
+                    tokio::select! {
+                        () = self.pause(turn.map_or(idle, |turn| turn.min(idle))) => {}
+                        Some(_) = running.join_next(), if turn.is_some() => {}
+                    }
                 }
                 Ok(taken) => {
                     (empty_looks, errors) = (0, 0);

@@ -145,6 +145,7 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
     loop {
         let runs = stack != Stack::Running;
         if runs {
+            upkeep.declare().await;
             info!("the worker runs");
             status.set(Phase::Running);
         } else {
@@ -155,7 +156,7 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
             next = stack.next(&upkeep.db) => next,
             never = reconcile(), if runs => match never {},
             never = upkeep.enqueue_periodic(), if runs => match never {},
-            never = upkeep.keep_job_types(), if runs => match never {},
+            never = upkeep.keep_declared(), if runs => match never {},
             never = upkeep.record_throughput(), if runs => match never {},
             never = upkeep.clean_up(retention), if stack == Stack::None => match never {},
         };

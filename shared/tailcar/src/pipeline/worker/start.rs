@@ -96,7 +96,7 @@ fn source(destination: &'static str, start: &Start, options: &Options) -> Result
     if let Some(url) = options.queues.get(destination) {
         return Ok(Box::new(crate::lambda::sqs::receiver::Receiver::new(&start.aws, url)?));
     }
-    Ok(Box::new(Direct { db: start.pools.main.clone(), destination }))
+    Ok(Box::new(Direct::new(start.pools.main.clone(), destination)))
 }
 
 async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Result<(), Failed> {

@@ -19,7 +19,7 @@ const INDENT_MAX: usize = 32;
 /// actions on it; `None` if the job is unknown.
 ///
 /// The fields are named like the columns:
-/// `{"job": {…}, "state": …, "window": {…} | null, "failures": […], "events": […], "actions": […]}`.
+/// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "actions": […]}`.
 /// JSON that Rust cannot read is returned as text.
 pub async fn job(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<Value>, Error> {
     Ok(text(db, job_id)
@@ -44,6 +44,7 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
         select json_build_object(
                    'job', to_json(job),
                    'state', tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at),
+                   'turn', tailcar_outbox.tailcar_turn_of(job_id),
                    'window', (select to_json(w)
                                 from tailcar_outbox.collection_window w
                                where w.dataset = job.dataset and w.window_start = job.window_start),

@@ -15,6 +15,7 @@ mod request;
 pub mod run_now;
 mod select;
 mod smoke;
+pub mod turn;
 pub mod wire;
 
 use serde::Deserialize;

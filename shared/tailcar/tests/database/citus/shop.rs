@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
-use tailcar::{Backoff, Failure, Job, JobType, Payload, Pipeline, transaction_fn};
+use tailcar::{Backoff, Failure, Job, JobRequest, JobType, Limit, Payload, Pipeline, transaction_fn};
 use testkit::number::whole;
 use tokio::sync::Barrier;
 
@@ -49,7 +49,10 @@ pub async fn place(db: &PgPool, ids: &[i64]) -> Result<(), tailcar::Error> {
     for &order_id in ids {
         let insert = sqlx::query("insert into orders values ($1) on conflict do nothing").bind(order_id);
         if insert.execute(&mut *tx).await?.rows_affected() == 1 {
-            Receipt { order_id }.enqueue(&mut tx).await?;
+            let job = JobRequest::from(Receipt { order_id });
+            if order_id % 2 == 0 { job.group((order_id % 20).to_string()) } else { job }
+                .enqueue(&mut tx)
+                .await?;
         }
     }
     Ok(tx.commit().await?)
@@ -75,7 +78,10 @@ pub async fn with_pipelines(cluster: &Cluster, nodes: &[usize], work: impl Futur
     let (started, work) = (Barrier::new(nodes.len()), work.shared());
     let run = |&node: &usize| {
         let stop = started.wait().then(|_| work.clone());
-        Pipeline::new().handler(transaction_fn(write_receipt)).run_until(&cluster.owner[node], stop)
+        Pipeline::new()
+            .handler(transaction_fn(write_receipt))
+            .limit(Receipt::TYPE.destination, Limit::in_order())
+            .run_until(&cluster.owner[node], stop)
     };
     try_join_all(nodes.iter().map(run)).await.unwrap();
 }

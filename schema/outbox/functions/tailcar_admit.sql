@@ -1,0 +1,89 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Does a bounded part of what the groups of a destination need, and says how long to wait before the next call unless
+-- something changes. Nothing is to be sent without may_send, and with has_rate only through tailcar_hold_back.
+CREATE FUNCTION tailcar_admit(queue text, OUT admitted integer, OUT wait interval, OUT may_send boolean, OUT has_rate boolean, OUT is_used boolean)
+ RETURNS record
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    -- The lane is not enough: workers have none, and a relay may outlive its lease.
+    is_alone constant boolean := pg_try_advisory_xact_lock(hashtext('tailcar_admit'), hashtext(queue));
+    moment   constant timestamptz := clock_timestamp();
+    rule     tailcar_limit;
+    notes    integer;
+    woken    integer;
+    served   record;
+    wakes    timestamptz;
+    next     timestamptz;
+begin
+    select * into rule from tailcar_limit where destination = queue;
+    rule.destination := queue;
+    admitted := 0;
+    may_send := (rule.is_limited and rule.applied_until < 'infinity') is not true;
+    has_rate := rule.rate is not null;
+    is_used := true;
+    if not is_alone then
+        wait := '10 ms';
+        return;
+    end if;
+    set constraints job_lines_up immediate;
+    if rule.applied_until < 'infinity' then
+        perform tailcar_apply_limit(rule, moment);
+        wait := '0';
+        return;
+    end if;
+    if has_rate then
+        -- What is admitted would be sent only after all of these.
+        may_send := cardinality(tailcar_hold_back(array(
+            select event_id
+              from outbox_event
+             where destination = queue and status = 'NEW' and next_attempt_at <= now()
+             order by next_attempt_at, sequence
+             limit 1000))) < 1000;
+    end if;
+    woken := tailcar_wake(queue, moment);
+
+    with taken as (
+        delete from tailcar_group_note
+         where ctid = any(array(select ctid from tailcar_group_note where destination = queue order by note_id limit 10000))
+        returning group_name, noted_at
+    ), looks as (
+        insert into tailcar_group_look as known (destination, group_name, look_at)
+        select queue, group_name, least(min(noted_at), moment) from taken group by group_name
+            on conflict (destination, group_name) do update set look_at = excluded.look_at where known.look_at > moment
+    )
+    select count(*) into notes from taken;
+    delete from tailcar_admission
+     where ctid = any(array(
+           select ctid
+             from tailcar_admission
+            where destination = queue and jobs > 0 and admitted_at <= moment - greatest(rule.period, rule.group_period, '0')
+            order by admitted_at
+            limit 10000));
+
+    if not exists (select from lane where destination = queue and paused_until > now()) then
+        served := tailcar_serve_groups(rule, moment);
+        admitted := served.admitted;
+        next := coalesce(served.look_at, (select look_at
+                                            from tailcar_group_look
+                                           where destination = queue and look_at > '-infinity'
+                                           order by look_at
+                                           limit 1));
+    end if;
+    select wake_at into wakes from tailcar_turn where destination = queue and wake_at is not null order by wake_at limit 1;
+    -- A job that is still to be woken, although none was, is locked.
+    next := least(next, case when woken = 0 and wakes <= moment then moment + interval '100 ms' else wakes end);
+    wait := case when not may_send or exists (select from tailcar_group_note where destination = queue) then '0'
+                 else next - clock_timestamp()
+            end;
+    is_used := rule.is_limited is true or notes > 0 or admitted > 0;
+end
+$function$;

@@ -1,0 +1,8 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- What is wrong with the name of a group; null if nothing.
+CREATE FUNCTION tailcar_group_error(group_name text)
+ RETURNS text
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+    return case when char_length(group_name) not between 1 and 256 then 'a group''s name must have 1 to 256 characters' end;

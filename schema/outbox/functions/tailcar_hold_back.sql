@@ -1,0 +1,27 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- For a destination with a rate: parks the jobs of these events that have had no turn, and returns their events. So
+-- enqueuing a job without a group reads no limit.
+CREATE FUNCTION tailcar_hold_back(event_ids text[])
+ RETURNS text[]
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+ SET enable_seqscan TO 'off'
+AS $function$
+declare
+    held    text[];
+    job_ids text[];
+begin
+    select array_agg(event_id), array_agg(job_id) into held, job_ids
+      from outbox_event as event
+     where event_id = any(event_ids)
+       and (select group_name is null and status in ('PENDING', 'RETRY') and job_type not in ('tailcar-event', 'tailcar-smoke')
+              from job
+             where job_id = event.job_id and redrive_generation = event.redrive_generation);
+    if held is not null then
+        perform tailcar_park_jobs(job_ids);
+    end if;
+    return coalesce(held, '{}');
+end
+$function$;

@@ -1,0 +1,54 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Has a job's turn and event follow the job, and leaves a note. It runs at the commit, when the event is written
+-- whoever writes it.
+CREATE FUNCTION tailcar_line_up()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    standing constant text := tailcar_turn_state(new.status, new.dead_reason, new.dismissed_at, new.ready_at, new.enqueued_at,
+                                                 clock_timestamp());
+    its_event constant text := tailcar_event_id(new.job_type, new.job_id, new.redrive_generation);
+begin
+    if tg_op = 'TRUNCATE' then
+        delete from tailcar_turn;
+        return null;
+    elsif tg_op = 'DELETE' or standing is null then
+        delete from tailcar_turn where job_id = old.job_id;
+    else
+        insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at)
+        values (new.job_id, new.destination, new.group_name, new.job_type,
+                coalesce((select sequence from outbox_event where event_id = its_event),
+                         nextval(pg_get_serial_sequence('outbox_event', 'sequence'))),
+                standing, new.enqueued_at,
+                case when standing = 'waiting' then new.enqueued_at + new.max_age
+                     when new.ready_at is not null then greatest(new.ready_at, new.enqueued_at)
+                end)
+            on conflict (job_id) do update
+           set (state, enqueued_at, wake_at) = (excluded.state, excluded.enqueued_at, excluded.wake_at),
+               admitted_at = case when new.status <> 'PENDING' then known.admitted_at end;
+    end if;
+    if found then
+        insert into tailcar_group_note (destination, group_name)
+        values (coalesce(new.destination, old.destination), coalesce(new.group_name, old.group_name));
+    end if;
+
+    if tg_op = 'UPDATE' and new.ready_at is not null then
+        -- If it is locked, it is being sent. The consumer then finds the job early, and parks the event.
+        update outbox_event
+           set next_attempt_at = tailcar_parked(), send_round = send_round + 1
+         where event_id = (select event_id
+                             from outbox_event
+                            where event_id = its_event
+                              and published_at is null
+                              and dead_reason is null
+                              and next_attempt_at <> tailcar_parked()
+                              for no key update skip locked);
+    end if;
+    return null;
+end
+$function$;

@@ -1,0 +1,28 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The groups with the most jobs that wait for their turn, the longest first.
+CREATE FUNCTION tailcar_long_groups(most integer)
+ RETURNS TABLE(destination text, group_name text)
+ LANGUAGE sql
+ STABLE
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+    -- A sample of 2,000 pages has the long ones. The index has the short ones, even if the table is mostly empty space.
+    select destination, group_name
+      from (select job_id, destination, group_name
+              from tailcar_turn
+                   tablesample system (least(2000 * 8192.0 / (pg_relation_size('tailcar_turn') + 1), 1) * 100) repeatable (0)
+             where state = 'waiting'
+             union
+            select job_id, tailcar_limit.destination, group_name
+              from tailcar_limit
+             cross join lateral (select job_id, group_name
+                                   from tailcar_turn
+                                  where destination = tailcar_limit.destination and state = 'waiting'
+                                  order by group_name, place
+                                  limit 100) as first
+             where is_limited) as seen
+     group by destination, group_name
+     order by count(*) desc, destination, group_name
+     limit most
+$function$;

@@ -1,0 +1,43 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Makes the jobs STALE that a newer one replaces. True if none is left, so that it may be admitted.
+CREATE FUNCTION tailcar_merge(newest text, moment timestamp with time zone)
+ RETURNS boolean
+ LANGUAGE plpgsql
+AS $function$
+declare
+    most   constant integer := 1000;
+    older  text[];
+    merged integer;
+begin
+    -- First, or a cancellation of it that commits meanwhile would leave no job at all.
+    perform from job
+      where job_id = newest and tailcar_turn_state(status, dead_reason, dismissed_at, ready_at, enqueued_at, moment) = 'waiting'
+        for no key update skip locked;
+    if not found then
+        return false;
+    end if;
+    -- The oldest go last, so that the group stays ready while many are merged.
+    older := array(select earlier.job_id
+                     from tailcar_turn as turn
+                    cross join unnest(array['retrying', 'waiting']) as merging
+                    cross join lateral (select job_id
+                                          from tailcar_turn
+                                         where (destination, state, group_name) = (turn.destination, merging, turn.group_name)
+                                           and place < turn.place
+                                           and job_type = turn.job_type
+                                         order by place desc
+                                         limit most) as earlier
+                    where turn.job_id = newest);
+    update job
+       set status = 'DEAD', dead_reason = 'STALE', finished_at = clock_timestamp(), last_error = 'replaced by job ' || newest
+     where ctid = any(array(
+           select ctid
+             from job
+            where job_id = any(older)
+              and tailcar_turn_state(status, dead_reason, dismissed_at, ready_at, enqueued_at, moment) in ('retrying', 'waiting')
+              for no key update skip locked));
+    get diagnostics merged = row_count;
+    return merged = cardinality(older) and merged < most;
+end
+$function$;

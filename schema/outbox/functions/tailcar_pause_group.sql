@@ -1,0 +1,30 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Defers a job as tailcar_give_back does. While it waits, no other job of its group starts.
+CREATE FUNCTION tailcar_pause_group(id text, holder uuid, attempt integer, generation integer, delay interval, error text, OUT outcome text, OUT due timestamp with time zone)
+ RETURNS record
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    turn tailcar_turn;
+begin
+    select * into turn from tailcar_turn where job_id = id and group_name <> '';
+    if found then
+        perform pg_advisory_xact_lock(hashtext('tailcar_admit'), hashtext(turn.destination));
+        set constraints job_lines_up immediate;
+    end if;
+    select * into outcome, due from tailcar_give_back(id, holder, attempt, generation, 'defer', delay, error, null);
+    if outcome <> 'lost' and turn.job_id is not null then
+        update tailcar_turn set state = 'pausing' where job_id = id and state = 'retrying';
+        -- If there are more, the next one that starts says the same.
+        perform tailcar_park_jobs(array(select job_id
+                                          from tailcar_turn
+                                         where (destination, state, group_name) = (turn.destination, 'admitted', turn.group_name)
+                                         order by place
+                                         limit 1000));
+    end if;
+end
+$function$;

@@ -1,0 +1,10 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Says that a group has changed. Writers and consumers only insert here, so none waits for another.
+CREATE TABLE tailcar_group_note (
+    destination text COLLATE "C" NOT NULL,
+    note_id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
+    group_name text COLLATE "C" NOT NULL,
+    noted_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+    CONSTRAINT tailcar_group_note_pkey PRIMARY KEY (destination, note_id)
+) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);

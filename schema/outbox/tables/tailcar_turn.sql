@@ -1,0 +1,24 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- A job in its group, for as long as it can still run. Its indexes would cost jobs without a group if they were on job.
+-- Only who has locked the job changes it.
+CREATE TABLE tailcar_turn (
+    job_id text COLLATE "C" NOT NULL,
+    destination text COLLATE "C" NOT NULL,
+    group_name text COLLATE "C" NOT NULL,
+    job_type text COLLATE "C" NOT NULL,
+    -- The sequence of its first event. It stays through redrives.
+    place bigint NOT NULL,
+    -- What tailcar_turn_state says, or pausing: retrying, and its group waits with it.
+    state text COLLATE "C" NOT NULL,
+    enqueued_at timestamp with time zone NOT NULL,
+    -- When the parked job is due or, once it is, expires.
+    wake_at timestamp with time zone,
+    -- When it was first admitted. Its age counts from then in the gauges.
+    admitted_at timestamp with time zone,
+    CONSTRAINT tailcar_turn_pkey PRIMARY KEY (job_id)
+) WITH (autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
+
+CREATE INDEX tailcar_turn_in_group ON tailcar_turn USING btree (destination, state, group_name, place);
+
+CREATE INDEX tailcar_turn_to_wake ON tailcar_turn USING btree (destination, wake_at, place) WHERE wake_at IS NOT NULL;

@@ -1,0 +1,135 @@
+//! The groups that have jobs waiting, and the limits that they wait by.
+
+use chrono::{DateTime, Utc};
+use sqlx::PgPool;
+use sqlx::types::Json;
+
+use crate::Error;
+use crate::fault::FaultPoint;
+use crate::monitor::gauges::COUNT_MAX;
+use crate::repair::operator::turn::Turn;
+
+/// Of the blocked groups, of the paused ones, and of the longest.
+pub const LISTED_MAX: i32 = 25;
+
+/// A group in order whose jobs wait behind a dead one.
+#[derive(Debug)]
+pub struct Blocked {
+    pub destination: String,
+    pub group: String,
+}
+
+pub struct Group {
+    pub destination: String,
+    /// Empty for the jobs without a group.
+    pub name: String,
+    /// Up to [`COUNT_MAX`].
+    pub waiting: i64,
+    /// The first of them, and when that was enqueued.
+    pub next: String,
+    pub since: DateTime<Utc>,
+    pub turn: Json<Turn>,
+}
+
+/// Times are milliseconds.
+pub struct Limit {
+    pub destination: String,
+    pub concurrency: Option<i32>,
+    pub in_order: bool,
+    pub quiet: Option<i64>,
+    pub at_most: Option<i64>,
+    pub group_rate: Option<i32>,
+    pub group_period: Option<i64>,
+    pub rate: Option<i32>,
+    pub period: Option<i64>,
+}
+
+/// Among the first [`COUNT_MAX`] dead jobs of each destination.
+pub async fn blocked(db: &PgPool) -> Result<Vec<Blocked>, Error> {
+    let blocked = sqlx::query_as!(
+        Blocked,
+        r#"
+        -- pipeline::blocked_groups
+        select distinct rule.destination, dead.group_name as "group"
+          from tailcar_outbox.tailcar_limit as rule
+         cross join lateral (select group_name, place
+                               from tailcar_outbox.tailcar_turn
+                              where destination = rule.destination and state = 'dead' and group_name <> ''
+                              order by group_name, place
+                              limit (select $1::bigint)) as dead
+         where in_order
+           and dead.place < (select place
+                               from tailcar_outbox.tailcar_turn
+                              where destination = rule.destination and state = 'waiting' and group_name = dead.group_name
+                              order by place
+                              limit 1)
+         order by 1, 2
+        "#,
+        COUNT_MAX,
+    );
+    Ok(blocked.fetch_all(db).fault_point("pipeline::blocked_groups").await?)
+}
+
+/// The blocked groups, the paused ones and the longest, in this order.
+pub async fn listed(db: &PgPool) -> Result<Vec<Group>, Error> {
+    let (destinations, names): (Vec<_>, Vec<_>) =
+        blocked(db).await?.into_iter().map(|each| (each.destination, each.group)).unzip();
+    let groups = sqlx::query_as!(
+        Group,
+        r#"
+        -- pipeline::groups
+        with listed as (
+            select destination, group_name, min(rank) as rank
+              from (select destination collate "C", group_name collate "C", 0 as rank
+                      from unnest(($1::text[])[:$3], ($2::text[])[:$3]) as blocked (destination, group_name)
+                    union all
+                    select rule.destination, group_name, 1
+                      from tailcar_outbox.tailcar_limit as rule
+                     cross join lateral (select group_name
+                                           from tailcar_outbox.tailcar_turn
+                                          where destination = rule.destination and state = 'pausing'
+                                          order by group_name
+                                          limit $3) as paused
+                    union all
+                    select destination, group_name, 1 + ordinality from tailcar_outbox.tailcar_long_groups($3) with ordinality) as found
+             group by 1, 2
+        )
+        select listed.destination as "destination!", listed.group_name as "name!", waiting as "waiting!", job_id as "next!",
+               enqueued_at as "since!", turn as "turn!: _"
+          from listed
+         cross join lateral (select job_id, enqueued_at, count(*) over () as waiting
+                               from (select job_id, enqueued_at, place
+                                       from tailcar_outbox.tailcar_turn
+                                      where (destination, state, group_name) = (listed.destination, 'waiting', listed.group_name)
+                                      order by place
+                                      limit (select $4::bigint)) as first
+                              order by place
+                              limit 1) as next
+         cross join tailcar_outbox.tailcar_turn_of(job_id) as turn
+         where turn is not null
+         order by least(rank, 2), waiting desc, rank, 1, 2
+        "#,
+        &destinations,
+        &names,
+        LISTED_MAX,
+        COUNT_MAX,
+    );
+    Ok(groups.fetch_all(db).fault_point("pipeline::groups").await?)
+}
+
+pub async fn limits(db: &PgPool) -> Result<Vec<Limit>, Error> {
+    let limits = sqlx::query_as!(
+        Limit,
+        r#"
+        -- pipeline::limits
+        select destination, concurrency, in_order, (extract(epoch from quiet) * 1000)::bigint as quiet,
+               (extract(epoch from at_most) * 1000)::bigint as at_most, group_rate,
+               (extract(epoch from group_period) * 1000)::bigint as group_period, rate,
+               (extract(epoch from period) * 1000)::bigint as period
+          from tailcar_outbox.tailcar_limit
+         where is_limited
+         order by destination
+        "#
+    );
+    Ok(limits.fetch_all(db).fault_point("pipeline::limits").await?)
+}

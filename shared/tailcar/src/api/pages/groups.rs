@@ -1,0 +1,74 @@
+//! The groups whose jobs wait for their turn, and the limits of the destinations.
+
+use axum::extract::State;
+use chrono::{DateTime, Utc};
+use maud::{Markup, html};
+use sqlx::PgPool;
+
+use super::parts::{job_link, live, relative};
+use crate::api::filter::Filter;
+use crate::api::format::{at_least, milliseconds, number};
+use crate::api::groups::{self, Group, LISTED_MAX, Limit};
+use crate::api::page::{address, keyed_table, table};
+use crate::api::state::is_capped;
+use crate::api::{Problem, pipeline};
+use crate::sha256_hex;
+
+pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
+    let (listed, limits) = (groups::listed(&db).await?, groups::limits(&db).await?);
+    let now = pipeline::now(&db).await?;
+    let rows = listed.iter().map(|group| {
+        let id = sha256_hex(format!("{}/{}", group.destination, group.name).as_bytes());
+        (Some(format!("group-{id:.16}")), cells(group, now))
+    });
+    let body = html! {
+        h1 { "Groups" }
+        @if listed.is_empty() { p.empty { "No job waits for its turn." } }
+        @else {
+            (keyed_table(["Group", "Destination", "Waiting", "Next job", "It waits for", "Held by"], rows))
+            p.quiet { "The groups that a dead job blocks, those that are paused, and the longest: up to " (LISTED_MAX) " of each." }
+        }
+        h2 { "Limits" }
+        @if limits.is_empty() { p.empty { "No destination has a limit. A Pipeline declares its own when it is deployed or started." } }
+        @else { (table(["Destination", "Jobs of a group", "Rate of a group", "Rate of the destination"], limits.iter().map(rules))) }
+    };
+    Ok(live("Groups", now, &body))
+}
+
+fn cells(group: &Group, now: DateTime<Utc>) -> [Markup; 6] {
+    let (turn, waiting) = (&group.turn, group.waiting.unsigned_abs());
+    [
+        html! {
+            @if group.name.is_empty() { span.quiet { "jobs without a group" } } @else { code.clamp { (group.name) } }
+            @if turn.is_held_by_dead_job() { " " span.badge.bad { "blocked" } }
+        },
+        html! { a href=(address(&Filter::of(&group.destination, None).link())) { (group.destination) } },
+        html! { (at_least(waiting, is_capped(waiting))) },
+        html! { (job_link(&group.next)) br; small { "due " (relative(group.since, now)) } },
+        html! { (turn.waits_for()) @if let Some(until) = turn.until { br; small { (relative(until, now)) } } },
+        html! { @if let Some(holder) = &turn.holder { (job_link(holder)) } @else { "–" } },
+    ]
+}
+
+fn rules(limit: &Limit) -> [Markup; 4] {
+    let time = |time: i64| milliseconds(time.unsigned_abs()).replace(".0 ", " ");
+    let rate = |jobs: Option<i32>, period: Option<i64>| match jobs.zip(period) {
+        Some((jobs, period)) => format!("{} in {}", number(jobs.unsigned_abs().into()), time(period)),
+        None => "–".to_owned(),
+    };
+    let turns = match (limit.quiet.zip(limit.at_most), limit.concurrency) {
+        (Some((quiet, at_most)), _) => {
+            format!("the latest, after {} of quiet or {} at most", time(quiet), time(at_most))
+        }
+        _ if limit.in_order => "in order".to_owned(),
+        (_, Some(jobs)) => format!("{jobs} at a time"),
+        _ => "–".to_owned(),
+    };
+    [
+        limit.destination.clone(),
+        turns,
+        rate(limit.group_rate, limit.group_period),
+        rate(limit.rate, limit.period),
+    ]
+    .map(|text| html! { (text) })
+}

@@ -1,0 +1,112 @@
+//! Tells the database the limits of the running code's destinations, by which relays and workers admit jobs.
+//!
+//! A destination without limits is declared too. So only a pipeline that has the destination removes them.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use sqlx::PgExecutor;
+
+use crate::fault::FaultPoint;
+use crate::job::limit::{Limits, Turns};
+use crate::job::values::{interval, interval_text};
+use crate::{Error, sha256_hex};
+
+/// Time for the code that has new limits to start and keep them. If it does not, the old code removes them again.
+const DEPLOY_TIME: Duration = Duration::from_mins(10);
+
+/// The limits of a destination.
+#[derive(Clone, Debug, Serialize)]
+pub struct Declaration {
+    destination: String,
+    concurrency: Option<u32>,
+    in_order: bool,
+    quiet: Option<String>,
+    at_most: Option<String>,
+    group_rate: Option<u32>,
+    group_period: Option<String>,
+    rate: Option<u32>,
+    period: Option<String>,
+    digest: String,
+}
+
+impl Declaration {
+    pub fn new(destination: &str, limits: Limits) -> Self {
+        let Limits { turns, group_rate, destination_rate } = limits;
+        let (concurrency, latest) = match turns {
+            None => (None, None),
+            Some(Turns::Concurrency(jobs)) => (Some(jobs), None),
+            Some(Turns::InOrder) => (Some(1), None),
+            Some(Turns::Latest { quiet, at_most }) => (Some(1), Some((quiet, at_most))),
+        };
+        let declaration = Self {
+            destination: destination.to_owned(),
+            concurrency,
+            in_order: turns == Some(Turns::InOrder),
+            quiet: latest.map(|(quiet, _)| interval_text(quiet)),
+            at_most: latest.map(|(_, at_most)| interval_text(at_most)),
+            group_rate: group_rate.map(|rate| rate.jobs),
+            group_period: group_rate.map(|rate| interval_text(rate.period)),
+            rate: destination_rate.map(|rate| rate.jobs),
+            period: destination_rate.map(|rate| interval_text(rate.period)),
+            digest: String::new(),
+        };
+        Self { digest: sha256_hex(serde_json::json!(declaration).to_string().as_bytes()), ..declaration }
+    }
+}
+
+/// For code that is about to run: limits a destination that has no limits yet, so that its first jobs do not run without.
+pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
+    write(db, declarations, DEPLOY_TIME, false).await
+}
+
+/// For the code that runs, which calls this again within `lasting`. Until it stops, no version that it has replaced
+/// changes the limits back.
+pub async fn keep(
+    db: impl PgExecutor<'_>,
+    declarations: &[Declaration],
+    lasting: Duration,
+) -> Result<(), Error> {
+    write(db, declarations, lasting, true).await
+}
+
+async fn write(
+    db: impl PgExecutor<'_>,
+    declarations: &[Declaration],
+    lasting: Duration,
+    is_running: bool,
+) -> Result<(), Error> {
+    sqlx::query!(
+        r#"
+        -- limits::write
+        insert into tailcar_outbox.tailcar_limit as known
+               (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest,
+                held_until, applied_until)
+        select *, now() + $2::interval,
+               -- Where there was no limit and is none, no job has to be looked at.
+               case when coalesce(concurrency, group_rate, rate) is null then timestamptz 'infinity' else '-infinity' end
+          from jsonb_to_recordset($1) as (destination text, concurrency integer, in_order boolean, quiet interval,
+                                          at_most interval, group_rate integer, group_period interval, rate integer,
+                                          period interval, digest text)
+         order by destination
+            on conflict (destination) do update
+           set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
+                   = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
+                      excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
+               replaced = case when known.digest = excluded.digest then known.replaced
+                               else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
+                          end,
+               applied_until = case when known.digest = excluded.digest then known.applied_until else '-infinity' end
+         where case when $3 then excluded.digest <> all(known.replaced) or known.held_until < now()
+                    else not known.is_limited and known.digest <> excluded.digest
+               end
+        "#,
+        serde_json::json!(declarations),
+        interval(lasting),
+        is_running,
+    )
+    .execute(db)
+    .fault_point("limits::write")
+    .await?;
+    Ok(())
+}

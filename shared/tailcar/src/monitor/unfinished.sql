@@ -1,0 +1,82 @@
+-- gauges::first_unfinished
+--
+-- $1 the most jobs of each kind in a destination, $2 whether those that are due or those that are not.
+with recursive place (destination) as (
+    (select destination from tailcar_outbox.job where finished_at is null order by 1 limit 1)
+    union all
+    select (select destination
+              from tailcar_outbox.job
+             where finished_at is null and destination > place.destination
+             order by 1
+             limit 1)
+      from place
+     where place.destination is not null
+)
+select place.destination as "destination!", job_type as "job_type!", status as "status!", count(*) as "count!",
+       count(*) filter (where is_parked) as "parked!", (extract(epoch from now() - min(since)) * 1000)::bigint as "oldest_ms!"
+  from place
+ -- Separate branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
+ cross join lateral (
+       (select job_type, status, enqueued_at as since, false as is_parked
+          from tailcar_outbox.job
+         where not $2 and finished_at is null and destination = place.destination and enqueued_at > now()
+         order by enqueued_at
+         limit (select $1::bigint))
+       union all
+       (select job_type, status, enqueued_at, false
+          from (select job_type, status, enqueued_at, group_name
+                  from tailcar_outbox.job
+                 where $2 and finished_at is null and destination = place.destination and enqueued_at <= now()
+                 order by enqueued_at
+                 limit (select 10 * $1::bigint)) as due
+         where group_name is null
+         limit (select $1::bigint))
+       union all
+       -- Jobs of groups that have had their turn.
+       select job.job_type, job.status, coalesce(turn.admitted_at, job.enqueued_at), false
+         from unnest(array['admitted', 'retrying', 'pausing']) as wanted
+        cross join lateral (select job_id, admitted_at
+                              from tailcar_outbox.tailcar_turn
+                             where $2 and destination = place.destination and state = wanted
+                             order by group_name, tailcar_turn.place
+                             limit (select $1::bigint)) as turn
+        cross join lateral (select job_type, status, enqueued_at
+                              from tailcar_outbox.job
+                             where job_id = turn.job_id and enqueued_at <= now()
+                             limit 1) as job
+       union all
+       -- Those whose time has come without anybody noticing.
+       select job_type collate "default", 'PENDING', wake_at, true
+         from (select job_type, state, wake_at
+                 from tailcar_outbox.tailcar_turn
+                where $2 and destination = place.destination and wake_at <= now()
+                order by wake_at
+                limit (select $1::bigint)) as overdue
+        where state = 'scheduled'
+       union all
+       -- Those that wait for their turn are only as late as the admission is.
+       (select job_type collate "default", case when admitted_at is null then 'PENDING' else 'RETRY' end,
+               (select least(now(),
+                             (select noted_at
+                                from tailcar_outbox.tailcar_group_note
+                               where destination = place.destination
+                               order by note_id
+                               limit 1),
+                             (select greatest(look_at, (select admitted_at + period
+                                                          from tailcar_outbox.tailcar_admission
+                                                          join tailcar_outbox.tailcar_limit using (destination)
+                                                         where destination = place.destination and group_name = ''
+                                                         order by admitted_at desc
+                                                         limit 1))
+                                from tailcar_outbox.tailcar_group_look
+                               where destination = place.destination and look_at > '-infinity'
+                               order by look_at
+                               limit 1))),
+               true
+          from tailcar_outbox.tailcar_turn
+         where $2 and destination = place.destination and state = 'waiting'
+         order by group_name, tailcar_turn.place
+         limit (select $1::bigint))
+       ) as oldest
+ group by place.destination, job_type, status
+ order by place.destination, job_type, status

@@ -1,0 +1,36 @@
+//! What a job that is parked in its group waits for, as `tailcar_turn_of` has it.
+
+use chrono::{DateTime, Utc};
+use serde::Deserialize;
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct Turn {
+    waits_for: String,
+    /// The id of the job that holds its group.
+    pub holder: Option<String>,
+    holder_state: Option<String>,
+    pub until: Option<DateTime<Utc>>,
+    /// Earlier jobs that wait in its group, up to 2,000.
+    pub ahead: u64,
+}
+
+impl Turn {
+    pub fn is_held_by_dead_job(&self) -> bool {
+        self.holder_state.as_deref() == Some("dead")
+    }
+
+    /// Completes "It waits for".
+    pub fn waits_for(&self) -> &str {
+        match self.waits_for.as_str() {
+            "pause" => "the end of its group's pause",
+            "concurrency" => "a job of its group to end",
+            "order" if self.is_held_by_dead_job() => "an earlier job that is dead",
+            "order" => "the retry of an earlier job",
+            "quiet" => "its group to be quiet",
+            "group_rate" => "the rate of its group",
+            "destination_rate" => "the rate of its destination",
+            "admission" => "the relay or a worker to admit it",
+            of_later_release => of_later_release,
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! What an admission reads beside many other jobs and groups. Counts, never time.
+
+use sqlx::PgPool;
+use tailcar::Limit;
+use tailcar::relay::admission::admit;
+use testkit::outbox::buffers_in;
+
+use crate::outbox::{HOUR, Outbox, SYNC};
+
+const TABLES: [&str; 6] =
+    ["job", "outbox_event", "tailcar_turn", "tailcar_group_note", "tailcar_group_look", "tailcar_admission"];
+
+/// Adds parked jobs and their turns as `tailcar_insert_jobs` and its triggers would, in a fraction of their time.
+async fn crowd(outbox: &Outbox, numbers: &str, group: &str, state: &str) {
+    let rows = format!(
+        "set local session_replication_role = replica;
+         with made as (
+             insert into job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
+             select encode(sha256(('{state}' || n)::bytea), 'hex'), 'sync', 'sync', 8, '{{}}', {group}, now(), tailcar_parked()
+               from generate_series({numbers}) as n
+             returning job_id, group_name
+         )
+         insert into tailcar_turn
+         select job_id, 'sync', group_name, 'sync', 1e6 + row_number() over (), '{state}', now(),
+                case '{state}' when 'scheduled' then now() + interval '1 day' end
+           from made"
+    );
+    outbox.execute(&rows).await;
+}
+
+/// The buffers for admitting the job `key`, and for the look at the full group that a new job of it causes.
+async fn cost(outbox: &Outbox, key: &str) -> i64 {
+    outbox.add(&[key, &format!("full{}", key.len())]).await;
+    let mut connection = outbox.db.acquire().await.unwrap();
+    let admission = async |db: &mut _| admit(db, SYNC).await.unwrap().admitted;
+    let (admitted, buffers) = buffers_in(&mut connection, &TABLES, admission).await.unwrap();
+    assert_eq!(admitted, 1);
+    buffers
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn admission_reads_about_the_same_beside_endless_jobs_and_groups(db: PgPool) {
+    let rules = [Limit::concurrency(1), Limit::group_rate(5, HOUR), Limit::destination_rate(100, HOUR)];
+    let outbox = Outbox::new(db, &rules, &["full0"]).await;
+    // The statistics stay those of an empty outbox.
+    outbox
+        .execute(
+            &TABLES
+                .map(|table| {
+                    format!("alter table {table} set (autovacuum_enabled = false); analyze {table};")
+                })
+                .concat(),
+        )
+        .await;
+    outbox.send().await;
+    crowd(&outbox, "1, 100", "'full'", "waiting").await;
+    let few = cost(&outbox, "a").await;
+
+    crowd(&outbox, "101, 100000", "'full'", "waiting").await;
+    let beside_jobs = cost(&outbox, "bb").await;
+    crowd(&outbox, "1, 100000", "'idle ' || n", "scheduled").await;
+    outbox.execute("with looks as (insert into tailcar_group_look
+                                   select 'sync', group_name, wake_at from tailcar_turn where state = 'scheduled')
+                    insert into tailcar_admission select 'sync', group_name, now(), 1 from tailcar_turn where state = 'scheduled'").await;
+    let beside_groups = cost(&outbox, "ccc").await;
+
+    // The indexes are two levels deeper.
+    assert!(beside_jobs.max(beside_groups) < 2 * few, "{few}, {beside_jobs}, {beside_groups}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_without_a_group_touches_no_table_of_groups(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
+    let whole_life = async |db: &mut sqlx::PgConnection| {
+        let id = crate::outbox::job("1").enqueue(db).await.unwrap().id;
+        let life = "set constraints all immediate;
+                    select tailcar_complete(array[job_id], array[claimed_by], '{1}', '{0}')
+                      from tailcar_claim_new('sync', array(select job_id from job), '1 minute')";
+        sqlx::raw_sql(life).execute(&mut *db).await.unwrap();
+        tailcar::job_state(db, &id).await.unwrap()
+    };
+
+    let (state, buffers) =
+        buffers_in(&mut outbox.db.acquire().await.unwrap(), &TABLES[2..], whole_life).await.unwrap();
+
+    assert_eq!((state, buffers), (Some(tailcar::JobState::Succeeded), 0));
+}

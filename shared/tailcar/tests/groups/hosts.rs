@@ -1,0 +1,153 @@
+//! Whole pipelines with limits, in workers and in a local run.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use sqlx::PgPool;
+use sqlx::postgres::PgPoolOptions;
+use tailcar::{Failure, Job, Limit, Pipeline, Worker};
+
+use crate::outbox::{HOUR, Outbox, SYNC, Sync, job};
+
+async fn until(outbox: &Outbox, query: &str) {
+    let poll = async {
+        while outbox.text(query).await != "true" {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), poll).await.expect(query);
+}
+
+/// Runs `pipeline` in two workers, or else locally, until `query` is true.
+async fn run(
+    outbox: &Outbox,
+    in_workers: bool,
+    pipeline: impl Fn() -> Pipeline + Clone + Send + 'static,
+    query: &str,
+) {
+    let pool =
+        || PgPoolOptions::new().max_connections(4).connect_lazy_with((*outbox.db.connect_options()).clone());
+    outbox.execute("delete from tailcar_runner; delete from lane").await;
+    if in_workers {
+        let worker = || Worker::new(pool(), pipeline.clone()).run_until(until(outbox, query));
+        tokio::try_join!(worker(), worker()).unwrap();
+    } else {
+        pipeline().run_until(&pool(), until(outbox, query)).await.unwrap();
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool) {
+    let outbox = Outbox { db };
+    for in_workers in [false, true] {
+        outbox.execute("delete from job; delete from tailcar_limit").await;
+        let jobs = || (0..15).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}"))));
+        outbox.enqueue(jobs()).await;
+        let steps = Arc::new(Mutex::new(BTreeMap::<String, Vec<String>>::new()));
+        let noted = Arc::clone(&steps);
+        let handler = async move |job: Job<Sync>| {
+            let note = || {
+                noted
+                    .lock()
+                    .unwrap()
+                    .entry(job.group().unwrap().to_owned())
+                    .or_default()
+                    .push(job.id().to_string())
+            };
+            note();
+            tokio::task::yield_now().await;
+            note();
+            Ok::<_, Failure>(())
+        };
+        let pipeline = move || Pipeline::new().external(handler.clone()).limit(SYNC, Limit::in_order());
+
+        run(&outbox, in_workers, pipeline, "select bool_and(status = 'SUCCEEDED') from job").await;
+
+        for (group, steps) in steps.lock().unwrap().iter() {
+            let expected = (0..30).map(|step| job(&format!("{group}{}", step / 2)).id().to_string());
+            assert_eq!(*steps, expected.collect::<Vec<_>>());
+        }
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn rate_of_a_destination_holds_for_jobs_without_a_group(db: PgPool) {
+    let outbox = Outbox { db };
+    for in_workers in [false, true] {
+        outbox.execute("delete from job; delete from tailcar_limit; delete from tailcar_admission").await;
+        outbox.enqueue((0..20).map(|number| job(&number.to_string()))).await;
+        let pipeline = || {
+            Pipeline::new()
+                .external(async |_: Job<Sync>| Ok::<_, Failure>(()))
+                .limit(SYNC, Limit::destination_rate(4, HOUR))
+        };
+
+        run(
+            &outbox,
+            in_workers,
+            pipeline,
+            "select count(finished_at) + count(ready_at) = 20 and count(finished_at) > 0 from job",
+        )
+        .await;
+
+        assert_eq!(outbox.text("select count(finished_at) from job").await, "4");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn busy_group_starts_none_of_its_other_jobs_and_delays_no_other_group(db: PgPool) {
+    let outbox = Outbox { db };
+    outbox.enqueue((0..30).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}"))))).await;
+    let handler = async |job: Job<Sync>| match job.group() {
+        Some("a") => Err(anyhow::Error::from(Failure::group_busy(Some(HOUR), "429"))),
+        _ => Ok(()),
+    };
+    let pipeline = move || Pipeline::new().external(handler).limit(SYNC, Limit::concurrency(2));
+
+    run(&outbox, true, pipeline, "select count(finished_at) = 30 and count(ready_at) = 30 from job").await;
+
+    assert_eq!(outbox.text("select sum(deferred_count) between 1 and 2 from job").await, "true");
+    assert_eq!(outbox.text("select max(last_error) from job where deferred_count > 0").await, "429");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn ticks_of_a_schedule_join_their_group(db: PgPool) {
+    let outbox = Outbox { db };
+    let pipeline = || {
+        Pipeline::new().external(async |_: Job<Sync>| Ok::<_, Failure>(())).every_in_group(
+            "report",
+            "* * * * * *",
+            Sync {},
+        )
+    };
+
+    run(&outbox, false, pipeline, "select count(finished_at) > 0 from job").await;
+
+    assert_eq!(outbox.text("select distinct group_name from job").await, "report");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn limit_that_cannot_hold_stops_the_start_with_its_place(db: PgPool) {
+    let (second, zero) = (Duration::from_secs(1), Duration::ZERO);
+    let pipeline = || Pipeline::new().external(async |_: Job<Sync>| Ok::<_, Failure>(()));
+    for (pipeline, cause) in [
+        (pipeline().limit(SYNC, Limit::concurrency(0)), "must allow from 1"),
+        (pipeline().limit(SYNC, Limit::group_rate(0, second)), "must allow from 1"),
+        (pipeline().limit(SYNC, Limit::destination_rate(u32::MAX, second)), "must allow from 1"),
+        (pipeline().limit(SYNC, Limit::destination_rate(1, zero)), "its period"),
+        (pipeline().limit(SYNC, Limit::group_rate(1, Duration::MAX)), "its period"),
+        (pipeline().limit(SYNC, Limit::latest(second, zero)), "at_most"),
+        (pipeline().limit(SYNC, Limit::in_order()).limit(SYNC, Limit::concurrency(3)), "only one of"),
+        (pipeline().limit(SYNC, Limit::in_order()).limit(SYNC, Limit::latest(zero, zero)), "only one of"),
+        (
+            pipeline().limit(SYNC, Limit::group_rate(1, HOUR)).limit(SYNC, Limit::group_rate(2, HOUR)),
+            "already",
+        ),
+        (pipeline().limit("snyc", Limit::in_order()), r#"only the destinations ["sync"]"#),
+        (pipeline().every_in_group("", "* * * * *", Sync {}), "1 to 256 characters"),
+    ] {
+        let error = pipeline.run_until(&db, async {}).await.unwrap_err().to_string();
+        assert!(error.contains(file!()) && error.contains(cause), "{error}");
+    }
+}

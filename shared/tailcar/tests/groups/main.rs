@@ -1,0 +1,14 @@
+//! Jobs in groups, and the limits of destinations. Time is moved by hand, except for whole pipelines in `hosts.rs`.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
+
+mod changes;
+mod cost;
+mod enqueuing;
+mod hosts;
+mod model;
+mod outbox;
+mod pages;
+mod rates;
+mod rules;
+mod steering;

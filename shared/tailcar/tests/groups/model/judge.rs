@@ -1,0 +1,226 @@
+//! What the limits promise, checked on the jobs' own rows and on the claims that were won.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sqlx::PgPool;
+use tailcar::Limit;
+
+use crate::outbox::HOUR;
+
+/// In hours, of both rates.
+const PERIOD: u32 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Turns {
+    Free,
+    Concurrency(u32),
+    InOrder,
+    Latest,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    pub turns: Turns,
+    pub group_rate: Option<u32>,
+    pub destination_rate: Option<u32>,
+}
+
+impl Rules {
+    pub fn limits(self) -> Vec<Limit> {
+        let turns = match self.turns {
+            Turns::Free => None,
+            Turns::Concurrency(jobs) => Some(Limit::concurrency(jobs)),
+            Turns::InOrder => Some(Limit::in_order()),
+            Turns::Latest => Some(Limit::latest(HOUR / 2, 2 * HOUR)),
+        };
+        let of_group = self.group_rate.map(|jobs| Limit::group_rate(jobs, PERIOD * HOUR));
+        let of_destination = self.destination_rate.map(|jobs| Limit::destination_rate(jobs, PERIOD * HOUR));
+        [turns, of_group, of_destination].into_iter().flatten().collect()
+    }
+}
+
+#[derive(Clone, Debug, sqlx::FromRow)]
+pub struct Row {
+    pub job_id: String,
+    job_type: String,
+    group_name: Option<String>,
+    /// Its dead reason, or else its status.
+    state: String,
+    is_finished: bool,
+    is_parked: bool,
+    /// In order, later jobs wait for it.
+    holds: bool,
+}
+
+/// Steps at which something happened to a job.
+#[derive(Clone, Copy, Debug, Default)]
+struct History {
+    enqueued: usize,
+    committed: Option<usize>,
+    /// If it was never parked, when it was enqueued.
+    admitted: usize,
+    holds_since: Option<usize>,
+}
+
+pub struct Judge {
+    rules: Rules,
+    pub step: usize,
+    pub hour: u32,
+    rows: BTreeMap<String, Row>,
+    histories: BTreeMap<String, History>,
+    /// Each with its hour and group, since the rules changed.
+    admissions: Vec<(u32, Option<String>)>,
+    starts: Vec<(u32, Option<String>)>,
+    /// The jobs that have paused their group, while nothing has ended that.
+    pub pausing: BTreeMap<String, u32>,
+    pub reached: BTreeSet<&'static str>,
+}
+
+impl Judge {
+    pub fn new(rules: Rules) -> Self {
+        Self {
+            rules,
+            step: 0,
+            hour: 0,
+            rows: BTreeMap::new(),
+            histories: BTreeMap::new(),
+            admissions: Vec::new(),
+            starts: Vec::new(),
+            pausing: BTreeMap::new(),
+            reached: BTreeSet::new(),
+        }
+    }
+
+    pub fn change(&mut self, rules: Rules) {
+        (self.rules, self.admissions, self.starts) = (rules, Vec::new(), Vec::new());
+    }
+
+    pub fn enqueued(&mut self, id: &str) {
+        self.histories.insert(
+            id.to_owned(),
+            History { enqueued: self.step, admitted: self.step, ..History::default() },
+        );
+    }
+
+    pub fn unfinished(&self) -> Vec<&Row> {
+        self.rows.values().filter(|row| row.holds || !row.is_finished).collect()
+    }
+
+    /// Reads the jobs. Those that are no longer parked were admitted at the step `admitted`.
+    pub async fn observe(&mut self, db: &PgPool, admitted: usize) {
+        let rows = sqlx::query_as::<_, Row>(
+            "select job_id, job_type, nullif(group_name, '') as group_name, coalesce(dead_reason, status) as state,
+                    finished_at is not null as is_finished, ready_at is not null as is_parked,
+                    case status when 'PENDING' then enqueued_at <= now()
+                                when 'SUCCEEDED' then false
+                                else dismissed_at is null and dead_reason is distinct from 'STALE'
+                    end as holds
+               from job",
+        );
+        let rows = rows.fetch_all(db).await.unwrap().into_iter().map(|row| (row.job_id.clone(), row));
+        let before = std::mem::replace(&mut self.rows, rows.collect());
+        for row in self.rows.values().cloned().collect::<Vec<_>>() {
+            let history = self.histories.get_mut(&row.job_id).unwrap();
+            history.committed.get_or_insert(self.step);
+            history.holds_since = row.holds.then(|| history.holds_since.unwrap_or(self.step));
+            let Some(was) = before.get(&row.job_id) else { continue };
+            if was.is_parked && !row.is_parked && !row.is_finished {
+                history.admitted = admitted;
+                self.admissions.push((self.hour, row.group_name.clone()));
+                self.reached.extend(self.check_rates(&self.admissions, &row, 1).then_some("full rate"));
+            }
+            if row.state == "STALE" && was.state != "STALE" {
+                self.check_merge(&row);
+            }
+            self.reached.extend((row.state == "EXPIRED" && was.is_parked).then_some("expired"));
+        }
+        self.pausing.retain(|id, until| {
+            *until > self.hour && self.rows.get(id).is_some_and(|row| row.state == "RETRY")
+        });
+    }
+
+    /// A claim of the job has been won. Call it before [`observe`](Self::observe).
+    pub fn started(&mut self, id: &str) {
+        let job = self.rows[id].clone();
+        // Taking a job over from a consumer that has died is no new turn.
+        if job.state == "CLAIMED" {
+            return;
+        }
+        self.starts.push((self.hour, job.group_name.clone()));
+        // One period's worth may have been admitted and not started.
+        self.check_rates(&self.starts, &job, 2);
+        self.reached.extend((!self.pausing.is_empty()).then_some("paused group"));
+        if job.group_name.is_none() {
+            return;
+        }
+        let group: Vec<_> = self.rows.values().filter(|row| row.group_name == job.group_name).collect();
+        assert!(
+            group.iter().all(|row| !self.pausing.contains_key(&row.job_id)),
+            "{job:?} starts in a paused group"
+        );
+        let most = match self.rules.turns {
+            Turns::Free => return,
+            Turns::Concurrency(jobs) => jobs as usize,
+            Turns::InOrder | Turns::Latest => 1,
+        };
+        let running = group.iter().filter(|row| row.state == "CLAIMED").count() + 1;
+        assert!(running <= most, "{job:?} is one of {running} that run");
+
+        let earlier: Vec<_> = group.into_iter().filter(|row| self.is_before(row, &job)).collect();
+        let passed = earlier.iter().find(|row| {
+            let held = self.histories[&row.job_id]
+                .holds_since
+                .is_some_and(|since| since < self.histories[id].admitted);
+            held && match self.rules.turns {
+                Turns::InOrder => true,
+                Turns::Latest => row.job_type == job.job_type && !row.is_finished,
+                _ => false,
+            }
+        });
+        assert!(passed.is_none(), "{job:?} starts before {passed:?} has ended");
+        let history = self.histories[id];
+        self.reached.extend(
+            (self.rules.turns == Turns::InOrder && !earlier.is_empty())
+                .then_some("turn after an earlier job"),
+        );
+        self.reached.extend((running > 1 && running == most).then_some("full group"));
+        self.reached.extend((history.committed > Some(history.enqueued)).then_some("late commit"));
+    }
+
+    /// Order is promised where one enqueue has committed before the other begins.
+    fn is_before(&self, one: &Row, other: &Row) -> bool {
+        self.histories[&one.job_id]
+            .committed
+            .is_some_and(|step| step < self.histories[&other.job_id].enqueued)
+    }
+
+    /// The group still sees the change that `stale` stood for: a job that is no older has yet to start.
+    fn check_merge(&mut self, stale: &Row) {
+        assert_eq!(self.rules.turns, Turns::Latest, "{stale:?}");
+        let stands_in = |row: &Row| {
+            (&row.group_name, &row.job_type) == (&stale.group_name, &stale.job_type)
+                && matches!(row.state.as_str(), "PENDING" | "RETRY")
+                && !self.is_before(row, stale)
+        };
+        assert!(
+            stale.group_name.is_some() && self.rows.values().any(stands_in),
+            "nothing replaces {stale:?}"
+        );
+        self.reached.insert("merged");
+    }
+
+    /// Asserts that the last period has at most `periods` times each rate of `job`; returns whether one is used up.
+    fn check_rates(&self, events: &[(u32, Option<String>)], job: &Row, periods: u32) -> bool {
+        let recent = || events.iter().filter(|(hour, _)| hour + PERIOD > self.hour);
+        let of_group = recent().filter(|(_, group)| group.is_some() && *group == job.group_name).count();
+        let rates = [(self.rules.group_rate, of_group), (self.rules.destination_rate, recent().count())];
+        let mut is_full = false;
+        for (most, count) in
+            rates.into_iter().filter_map(|(rate, count)| Some(((rate? * periods) as usize, count)))
+        {
+            assert!(count <= most, "{job:?} makes it {count} in a period, with {:?}", self.rules);
+            is_full |= count == most;
+        }
+        is_full
+    }
+}

@@ -1,0 +1,210 @@
+//! One destination, whose relay and consumer take a step when the test says so. Jobs are named by their keys.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sqlx::{AssertSqlSafe, PgPool};
+use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_suspect};
+use tailcar::consumer::{Answer, finish, give_back};
+use tailcar::database::limits::{self, Declaration};
+use tailcar::job::limit::Limits;
+use tailcar::relay::admission::{self, Admission};
+use tailcar::relay::outbox::{self, Bounds, Cursor, Event};
+use tailcar::repair::operator::order::{Order, Selection};
+use tailcar::{DeadReason, JobId, JobRequest, JobType, Limit, Payload};
+
+pub const SYNC: &str = "sync";
+pub const HOUR: Duration = Duration::from_hours(1);
+pub const NONE: [&str; 0] = [];
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Sync {}
+
+impl Payload for Sync {
+    const TYPE: JobType = JobType::new(SYNC);
+}
+
+/// Another type of the same destination.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Index {}
+
+impl Payload for Index {
+    const TYPE: JobType = JobType::new("index").destination(SYNC).max_age(Duration::from_hours(10));
+}
+
+/// The job `key`, whose group is its letters: `a1` is in `a`. One of only digits has none.
+pub fn job(key: &str) -> JobRequest {
+    match key.trim_end_matches(char::is_numeric) {
+        "" => Sync {}.key(key),
+        group => Sync {}.key(key).group(group),
+    }
+}
+
+pub fn declared(rules: &[Limit]) -> [Declaration; 1] {
+    let mut limits = Limits::default();
+    rules.iter().for_each(|rule| limits.add(*rule).unwrap());
+    [Declaration::new(SYNC, limits)]
+}
+
+pub struct Outbox {
+    pub db: PgPool,
+}
+
+impl Outbox {
+    pub async fn new(db: PgPool, rules: &[Limit], keys: &[&str]) -> Self {
+        let outbox = Self { db };
+        outbox.execute("insert into lane (destination) values ('sync') on conflict do nothing").await;
+        outbox.limit(rules).await;
+        outbox.add(keys).await;
+        outbox
+    }
+
+    pub async fn limit(&self, rules: &[Limit]) {
+        limits::keep(&self.db, &declared(rules), Duration::ZERO).await.unwrap();
+    }
+
+    pub async fn add(&self, keys: &[&str]) {
+        self.enqueue(keys.iter().map(|key| job(key))).await;
+    }
+
+    pub async fn enqueue(&self, jobs: impl IntoIterator<Item = JobRequest>) {
+        tailcar::enqueue_all(&mut self.db.acquire().await.unwrap(), jobs).await.unwrap();
+    }
+
+    /// Admits until nothing is left to do at once.
+    pub async fn admit(&self) -> Admission {
+        for _ in 0..1_000 {
+            let admission = admission::admit(&self.db, SYNC).await.unwrap();
+            if admission.wait != Some(Duration::ZERO) {
+                return admission;
+            }
+        }
+        panic!("the admission never comes to rest");
+    }
+
+    pub async fn due_events(&self) -> Vec<Event> {
+        let bounds = Bounds { events: 10_000, bytes: usize::MAX, body_bytes: 1_000 };
+        outbox::read_due(&self.db, SYNC, Cursor::START, bounds).await.unwrap().events
+    }
+
+    /// Does what a relay does, and returns the jobs that got a message, sorted.
+    pub async fn send(&self) -> Vec<String> {
+        self.admit().await;
+        let sent: Vec<_> = self.due_events().await.into_iter().map(|event| event.key).collect();
+        outbox::mark_published(&self.db, &sent).await.unwrap();
+        let keys =
+            "select job_key from outbox_event join job using (job_id) where event_id = any($1) order by 1";
+        let ids: Vec<_> = sent.into_iter().map(|key| key.event_id).collect();
+        sqlx::query_scalar(keys).bind(ids).fetch_all(&self.db).await.unwrap()
+    }
+
+    pub async fn id(&self, key: &str) -> JobId {
+        self.text(&format!("select job_id from job where job_key = '{key}'")).await.try_into().unwrap()
+    }
+
+    /// The answer to a message of the job, whether or not one was sent.
+    pub async fn ask(&self, key: &str) -> Answered {
+        let asked: JobRef = testkit::jobs::asked(&self.db, &self.id(key).await).await;
+        claim_suspect(&self.db, SYNC, &asked, HOUR).await.unwrap()
+    }
+
+    pub async fn start(&self, key: &str) -> Claim {
+        let answered = self.ask(key).await;
+        assert_eq!(answered.answer, Answer::Won, "{key}");
+        answered.job.unwrap().claim
+    }
+
+    pub async fn complete(&self, claim: &Claim) {
+        assert_eq!(finish::complete(&self.db, &[claim]).await.unwrap().len(), 1);
+    }
+
+    pub async fn succeed(&self, key: &str) {
+        self.complete(&self.start(key).await).await;
+    }
+
+    /// Its attempt fails, and the next is due after `wait`.
+    pub async fn fail(&self, key: &str, wait: Duration) {
+        let end = give_back::retry(&self.db, &self.start(key).await, wait, "down").await.unwrap();
+        assert_eq!(end, give_back::ClaimEnd::InOutbox);
+    }
+
+    pub async fn kill(&self, key: &str) {
+        let end = give_back::bury(&self.db, &self.start(key).await, &DeadReason::Handler("NO"), "no").await;
+        assert_eq!(end.unwrap(), give_back::ClaimEnd::Dead);
+    }
+
+    /// Sends jobs and has them succeed until none is sent; returns them in that order.
+    pub async fn drain(&self) -> Vec<String> {
+        let mut done = Vec::new();
+        loop {
+            let sent = self.send().await;
+            if sent.is_empty() {
+                return done;
+            }
+            for key in sent {
+                self.succeed(&key).await;
+                done.push(key);
+            }
+        }
+    }
+
+    /// The job's dead reason, or else its status.
+    pub async fn state(&self, key: &str) -> String {
+        self.text(&format!("select coalesce(dead_reason, status) from job where job_key = '{key}'")).await
+    }
+
+    pub async fn order(&self, key: &str) -> Order {
+        order(self.id(key).await)
+    }
+
+    pub async fn elapse(&self, minutes: u32) {
+        let earlier = |table, columns: &str| {
+            let each = columns.split(' ').map(|column| {
+                format!("{column} = coalesce(nullif({column}, tailcar_parked()) - interval '{minutes} min', {column})")
+            });
+            format!("update {table} set {};", each.collect::<Vec<_>>().join(", "))
+        };
+        let updates = [
+            earlier("job", "next_attempt_at ready_at enqueued_at lease_until last_requeued_at finished_at dismissed_at"),
+            earlier("outbox_event", "next_attempt_at created_at published_at"),
+            earlier("lane", "paused_until"),
+            earlier("tailcar_turn", "enqueued_at wake_at admitted_at"),
+            earlier("tailcar_group_note", "noted_at"),
+            earlier("tailcar_group_look", "look_at"),
+            // One by one, the new time of a row could be the old one of another.
+            format!(
+                "with old as (delete from tailcar_admission returning *)
+                 insert into tailcar_admission select destination, group_name, admitted_at - interval '{minutes} min', jobs
+                   from (select * from old order by admitted_at) as ordered"
+            ),
+        ];
+        // No trigger fires.
+        self.execute(&format!("set local session_replication_role = replica; {}", updates.concat())).await;
+    }
+
+    pub async fn execute(&self, statements: &str) {
+        sqlx::raw_sql(AssertSqlSafe(statements)).execute(&self.db).await.unwrap();
+    }
+
+    pub async fn text(&self, query: &str) -> String {
+        let query = format!("select coalesce(({query})::text, '')");
+        sqlx::query_scalar(AssertSqlSafe(query)).fetch_one(&self.db).await.unwrap()
+    }
+
+    /// Once all jobs have succeeded, nothing of their groups may be left.
+    pub async fn assert_tidy(&self) {
+        self.admit().await;
+        let rows = "select (select count(*) from tailcar_turn) + (select count(*) from tailcar_group_note)
+                           + (select count(*) from outbox_event where next_attempt_at = tailcar_parked())";
+        assert_eq!(self.text(rows).await, "0");
+    }
+}
+
+pub fn order(id: JobId) -> Order {
+    Order {
+        selection: Selection::Ids(vec![id]),
+        dry_run: false,
+        who: "on call".to_owned(),
+        why: "a test".to_owned(),
+    }
+}

@@ -1,0 +1,150 @@
+//! What the console, the verdict and the gauges say about jobs that wait for their turn.
+
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use chrono::Utc;
+use serde_json::Value;
+use sqlx::PgPool;
+use tailcar::consumer::give_back;
+use tailcar::monitor::gauges;
+use tailcar::{Limit, Payload};
+use tower::ServiceExt;
+
+use crate::outbox::{HOUR, Outbox, Sync, job};
+
+async fn get(outbox: &Outbox, path: &str) -> String {
+    let request = Request::get(path).body(Body::empty()).unwrap();
+    let response = tailcar::api::direct(outbox.db.clone()).oneshot(request).await.unwrap();
+    assert_eq!(response.status(), 200, "{path}");
+    String::from_utf8(to_bytes(response.into_body(), usize::MAX).await.unwrap().to_vec()).unwrap()
+}
+
+async fn page_of(outbox: &Outbox, key: &str) -> String {
+    get(outbox, &format!("/pipeline/jobs/{}", job(key).id())).await
+}
+
+async fn problems(outbox: &Outbox) -> Vec<String> {
+    let now: Value = serde_json::from_str(&get(outbox, "/v1/pipeline").await).unwrap();
+    now["problems"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|problem| problem["kind"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+async fn oldest_minutes(outbox: &Outbox) -> u64 {
+    gauges::unfinished(&outbox.db).await.unwrap().iter().map(|jobs| jobs.oldest.as_secs() / 60).max().unwrap()
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for (limit, waits_for) in [
+        (Limit::concurrency(1), "a job of its group to end"),
+        (Limit::latest(HOUR, HOUR), "its group to be quiet"),
+        (Limit::group_rate(1, HOUR), "the rate of its group"),
+        (Limit::destination_rate(1, HOUR), "the rate of its destination"),
+    ] {
+        outbox.execute("delete from job").await;
+        outbox.limit(&[limit]).await;
+        outbox.add(&["a1", "a2"]).await;
+        outbox.send().await;
+        assert!(page_of(&outbox, "a2").await.contains(&format!("It waits for {waits_for}")), "{limit:?}");
+        assert!(get(&outbox, "/pipeline/groups").await.contains(waits_for), "{limit:?}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &["a1", "a2"]).await;
+    outbox.send().await;
+    let _ = give_back::pause_group(&outbox.db, &outbox.start("a1").await, 2 * HOUR, "429").await.unwrap();
+
+    for path in ["/pipeline", "/pipeline/jobs?state=retrying", "/pipeline/groups"] {
+        assert!(get(&outbox, path).await.contains("in 1 h 59 min"), "{path}");
+    }
+    let page = page_of(&outbox, "a2").await;
+    assert!(page.contains("group's pause") && page.contains(job("a1").id().as_str()), "{page}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for limit in [
+        Limit::group_rate(1, 9 * HOUR),
+        Limit::destination_rate(1, 9 * HOUR),
+        Limit::latest(9 * HOUR, 9 * HOUR),
+    ] {
+        outbox.execute("delete from job; delete from tailcar_admission").await;
+        outbox.limit(&[limit]).await;
+        outbox.add(&["a1", "a2", "a3"]).await;
+        outbox.drain().await;
+        outbox.elapse(300).await;
+        assert_eq!((problems(&outbox).await, oldest_minutes(&outbox).await), (vec![], 0), "{limit:?}");
+        assert_eq!(gauges::new_events(&outbox.db).await.unwrap(), []);
+
+        outbox.elapse(300).await;
+        assert_eq!(problems(&outbox).await, ["stalled"], "nobody admits, {limit:?}");
+        outbox.send().await;
+        assert_eq!((problems(&outbox).await, oldest_minutes(&outbox).await), (vec![], 0), "{limit:?}");
+        outbox.elapse(20).await;
+        assert_eq!(problems(&outbox).await, ["stalled"], "nobody consumes, {limit:?}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for (job, minutes) in [(job("a1"), 90), (job("a2").run_at(Utc::now() + HOUR), 30)] {
+        outbox.execute("delete from job").await;
+        outbox.admit().await;
+        outbox.enqueue([job]).await;
+        outbox.elapse(90).await;
+        assert!(oldest_minutes(&outbox).await.abs_diff(minutes) <= 1);
+        assert!(get(&outbox, "/pipeline").await.contains("Check the relay"));
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn long_group_hides_no_other_job_from_the_gauges(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
+    outbox.enqueue((0..2_100).map(|number| job(&format!("a{number}")))).await;
+    outbox.send().await;
+    outbox.kill("a0").await;
+    for key in ["b1", "1"] {
+        outbox.add(&[key]).await;
+        outbox.send().await;
+        outbox.elapse(20).await;
+        assert_eq!(oldest_minutes(&outbox).await, 20, "{key}");
+        outbox.succeed(key).await;
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: PgPool) {
+    let outbox =
+        Outbox::new(db, &[Limit::in_order()], &["short1", "short2", "long1", "long2", "long3", "last1"])
+            .await;
+    outbox.enqueue(["1", "2"].map(|key| Sync {}.key(key).group("<b>blocked</b>"))).await;
+    outbox.send().await;
+    outbox.kill("last1").await;
+    assert_eq!(problems(&outbox).await, ["dead_jobs"], "nothing waits behind it");
+
+    outbox.kill("1").await;
+
+    assert_eq!(problems(&outbox).await, ["blocked_group", "dead_jobs"]);
+    let groups = get(&outbox, "/pipeline/groups").await;
+    let places =
+        ["&lt;b&gt;blocked", ">long<", ">short<", "in order"].map(|text| groups.find(text).expect(text));
+    assert!(places.is_sorted(), "{groups}");
+    for page in [groups, page_of(&outbox, "2").await] {
+        assert!(
+            page.contains(job("1").id().as_str()) && page.contains("an earlier job that is dead"),
+            "{page}"
+        );
+    }
+    for page in [get(&outbox, "/pipeline").await, page_of(&outbox, "2").await] {
+        assert!(page.contains("&lt;b&gt;blocked") && !page.contains("<b>blocked"), "{page}");
+    }
+}

@@ -1,0 +1,89 @@
+//! The rate of each group, and that of a whole destination.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use tailcar::Limit;
+use tailcar::relay::admission::hold_back;
+
+use crate::outbox::{HOUR, NONE, Outbox, job};
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn no_span_of_a_period_has_more_admissions_than_the_rate(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::group_rate(3, HOUR)], &["a1", "a2"]).await;
+    assert_eq!(outbox.drain().await, ["a1", "a2"]);
+    outbox.elapse(30).await;
+    outbox.add(&["a3", "a4", "a5", "a6", "b1", "1"]).await;
+    assert_eq!(outbox.drain().await, ["1", "a3", "b1"]);
+    let wait = outbox.admit().await.wait.unwrap();
+    assert!((29..32).contains(&(wait.as_secs() / 60)), "{wait:?}");
+
+    for (minutes, admitted) in [(29, &[][..]), (3, &["a4", "a5"]), (27, &[]), (3, &["a6"])] {
+        outbox.elapse(minutes).await;
+        assert_eq!(outbox.drain().await, admitted);
+    }
+    outbox.elapse(62).await;
+    outbox.assert_tidy().await;
+    assert_eq!(outbox.text("select count(*) from tailcar_admission").await, "0");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn no_more_than_one_period_gathers_while_the_consumer_is_away(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for rule in [Limit::group_rate(2, HOUR), Limit::destination_rate(2, HOUR)] {
+        outbox.execute("delete from job; delete from tailcar_admission").await;
+        outbox.limit(&[rule]).await;
+        outbox.add(&["a1", "a2", "a3", "a4"]).await;
+        assert_eq!(outbox.send().await, ["a1", "a2"]);
+        outbox.elapse(180).await;
+        assert_eq!(outbox.send().await, NONE);
+
+        let _running = outbox.start("a1").await;
+        outbox.elapse(1).await;
+
+        assert_eq!(outbox.send().await, ["a3"]);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn groups_and_jobs_without_one_share_the_rate_of_their_destination_in_turn(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["a1", "a2", "a3", "a4"]).await;
+    let mut done = outbox.drain().await;
+    outbox.add(&["b1", "b2"]).await;
+    outbox.add(&["1"]).await;
+    for _ in 0..6 {
+        outbox.elapse(62).await;
+        done.extend(outbox.drain().await);
+    }
+    assert_eq!(done, ["a1", "a2", "b1", "1", "a3", "b2", "a4"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn retry_counts_against_the_rate(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &["1"]).await;
+    outbox.send().await;
+    let running = outbox.start("1").await;
+    outbox.limit(&[Limit::destination_rate(1, HOUR)]).await;
+    outbox.admit().await;
+    let end = tailcar::consumer::give_back::retry(&outbox.db, &running, Duration::ZERO, "down").await;
+    assert_eq!(end.unwrap(), tailcar::consumer::give_back::ClaimEnd::InOutbox, "it began before the rate");
+    assert_eq!(outbox.send().await, ["1"]);
+
+    outbox.fail("1", Duration::ZERO).await;
+
+    assert_eq!(outbox.send().await, NONE);
+    outbox.elapse(62).await;
+    assert_eq!(outbox.send().await, ["1"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_without_a_group_that_commits_between_admission_and_read_is_held_back(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["1"]).await;
+    assert!(outbox.admit().await.has_rate);
+    outbox.add(&["2"]).await;
+    let read = outbox.due_events().await;
+    let ids: Vec<_> = read.iter().map(|event| event.key.event_id.as_str()).collect();
+
+    assert_eq!(hold_back(&outbox.db, &ids).await.unwrap(), [format!("sync:{}:0", job("2").id())]);
+    assert_eq!(outbox.send().await, ["1"]);
+}
