@@ -3,13 +3,13 @@
 //! It does not wait for queues or consumers: slow work is done by jobs. With the argument `--try` it only shows what the
 //! sources bring, and needs no database.
 
-use intraday::collect::{CollectRequest, Collector, trial};
+use intraday::collect::{CollectRequest, Collector, rates, trial};
 use intraday::input::location;
 use intraday::input::sources::Fetcher;
 use lambda_runtime::LambdaEvent;
 use serde_json::Value;
 use tailcar::artifact::objects::Artifacts;
-use tailcar::lambda::telemetry::failed;
+use tailcar::lambda::telemetry::{Chain, failed};
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::lambda::{aws, metrics};
 use tailcar::serve::{self, Failed};
@@ -42,6 +42,9 @@ async fn main() -> Result<(), Failed> {
         let request = CollectRequest::parse(event.payload).map_err(failed)?;
         let time = TimeLeft::of(&event.context, timeout);
         let trace = event.context.xray_trace_id.as_deref();
+        if let Err(error) = rates::keep(&collector.db, &collector.config).await {
+            tracing::warn!(error = %Chain(&*error), "the rates of the destinations stay as they were");
+        }
         let report = collector.run(&request, time, trace).await.map_err(failed)?;
         metrics::heartbeat("collector");
         Ok(serde_json::to_value(report)?)

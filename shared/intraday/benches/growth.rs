@@ -29,7 +29,7 @@ use tailcar::repair::reconciler::{self, Pace, Position, requeue};
 use tower::ServiceExt;
 
 /// Jobs that are due. The database also has as many scheduled jobs, up to a million,
-/// 200,000 removable ones, 50,000 dead ones and 300,000 windows.
+/// 200,000 parked in groups, as many removable ones, 50,000 dead ones and 300,000 windows.
 const JOBS: &str = "3500000";
 const FINISHED: &str = "10000000";
 /// The timeout of the deployed functions.
@@ -105,6 +105,7 @@ async fn pages(db: &PgPool) {
         "/pipeline/jobs?search=abcd",
         "/pipeline/jobs?contains=nowhere",
         "/pipeline/types",
+        "/pipeline/groups",
         "/pipeline?minutes=15",
         "/v1/pipeline/jobs?state=queued&limit=1000",
         &format!("/pipeline/causes/{cause}"),
@@ -204,6 +205,15 @@ with scheduled as (
 )
 insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, created_at, next_attempt_at)
 select 'news:' || job_id || ':0', job_id, 'news', 'news', 0, repeat('x', 240), enqueued_at, enqueued_at from scheduled;
+with parked as (
+    insert into job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
+    select encode(sha256(('parked' || n)::bytea), 'hex'), 'sync', 'sync', 8, '{}', 'customer ' || greatest(n % 20000, 10000),
+           now(), tailcar_parked()
+      from generate_series(1, least(JOBS, 200000)) as n
+    returning job_id, group_name
+)
+insert into tailcar_turn select job_id, 'sync', group_name, 'sync', row_number() over (), 'waiting', now() from parked;
+insert into tailcar_limit (destination, concurrency, in_order, digest, held_until) values ('sync', 1, true, '', now());
 insert into tailcar_throughput (minute, succeeded, failed)
 select date_trunc('minute', now()) - n * interval '1 minute', counts, counts
   from generate_series(10, 1440) as n, jsonb_build_object('news', n, 'price', n, 'explain', n) as counts;

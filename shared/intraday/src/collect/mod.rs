@@ -17,6 +17,7 @@ mod news;
 pub mod news_revision;
 pub mod plan;
 pub mod price_bar;
+pub mod rates;
 pub mod run;
 mod status;
 pub mod trial;

@@ -24,6 +24,7 @@ const ATTEMPTS_MAX: u32 = 100;
 const AGE_SECONDS_MAX: u32 = 14 * 24 * 3600;
 /// SQS hides a message for at most 12 hours.
 const BACKOFF_SECONDS_MAX: u32 = 12 * 3600;
+const JOBS_PER_MINUTE_MAX: u32 = 1_000_000;
 
 /// The name of a dataset is part of longer names, which S3 and CloudWatch limit.
 const NAME_BYTES_MAX: usize = 100;
@@ -61,10 +62,18 @@ fn root(mut file: Section) -> Config {
         );
     }
     let mut extraction_table = file.table("extraction");
+    let datasets = datasets.into_iter().map(|(name, table)| dataset(name, table)).collect();
+    let mut jobs_per_minute = Vec::new();
+    let job_types = job_types::ALL.map(|job_type| {
+        let mut table = destinations.table(job_type.destination);
+        let jobs = table.number("jobs_per_minute", 1..=JOBS_PER_MINUTE_MAX, 0);
+        jobs_per_minute.extend((jobs > 0).then_some((job_type.destination, jobs)));
+        with_retries(job_type, table)
+    });
     Config {
-        datasets: datasets.into_iter().map(|(name, table)| dataset(name, table)).collect(),
-        job_types: job_types::ALL
-            .map(|job_type| with_retries(job_type, destinations.table(job_type.destination))),
+        datasets,
+        job_types,
+        jobs_per_minute,
         vocabulary: Vocabulary::read(extraction_table.table("languages")),
         extraction: extraction(extraction_table),
         model: model(file.table("model")),

@@ -24,7 +24,7 @@ use std::time::Duration;
 use chrono::Utc;
 use chrono_tz::Tz;
 use rust_decimal::Decimal;
-use tailcar::{Failure, JobType};
+use tailcar::{Failure, JobType, Limit};
 
 pub(crate) use self::check::s3_address;
 pub use self::event_kind::EventKind;
@@ -45,6 +45,8 @@ pub struct Config {
     pub datasets: Vec<Dataset>,
     /// Every [`job_types::ALL`](crate::job_types::ALL), with the retry settings of its destination.
     pub job_types: [JobType; 3],
+    /// The destinations that have a rate, with their jobs in a minute.
+    pub jobs_per_minute: Vec<(&'static str, u32)>,
     pub extraction: Extraction,
     pub vocabulary: Vocabulary,
     /// Without one, rules read the news.
@@ -217,6 +219,12 @@ impl Config {
     /// and the collector that made the job may have a newer one.
     pub fn dataset_of_job(&self, name: &str) -> Result<&Dataset, Failure> {
         self.dataset(name).ok_or_else(|| Failure::later(None, UnknownDataset(name.to_owned())))
+    }
+
+    /// The rate of `destination`, if it has one.
+    pub fn rate(&self, destination: &str) -> Option<Limit> {
+        let (_, jobs) = self.jobs_per_minute.iter().find(|(name, _)| *name == destination)?;
+        Some(Limit::destination_rate(*jobs, Duration::from_mins(1)))
     }
 
     /// `job_type` with the attempts, age and back-off of its destination.

@@ -26,7 +26,7 @@ use crate::config::Config;
 use crate::config::calendar::WINDOW;
 use crate::explain::ExplainHandler;
 use crate::input::sources::Fetcher;
-use crate::job_types::{EXPLAIN, NEWS, PRICE};
+use crate::job_types::{self, EXPLAIN, NEWS, PRICE};
 use crate::model::Model;
 use crate::news::NewsHandler;
 use crate::pages;
@@ -79,7 +79,11 @@ impl Market {
 
 fn pipeline(config: Config, objects: Folder) -> Pipeline {
     let (news, explain) = (config.clone(), config.clone());
-    Pipeline::new()
+    let rates = job_types::ALL
+        .into_iter()
+        .filter_map(|each| Some((each.destination, config.rate(each.destination)?)));
+    rates
+        .fold(Pipeline::new(), |pipeline, (destination, rate)| pipeline.limit(destination, rate))
         .handler_with(config.limits(NEWS), async move |start| {
             Ok(NewsHandler::new(news.clone(), objects, Model::configured(&news, start)))
         })

@@ -32,6 +32,18 @@ fn bundled_file_has_no_error() {
 }
 
 #[test]
+fn destination_has_a_rate_only_if_it_is_given_one_above_zero() {
+    let with = |jobs| {
+        BUNDLED.replace("[destinations.news]", &format!("[destinations.news]\njobs_per_minute = {jobs}"))
+    };
+    let config = Config::load(&with(80)).unwrap();
+
+    assert_eq!(config.rate("news"), Some(tailcar::Limit::destination_rate(80, Duration::from_mins(1))));
+    assert_eq!(config.rate("explain"), None);
+    assert!(errors_of(&with(0))[0].starts_with("destinations.news.jobs_per_minute: "));
+}
+
+#[test]
 fn every_error_is_named_at_once() {
     let text = BUNDLED
         .replace("America/New_York\"", "America/NewYork\"")
