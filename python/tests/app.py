@@ -1,5 +1,6 @@
 """The pipeline of the tests that start processes. A job's name says what it does."""
 
+import ast
 import os
 import signal
 import time
@@ -11,7 +12,9 @@ from subject import DRIVERS, WORK, Work
 driver = DRIVERS[os.environ.get("DRIVER", "psycopg")]
 pipeline = driver.pipeline()
 if schedule := os.environ.get("SCHEDULE"):
-    pipeline.every(schedule, WORK, Work("tick"))
+    pipeline.every(schedule, WORK, Work("tick"), group=os.environ.get("GROUP"))
+if limit := os.environ.get("LIMIT"):
+    pipeline.limit("work", **ast.literal_eval(limit))
 
 events = tailcar.Pipeline(event_queues=["audit"])
 

@@ -107,6 +107,27 @@ each_way = pytest.mark.parametrize(
 
 
 @each_way
+def test_many_jobs_have_the_rows_that_each_has_alone(outbox, transaction):
+    aged = tailcar.JobType("aged", Work, destination="work", max_attempts=3, max_age=timedelta(hours=1))
+    key, group = '"ü" \\ :a %s\n🚃', '{"it\'s"} 100%'
+    rows = """select json_agg(to_jsonb(job) - '{created_at, group_name, ready_at, next_attempt_at}'::text[])
+                from tailcar_outbox.job where job_type = 'aged'"""
+    aged.enqueue(outbox.db, Work(key), key=key, run_at=TOMORROW)
+    alone = outbox.value(rows)
+    outbox.db.execute("delete from tailcar_outbox.job")
+
+    with transaction(outbox.url) as call:
+        job = aged.job(Work(key), key=key, group=group, run_at=TOMORROW)
+        enqueued = call(tailcar.enqueue_all, [job, WORK.job(Work()), job, WORK.job(Work())])
+        assert call(tailcar.enqueue_all, []) == []
+        with pytest.raises(tailcar.Conflict):
+            call(aged.enqueue, Work("other"), key=key, group=group)
+
+    assert ([each.is_new for each in enqueued], outbox.value(rows)) == ([True, True, False, True], alone)
+    assert outbox.job(enqueued[0].id).group_name == group
+
+
+@each_way
 def test_job_and_event_exist_if_and_only_if_the_transaction_commits(outbox, transaction):
     def write(call, name):
         call(WORK.enqueue, Work(name), key=name)

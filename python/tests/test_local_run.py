@@ -79,12 +79,22 @@ def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, s
 
 
 def test_periodic_job_that_rust_enqueues_is_handled_in_python(outbox, start):
-    start(SCHEDULE="* * * * * *")
+    start(SCHEDULE="* * * * * *", GROUP="ticks")
 
     until(lambda: outbox.value("select count(*) from effect") > 0)
 
     assert outbox.value("select bool_and(starts_with(job_key, 'cron:') and payload ->> 'name' = 'tick') from tailcar_outbox.job")
+    assert outbox.value("select distinct group_name from tailcar_outbox.job") == "ticks"
     assert outbox.value("select backoff_cap::text from tailcar_outbox.tailcar_job_type") == "01:00:00"
+
+
+def test_jobs_of_a_group_run_in_the_order_of_their_list_although_one_is_retried(outbox, start):
+    jobs = tailcar.enqueue_all(outbox.db, [WORK.job(Work(name), group="acme") for name in ["a", "flaky", *"bcdefgh"]])
+
+    start(LIMIT="{'in_order': True}")
+
+    until(lambda: outbox.value(SUCCEEDED) == len(jobs))
+    assert outbox.value("select array(select job_id from effect order by id)") == [job.id for job in jobs]
 
 
 def test_job_that_python_enqueues_is_handled_in_rust(outbox, start):
@@ -116,7 +126,9 @@ def test_pipeline_that_only_publishes_needs_no_handler(outbox, start, tmp_path):
         ("missing", {}, "No module named 'missing'"),
         ("app:work", {}, "no tailcar.Pipeline called work"),
         ("app.py", {}, "as an import would"),
-        ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 14: the schedule "0 25 * * *" is wrong'),
+        ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 15: the schedule "0 25 * * *" is wrong'),
+        ("app", {"LIMIT": "{'concurrency': 0}"}, 'app, line 17: this limit of "work" is wrong: it must allow from 1'),
+        ("app", {"LIMIT": "{'concurrency': 2, 'in_order': True}"}, "only one of"),
         ("app", {"DATABASE_URL": ""}, "DATABASE_URL is not set"),
     ],
 )

@@ -9,17 +9,20 @@ def greet(job: tailcar.Job[Welcome]) -> None: ...
 welcome.enqueue(connection, Welcome(user_id=17), key="user:17")
 """
 
-from ._errors import Busy, Conflict, Error, Later, PayloadError, Permanent, SchemaTooOld
+from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, SchemaTooOld
 from ._events import publish, publish_async
-from ._job_type import Enqueued, JobState, JobType
+from ._job_type import JobState, JobType
 from ._pipeline import Job, Pipeline
+from ._request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 
 __all__ = [
     "Busy",
     "Conflict",
     "Enqueued",
     "Error",
+    "GroupBusy",
     "Job",
+    "JobRequest",
     "JobState",
     "JobType",
     "Later",
@@ -27,6 +30,8 @@ __all__ = [
     "Permanent",
     "Pipeline",
     "SchemaTooOld",
+    "enqueue_all",
+    "enqueue_all_async",
     "publish",
     "publish_async",
 ]

@@ -46,7 +46,13 @@ NO_TRANSACTION, NO_SAVEPOINT, CLAIM_LOST = "25P01", "3B001", "TC001"
 CANCEL_SECONDS = 0.1
 
 End = Literal["unclaimed", "done", "retried", "deferred", "released", "dead", "lost"]
-ENDS: Mapping[str, End] = {"transient": "retried", "later": "deferred", "busy": "deferred", "blocked": "released"}
+ENDS: Mapping[str, End] = {
+    "transient": "retried",
+    "later": "deferred",
+    "busy": "deferred",
+    "group_busy": "deferred",
+    "blocked": "released",
+}
 
 
 class Claim(NamedTuple):

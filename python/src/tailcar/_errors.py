@@ -48,6 +48,10 @@ class Busy(_Wait):
     """A service that all jobs of the destination need is throttled or down: they all wait, and use no attempt."""
 
 
+class GroupBusy(_Wait):
+    """Something that only this job's group needs is throttled: no job of the group starts while this one waits."""
+
+
 def causes(error: BaseException | None) -> Iterator[BaseException]:
     """`error`, and those that it was raised from."""
     seen = set()

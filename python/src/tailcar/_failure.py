@@ -6,7 +6,7 @@ from typing import Literal
 
 from ._deadline import OutOfTime
 from ._driver import libpq
-from ._errors import Busy, Conflict, Later, PayloadError, Permanent, causes, sqlstate
+from ._errors import Busy, Conflict, GroupBusy, Later, PayloadError, Permanent, causes, sqlstate
 
 # 08: the connection. 53: the server has too little memory, disk or connections.
 PASSING_CLASSES = ("08", "53")
@@ -30,7 +30,7 @@ TEXT_MAX = 2000
 class Failure:
     """The arguments of `tailcar_fail`."""
 
-    kind: Literal["transient", "permanent", "later", "busy", "blocked"]
+    kind: Literal["transient", "permanent", "later", "busy", "group_busy", "blocked"]
     text: str
     wait: timedelta | None = None
     reason: str | None = None
@@ -47,6 +47,8 @@ class Failure:
                     return cls("later", text, cause.after)
                 case Busy():
                     return cls("busy", text, cause.after)
+                case GroupBusy():
+                    return cls("group_busy", text, cause.after)
                 case PayloadError():
                     return cls("permanent", text, reason="BAD_PAYLOAD")
                 case Conflict():

@@ -2,14 +2,12 @@
 
 import math
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar
 
 from ._call import Call
-from ._errors import Conflict
 from ._payload import Codec
+from ._request import Enqueued, JobRequest, enqueuing
 
 P = TypeVar("P")
 
@@ -21,22 +19,11 @@ FIRST_WAIT_SECONDS = 2
 LONGEST_WAIT_SECONDS = 3600
 # The database's limit on attempts, and on an age in seconds.
 NUMBER_MAX = 999_999_999
+GROUP_MAX = 256
 
-ENQUEUE = """select job_id, outcome from tailcar_outbox.tailcar_try_enqueue_job(
-    :job_type, cast(:payload as jsonb), :key, :destination, cast(:max_attempts as integer), cast(:max_age as interval),
-    cast(:run_at as timestamptz))"""
 CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:job_type, :key)"
 RESCHEDULE = "select lower(outcome) from tailcar_outbox.tailcar_reschedule_job(:job_type, :key, cast(:run_at as timestamptz))"
 STATE = "select tailcar_outbox.tailcar_job_state(:job_type, :key)"
-
-
-@dataclass(frozen=True)
-class Enqueued:
-    """A job that exists, once its transaction commits."""
-
-    id: str
-    is_new: bool
-    """`False` if a job with its key existed already."""
 
 
 class JobType(Generic[P]):
@@ -77,20 +64,57 @@ class JobType(Generic[P]):
         return f"JobType({self.name!r})"
 
     def enqueue(
-        self, db: object, payload: P, *, key: str | None = None, run_at: datetime | None = None, ignore_conflict: bool = False
+        self,
+        db: object,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
     ) -> Enqueued:
         """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
 
         While a job of this type and `key` exists, enqueuing it again does nothing. If its payload differs, that raises
-        `Conflict`, unless `ignore_conflict` is set.
+        `Conflict`, unless `ignore_conflict` is set. The limits of its destination count each `group` apart.
         """
-        return self._enqueue(payload, key, run_at, ignore_conflict).run(db)
+        return enqueuing([self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)]).run(db)[0]
 
     async def enqueue_async(
-        self, db: object, payload: P, *, key: str | None = None, run_at: datetime | None = None, ignore_conflict: bool = False
+        self,
+        db: object,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
     ) -> Enqueued:
         """`enqueue` for an asynchronous connection or session."""
-        return await self._enqueue(payload, key, run_at, ignore_conflict).run_async(db)
+        job = self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)
+        return (await enqueuing([job]).run_async(db))[0]
+
+    def job(
+        self,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
+    ) -> JobRequest:
+        """A job for `enqueue_all`. The arguments are those of `enqueue`."""
+        return JobRequest(
+            self.name,
+            self.destination,
+            self._max_attempts,
+            self._max_age,
+            self._codec.encode(payload),
+            None if key is None else _text(key),
+            None if group is None else group_name(group),
+            None if run_at is None else _aware(run_at),
+            ignore_conflict,
+        )
 
     def cancel(self, db: object, key: str) -> Cancellation:
         """Cancels the job with `key`. If it is running, its handler goes on, but its rows cannot commit."""
@@ -121,24 +145,6 @@ class JobType(Generic[P]):
         """`state` for an asynchronous connection or session."""
         state: JobState | None = await self._about(key, STATE).run_async(db)
         return state
-
-    def _enqueue(self, payload: P, key: str | None, run_at: datetime | None, ignore_conflict: bool) -> Call[Enqueued]:
-        def read(row: Sequence[Any]) -> Enqueued:
-            job_id, outcome = row
-            if outcome == "CONFLICT" and not ignore_conflict:
-                raise Conflict(f"a {self.name} job with the key {key!r} already exists with another payload or destination")
-            return Enqueued(job_id, is_new=outcome == "CREATED")
-
-        parameters: dict[str, object] = {
-            "job_type": self.name,
-            "payload": self._codec.encode(payload),
-            "key": None if key is None else _text(key),
-            "destination": self.destination,
-            "max_attempts": self._max_attempts,
-            "max_age": None if self._max_age is None else timedelta(seconds=self._max_age),
-            "run_at": None if run_at is None else _aware(run_at),
-        }
-        return Call(ENQUEUE, parameters, read)
 
     def _about(self, key: str, sql: str, **more: object) -> Call[Any]:
         return Call(sql, {"job_type": self.name, "key": _text(key), **more}, lambda row: row[0])
@@ -183,3 +189,11 @@ def _text(key: str) -> str:
     if "\0" in key:
         raise ValueError("a key cannot have a NUL")
     return key
+
+
+def group_name(group: str) -> str:
+    if not isinstance(group, str):
+        raise TypeError(f"a group must be text, not {group!r}")
+    if not 1 <= len(group) <= GROUP_MAX or "\0" in group:
+        raise ValueError(f"a group's name must have 1 to {GROUP_MAX} characters, and no NUL")
+    return group

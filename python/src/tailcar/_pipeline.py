@@ -7,11 +7,12 @@ import json
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from ._driver import Driver, Psycopg
-from ._job_type import JobType
+from ._job_type import JobType, group_name
+from ._limits import rules
 
 if TYPE_CHECKING:
     import psycopg
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 P = TypeVar("P")
 Db = TypeVar("Db")
 
-DESCRIPTION_VERSION = 1
+DESCRIPTION_VERSION = 2
 
 
 @dataclass(frozen=True)
@@ -35,7 +36,7 @@ class Job(Generic[P]):
     """From 1."""
     max_attempts: int
     deferrals: int
-    """How often the handler has raised `Later` or `Busy` for it."""
+    """How often the handler has raised `Later`, `Busy` or `GroupBusy` for it."""
     enqueued_at: datetime
     """When it was enqueued or redriven; for a scheduled or periodic job, when it was due."""
 
@@ -73,6 +74,7 @@ class Pipeline(Generic[Db]):
         self._event_queues = list(event_queues)
         self._handlers: dict[str, Handler] = {}
         self._schedules: list[dict[str, object]] = []
+        self._limits: list[dict[str, object]] = []
 
     def transaction(self, job_type: JobType[P]) -> Callable[[Transactional[P, Db]], Transactional[P, Db]]:
         """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all."""
@@ -96,18 +98,34 @@ class Pipeline(Generic[Db]):
         _require_job_type(job_type)
         return add
 
-    def every(self, schedule: str, job_type: JobType[P], payload: P) -> None:
+    def every(self, schedule: str, job_type: JobType[P], payload: P, *, group: str | None = None) -> None:
         """Enqueues a job at each tick of a cron expression, such as `0 3 * * *` or `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`."""
-        caller = sys._getframe(1)
         self._schedules.append(
             {
                 "schedule": schedule,
                 "job_type": job_type.name,
                 "payload": json.loads(job_type._codec.encode(payload)),
-                # No path, or the stack's code would differ with the folder that it was built in.
-                "place": f"{caller.f_globals['__name__']}, line {caller.f_lineno}",
+                "group": None if group is None else group_name(group),
+                "place": _place_of_caller(),
             }
         )
+
+    def limit(
+        self,
+        destination: str,
+        *,
+        concurrency: int | None = None,
+        in_order: bool = False,
+        latest: tuple[timedelta, timedelta] | None = None,
+        group_rate: tuple[int, timedelta] | None = None,
+        destination_rate: tuple[int, timedelta] | None = None,
+    ) -> None:
+        """Limits the jobs of a destination. All but `destination_rate` count each group apart.
+
+        Choose one of: `concurrency` jobs at a time; `in_order`; only the `latest=(quiet, at_most)`. A rate is `(jobs, period)`.
+        """
+        for rule in rules(concurrency, in_order, latest, group_rate, destination_rate):
+            self._limits.append({"destination": str(destination), "rule": rule, "place": _place_of_caller()})
 
     def _add(self, handler: Handler) -> None:
         name, parameters = handler.job_type.name, ("job", "db") if handler.has_transaction else ("job",)
@@ -127,7 +145,14 @@ class Pipeline(Generic[Db]):
             "job_types": [handler.job_type._describe() for handler in self._handlers.values()],
             "schedules": self._schedules,
             "event_queues": self._event_queues,
+            "limits": self._limits,
         }
+
+
+def _place_of_caller() -> str:
+    """No path, or the stack's code would differ with the folder that it was built in."""
+    caller = sys._getframe(2)
+    return f"{caller.f_globals['__name__']}, line {caller.f_lineno}"
 
 
 def _require_job_type(given: object) -> None:

@@ -25,6 +25,7 @@ from ._errors import Error
 from ._job_type import JobState, JobType
 from ._login import of_url
 from ._pipeline import Pipeline
+from ._request import enqueuing
 
 __all__ = ["Jobs", "JobsFactory", "Outcome", "install"]
 
@@ -37,10 +38,11 @@ IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner whe
 QUEUED = """select job_id, body, job.destination
               from tailcar_outbox.job
               join tailcar_outbox.outbox_event using (job_id, redrive_generation)
-             where job.status = 'PENDING' and job.next_attempt_at <= now()
+             where job.status = 'PENDING' and coalesce(ready_at, job.next_attempt_at) <= now()
                and job_type = any(%s::text[]) and job_id <> all(%s::text[])
              order by sequence
              limit 1"""
+UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
 CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event; delete from tailcar_outbox.lane"
 HAS_PROTOCOL = "select exists (select from pg_proc where proname = 'tailcar_claim')"
 
@@ -81,10 +83,11 @@ class Jobs:
         return self._deliver(job_type, job_id)
 
     def run_queued(self) -> list[Outcome]:
-        """Delivers each job that is due and has never run, oldest first, and then those that they enqueue."""
+        """Delivers each job that is due and has never run, oldest first, and then those that they enqueue. No limit applies."""
         outcomes: dict[str, Outcome] = {}
         while row := self._consumer.database.call(QUEUED, [list(self._pipeline._handlers), list(outcomes)], patience=0):
             job_id, message, destination = row
+            self._consumer.database.call(UNPARK, [job_id], patience=0)
             outcomes[job_id] = self._deliver_message(destination, job_id, message)
         return list(outcomes.values())
 
@@ -95,8 +98,8 @@ class Jobs:
     def _enqueue(self, job_type: JobType[P], payload: P) -> str:
         if job_type.name not in self._pipeline._handlers:
             raise Error(f"the pipeline has no handler for {job_type.name} jobs")
-        call = job_type._enqueue(payload, None, None, False)
-        return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0)).id
+        call = enqueuing([job_type.job(payload)])
+        return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))[0].id
 
     def _deliver(self, job_type: JobType[P], job_id: str, deadline: Deadline | None = None) -> Outcome:
         ids = {"event_id": f"{job_type.name}:{job_id}:0", "event_type": job_type.name, "job_id": job_id}

@@ -1,0 +1,40 @@
+"""The arguments of `Pipeline.limit` as the command reads them. That checks their values, and whether they fit together."""
+
+from datetime import timedelta
+
+MICROSECOND = timedelta(microseconds=1)
+# What the command can read. It refuses far smaller values, with their place.
+JOBS_MAX, MICROSECONDS_MAX = 2**32 - 1, 2**64 - 1
+
+
+def rules(concurrency: object, in_order: bool, latest: object, group_rate: object, destination_rate: object) -> list[object]:
+    found: list[object] = ["in_order"] if in_order else []
+    if concurrency is not None:
+        found.append({"concurrency": _jobs("concurrency", concurrency)})
+    if latest is not None:
+        found.append({"latest": [_time("latest", time) for time in _pair("latest", "quiet, at_most", latest)]})
+    for name, rate in (("group_rate", group_rate), ("destination_rate", destination_rate)):
+        if rate is not None:
+            jobs, period = _pair(name, "jobs, period", rate)
+            found.append({name: [_jobs(name, jobs), _time(name, period)]})
+    if not found:
+        raise TypeError("limit needs concurrency, in_order, latest, group_rate or destination_rate")
+    return found
+
+
+def _pair(name: str, parts: str, given: object) -> tuple[object, object]:
+    if not isinstance(given, tuple | list) or len(given) != 2:
+        raise TypeError(f"{name} must be ({parts}), not {given!r}")
+    return given[0], given[1]
+
+
+def _jobs(name: str, given: object) -> int:
+    if not isinstance(given, int) or isinstance(given, bool):
+        raise TypeError(f"{name} needs a whole number of jobs, not {given!r}")
+    return min(max(given, 0), JOBS_MAX)
+
+
+def _time(name: str, given: object) -> int:
+    if not isinstance(given, timedelta) or given < timedelta(0):
+        raise TypeError(f"{name} needs a timedelta that is not negative, not {given!r}")
+    return min(given // MICROSECOND, MICROSECONDS_MAX)

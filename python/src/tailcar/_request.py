@@ -1,0 +1,94 @@
+"""Jobs that are ready to be enqueued, and the statements that write one or many."""
+
+import json
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from uuid import uuid4
+
+from ._call import Call
+from ._errors import Conflict
+
+ONE = """select array[job_id], array[outcome] from tailcar_outbox.tailcar_try_enqueue_job(
+    :job_type, cast(:payload as jsonb), :key, :destination, cast(:max_attempts as integer), cast(:max_age as interval),
+    cast(:run_at as timestamptz))"""
+MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce(array_agg(outcome order by ordinality), '{}')
+    from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups(cast(:jobs as json))) with ordinality"""
+
+
+@dataclass(frozen=True)
+class Enqueued:
+    """A job that exists, once its transaction commits."""
+
+    id: str
+    is_new: bool
+    """`False` if a job with its key existed already."""
+
+
+@dataclass(frozen=True)
+class JobRequest:
+    """What `JobType.job` returns. It does nothing until it is given to `enqueue_all`."""
+
+    _job_type: str
+    _destination: str
+    _max_attempts: int
+    _max_age: int | None
+    _payload: str
+    _key: str | None
+    _group: str | None
+    _run_at: datetime | None
+    _ignores_conflict: bool
+
+    def _parameters(self) -> dict[str, object]:
+        return {
+            "job_type": self._job_type,
+            "payload": self._payload,
+            "key": self._key,
+            "destination": self._destination,
+            "max_attempts": self._max_attempts,
+            "max_age": None if self._max_age is None else timedelta(seconds=self._max_age),
+            "run_at": self._run_at,
+        }
+
+    def _json(self) -> str:
+        fields = {
+            "job_type": self._job_type,
+            "destination": self._destination,
+            "identity": {"random": str(uuid4())} if self._key is None else {"key": self._key},
+            "max_attempts": self._max_attempts,
+            "max_age_seconds": self._max_age,
+            "group": self._group,
+            # PostgreSQL reads no offset beyond 16 hours.
+            "run_at": self._run_at and self._run_at.astimezone(timezone.utc).isoformat(),
+        }
+        # The payload is JSON already.
+        return f'{{"payload": {self._payload}, {json.dumps(fields, ensure_ascii=False)[1:]}'
+
+    def _enqueued(self, job_id: str, outcome: str) -> Enqueued:
+        if outcome == "CONFLICT" and not self._ignores_conflict:
+            raise Conflict(f"a {self._job_type} job with the key {self._key!r} already exists with another payload or destination")
+        return Enqueued(job_id, is_new=outcome == "CREATED")
+
+
+def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
+    """Writes jobs of any types in one round trip. Within a group their order is that of `jobs`.
+
+    After a `Conflict` the other jobs are written; roll back if you do not want them.
+    """
+    return enqueuing(list(jobs)).run(db)
+
+
+async def enqueue_all_async(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
+    """`enqueue_all` for an asynchronous connection or session."""
+    return await enqueuing(list(jobs)).run_async(db)
+
+
+def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
+    def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
+        return [job._enqueued(job_id, outcome) for job, job_id, outcome in zip(jobs, *row, strict=True)]
+
+    if not all(isinstance(job, JobRequest) for job in jobs):
+        raise TypeError("enqueue_all takes jobs that JobType.job has made")
+    if len(jobs) == 1 and jobs[0]._group is None:
+        return Call(ONE, jobs[0]._parameters(), read)
+    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read)

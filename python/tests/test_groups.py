@@ -1,0 +1,62 @@
+"""Limits, and jobs in groups. The rules themselves are the database's, and are tested in Rust."""
+
+from datetime import timedelta
+
+import pytest
+import tailcar
+from subject import WORK, Work
+
+HOUR = timedelta(hours=1)
+ADMIT = "select admitted from tailcar_outbox.tailcar_admit('work')"
+
+
+def test_busy_group_keeps_its_other_jobs_from_starting_and_no_others(outbox):
+    pipeline, started = tailcar.Pipeline(), []
+
+    @pipeline.external(WORK)
+    def handle(job):
+        started.append(job.payload.name)
+        if job.payload.name == "a1":
+            raise RuntimeError("syncing") from tailcar.GroupBusy("429", after=HOUR)
+
+    ids = [WORK.enqueue(outbox.db, Work(name), group=name[0]).id for name in ("a1", "a2", "b1")]
+    assert outbox.value(ADMIT) == 3
+
+    assert outbox.deliver(pipeline, *ids) == []
+
+    assert (started, outbox.value(ADMIT), outbox.job(ids[0]).attempt_count) == (["a1", "b1"], 0, 0)
+    assert 3500 < outbox.value("select extract(epoch from max(ready_at) - now()) from tailcar_outbox.job") <= 3600
+
+
+def test_fixture_runs_queued_jobs_of_groups(tailcar_jobs, outbox):
+    pipeline = tailcar.Pipeline()
+    pipeline.external(WORK)(lambda _: None)
+    pipeline.limit("work", latest=(HOUR, HOUR))
+    tailcar.enqueue_all(outbox.db, [WORK.job(Work(), group="acme")] * 2)
+
+    assert [outcome.state for outcome in tailcar_jobs(pipeline, outbox.url).run_queued()] == ["succeeded"] * 2
+
+
+@pytest.mark.parametrize("group", ["", "x" * 257, "a\0b", 17])
+def test_group_without_a_valid_name_is_refused(group):
+    with pytest.raises((ValueError, TypeError), match="group"):
+        WORK.job(Work(), group=group)
+
+
+def test_each_rule_is_described_in_microseconds():
+    pipeline = tailcar.Pipeline()
+    pipeline.limit("work", latest=(timedelta(0), HOUR), group_rate=(1, HOUR), destination_rate=(2, timedelta(milliseconds=5)))
+
+    assert [limit["rule"] for limit in pipeline._describe()["limits"]] == [
+        {"latest": [0, 3_600_000_000]},
+        {"group_rate": [1, 3_600_000_000]},
+        {"destination_rate": [2, 5_000]},
+    ]
+
+
+@pytest.mark.parametrize(
+    "rule", [{}, {"concurrency": 1.5}, {"concurrency": True}, {"latest": HOUR}, {"group_rate": (10, 1)}, {"latest": (-HOUR, HOUR)}]
+)
+def test_limit_of_the_wrong_shape_is_refused_where_it_is_written(rule):
+    with pytest.raises(TypeError, match=next(iter(rule), "needs")):
+        tailcar.Pipeline().limit("work", **rule)
