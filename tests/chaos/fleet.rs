@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use system_tests::Result;
 use system_tests::sandbox::Sandbox;
 use system_tests::servers::Servers;
+use system_tests::subject::in_some_group;
 use system_tests::workers::{Call, Credit, Workers};
 use tokio::time::{sleep, timeout};
 
@@ -61,6 +62,7 @@ pub async fn run(servers: &Servers, journal: &Journal, seed: u64, jobs: i64) -> 
         ("calls_repeated_by_sigterm", repeated_by_deploys),
         ("calls_not_made", calls - (shares.iter().sum::<i64>() - repeated)),
         ("not_applied_once", fleet.workers.wrongly_credited().await?),
+        ("beyond_their_limit", world.count("select count(*) from subject_excess").await?),
         ("idle_workers", shares.iter().filter(|share| **share < calls / SHARE_MIN).count().try_into()?),
     ];
     let Fleet { processes, happened, mut violations, .. } = fleet;
@@ -89,8 +91,9 @@ impl<'a> Fleet<'a> {
     /// Runs `jobs` to their end, with the faults spread evenly over them.
     async fn work(&mut self, jobs: i64, faults: &[Fault]) -> Result<()> {
         let random = &mut self.random;
-        let mixed = (0..jobs).map(|_| {
-            if random.bool() { Credit {}.into() } else { Call { milliseconds: random.u64(..200) }.into() }
+        let mixed = (0..jobs).map(|number| {
+            let call = Call { milliseconds: random.u64(..200) };
+            if random.bool() { in_some_group(Credit {}, number) } else { in_some_group(call, number) }
         });
         self.workers.add(mixed).await?;
         let step = jobs / (i64::try_from(faults.len())? + 1);

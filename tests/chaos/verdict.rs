@@ -162,6 +162,7 @@ async fn figures(site: &Site) -> Result<Map<String, Value>> {
         "jobs": count("select count(*) from job").await?,
         "succeeded": count("select count(*) from job where status = 'SUCCEEDED'").await?,
         "dead": count("select count(*) from job where status = 'DEAD'").await?,
+        "in_groups": count("select count(group_name) from job").await?,
         "events": count("select count(*) from outbox_event").await?,
         "rounds": count("select coalesce(sum(send_round), 0)::bigint from outbox_event").await?,
         "redrives": count("select coalesce(sum(redrive_generation), 0)::bigint from job").await?,

@@ -15,7 +15,7 @@ use crate::world::{FUNCTION_TIMEOUT, Stack, World, timeout_of};
 
 pub const STEP: Duration = Duration::from_mins(15);
 /// Enough for every attempt of every job, and some more.
-const STEPS_MAX: u32 = 30;
+const STEPS_MAX: u32 = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consumers {

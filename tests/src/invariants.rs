@@ -10,7 +10,7 @@ use crate::world::World;
 type Invariant = (&'static str, &'static str);
 
 /// The protocol's invariants.
-const PROTOCOL: [Invariant; 6] = [
+const PROTOCOL: [Invariant; 7] = [
     ("every committed job is terminal", "select count(*) from job where status not in ('SUCCEEDED', 'DEAD')"),
     (
         "no event without a job, except those for others",
@@ -21,6 +21,10 @@ const PROTOCOL: [Invariant; 6] = [
         "no job without an event of its generation, unless it was cancelled before that was sent",
         "select count(*) from job where not exists (select from outbox_event e where e.job_id = job.job_id \
          and e.redrive_generation = job.redrive_generation) and dead_reason is distinct from 'CANCELLED'",
+    ),
+    (
+        "no job that has ended holds a turn",
+        "select count(*) from tailcar_turn where state not in ('dead', 'left')",
     ),
     ("no event waits", "select count(*) from outbox_event where status = 'NEW'"),
     (
@@ -38,7 +42,8 @@ const PROTOCOL: [Invariant; 6] = [
 ];
 
 /// Further invariants for test jobs.
-const SUBJECT: [Invariant; 4] = [
+const SUBJECT: [Invariant; 5] = [
+    ("no group ran more jobs than its limit", "select count(*) from subject_excess"),
     (
         "every job that succeeded had its effect exactly once, or none but a call outside",
         "select count(*) from job where status = 'SUCCEEDED' \

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::{Identity, JobId, JobType, NewJob, enqueue};
+use tailcar::{Identity, JobId, JobRequest, JobType, Limit, NewJob, enqueue};
 
 use crate::Result;
 
@@ -17,6 +17,9 @@ pub const ATTEMPTS_MAX: i32 = 3;
 pub const JOB_TYPE: JobType = JobType::new("subject").destination(DESTINATION).max_attempts(ATTEMPTS_MAX);
 /// A second type in the same queue, so that the consumer has to choose a handler.
 pub const FOLLOW_UP: JobType = JobType { name: "follow-up", ..JOB_TYPE };
+
+/// The migration of the test program notes each claim beyond it.
+pub const LIMIT: Limit = Limit::concurrency(2);
 
 pub const OUTAGE: Duration = Duration::from_hours(6);
 pub const MAIL: JobType = JobType::new("mail").destination(DESTINATION).retry_for(OUTAGE);
@@ -39,6 +42,11 @@ fn identity(name: &str, number: i64) -> Identity {
 pub fn job(name: &str, number: i64, behave: &str) -> NewJob {
     let payload = json!({ "name": name, "number": number, "behave": behave });
     NewJob::new(&JOB_TYPE, identity(name, number), payload)
+}
+
+/// Puts every third of many jobs into one of five groups.
+pub fn in_some_group(job: impl Into<JobRequest>, number: i64) -> JobRequest {
+    if number % 3 == 1 { job.into().group(format!("group {}", number % 5)) } else { job.into() }
 }
 
 /// The job that one with the behaviour `follow-up` enqueues.

@@ -6,7 +6,7 @@
 use fastrand::Rng;
 
 /// How the jobs behave. Successful ones are listed more often.
-const BEHAVIOURS: [&str; 14] = [
+const BEHAVIOURS: [&str; 15] = [
     "quick",
     "apply-fails",
     "succeed",
@@ -17,6 +17,7 @@ const BEHAVIOURS: [&str; 14] = [
     "follow-up",
     "follow-up",
     "fail-once",
+    "group-busy-once",
     "fail",
     "refuse",
     "kill",

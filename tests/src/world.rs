@@ -180,11 +180,12 @@ impl World {
         .await?;
         sqlx::query(
             "with passed as (select make_interval(secs => $1) as time), \
-             jobs as (update job set next_attempt_at = next_attempt_at - time, lease_until = lease_until - time, \
+             jobs as (update job set next_attempt_at = coalesce(ready_at, next_attempt_at) - time, \
+                             lease_until = lease_until - time, \
                              last_requeued_at = last_requeued_at - time \
                         from passed where finished_at is null), \
              events as (update outbox_event set next_attempt_at = next_attempt_at - time, published_at = published_at - time \
-                          from passed where status <> 'DEAD') \
+                          from passed where status <> 'DEAD' and next_attempt_at <> tailcar_parked()) \
              update lane set lease_until = lease_until - time, retry_at = retry_at - time, \
                              paused_until = paused_until - time from passed",
         )

@@ -53,6 +53,7 @@ impl Handler for Subject {
             "stale" => Err(Failure::Stale),
             "later-once" if job.deferrals() == 0 => Err(Failure::later(None, "too early")),
             "busy-once" if job.deferrals() == 0 => Err(Failure::busy(None, "429")),
+            "group-busy-once" if job.deferrals() == 0 => Err(Failure::group_busy(None, "429")),
             "panic" => panic!("on purpose"),
             "kill" => die(),
             "slow" => {

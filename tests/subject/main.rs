@@ -11,7 +11,7 @@ mod worker;
 use handler::{External, Subject};
 use mail::Mail;
 use sqlx::migrate::Migrator;
-use system_tests::subject::{FINISH_MODE, FOLLOW_UP, JOB_TYPE, MAIL, MAIL_PROVIDER};
+use system_tests::subject::{DESTINATION, FINISH_MODE, FOLLOW_UP, JOB_TYPE, LIMIT, MAIL, MAIL_PROVIDER};
 use tailcar::serve::{self, ConsumerSettings};
 use tailcar::{Failed, FinishMode, JobType, Pipeline};
 
@@ -38,6 +38,7 @@ fn pipeline() -> Pipeline {
     };
     let mut pipeline = Pipeline::new()
         .migrations(&MIGRATIONS)
+        .limit(DESTINATION, LIMIT)
         .handler_with(FOLLOW_UP, async move |start| Ok(subject(FOLLOW_UP, start)));
     if let Ok(provider) = std::env::var(MAIL_PROVIDER) {
         pipeline = pipeline.handler_with(MAIL, async move |_| Mail::new(&provider));

@@ -2,17 +2,17 @@
 
 use chrono::{TimeDelta, Utc};
 use sqlx::{PgConnection, PgPool};
-use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, JOB_TYPE, job, job_id};
+use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, JOB_TYPE, in_some_group, job, job_id};
 use tailcar::fault::FaultPoint;
 use tailcar::job::Message;
 use tailcar::periodic::PeriodicJobs;
-use tailcar::{Failed, JobType, NewEvent, NewJob, Payload, enqueue as enqueue_jobs, enqueue_one};
+use tailcar::{Failed, JobType, NewEvent, Payload, enqueue_all, enqueue_one};
 
 /// Commits `count` jobs with their events, as the product does.
 pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Result<(), Failed> {
-    let jobs: Vec<NewJob> = (0..count).map(|number| job(name, number, behave)).collect();
+    let jobs = (0..count).map(|number| in_some_group(job(name, number, behave), number));
     let mut tx = db.begin().await?;
-    enqueue_jobs(&mut tx, &jobs).await?;
+    enqueue_all(&mut tx, jobs).await?;
     tx.commit().fault_point("subject::commit").await?;
     Ok(())
 }

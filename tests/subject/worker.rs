@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use sqlx::{PgConnection, PgPool};
-use system_tests::subject::DESTINATION;
+use system_tests::subject::{DESTINATION, LIMIT};
 use system_tests::workers::{BESIDE_STACK, Call, Credit, LEASE};
 use tailcar::{Failed, Job, Pipeline, Worker};
 use tokio::time::sleep;
@@ -23,7 +23,13 @@ pub async fn run(calls: &str) -> Result<(), Failed> {
         sleep(Duration::from_millis(job.payload.milliseconds)).await;
         Ok(())
     };
-    let jobs = || Pipeline::new().external(call).transaction(credit).leave_to_workers(DESTINATION);
+    let jobs = || {
+        Pipeline::new()
+            .external(call)
+            .transaction(credit)
+            .limit(DESTINATION, LIMIT)
+            .leave_to_workers(DESTINATION)
+    };
 
     let pool = PgPool::connect_lazy(&std::env::var("DATABASE_URL")?)?;
     let mut worker = Worker::new(pool, jobs).lease(Duration::from_secs(std::env::var(LEASE)?.parse()?));

@@ -112,7 +112,9 @@ class Stack(Deployment):
     def elapse(self, interval: str) -> None:
         for table, columns in TIMES.items():
             earlier = ", ".join(f"{column} = {column} - interval '{interval}'" for column in columns)
-            self.rows(f"set session_replication_role = replica; update {table} set {earlier}")  # fires no trigger
+            # It fires no trigger. A parked job or event stays where it is.
+            unparked = "where next_attempt_at < '9999-01-01'" if "next_attempt_at" in columns else ""
+            self.rows(f"set session_replication_role = replica; update {table} set {earlier} {unparked}")
 
     def _create_queue(self, name: str) -> str:
         attributes = {"FifoQueue": "true"} if name.endswith(".fifo") else {}

@@ -15,12 +15,14 @@ pub enum Case {
     RelayPostponing,
     RelayWithBadEvents,
     RelayForOthers,
+    RelayAdmitting,
     Consumer,
     ConsumerSharing,
     ConsumerFallingBack,
     ConsumerExternal,
     ConsumerOfSuspects,
     ConsumerOutOfTime,
+    ConsumerOfGroups,
     Starter,
     Collector,
     CollectorCorrecting,
@@ -45,7 +47,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 40] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -57,12 +59,14 @@ impl Case {
         Self::RelayPostponing,
         Self::RelayWithBadEvents,
         Self::RelayForOthers,
+        Self::RelayAdmitting,
         Self::Consumer,
         Self::ConsumerSharing,
         Self::ConsumerFallingBack,
         Self::ConsumerExternal,
         Self::ConsumerOfSuspects,
         Self::ConsumerOutOfTime,
+        Self::ConsumerOfGroups,
         Self::Starter,
         Self::Collector,
         Self::CollectorCorrecting,
@@ -99,12 +103,14 @@ impl Case {
             Self::RelayPostponing => "points: relay, entries failing",
             Self::RelayWithBadEvents => "points: relay, events refused for ever",
             Self::RelayForOthers => "points: relay, events for others",
+            Self::RelayAdmitting => "points: relay, groups and a rate",
             Self::Consumer => "points: consumer",
             Self::ConsumerSharing => "points: consumer, shared transaction",
             Self::ConsumerFallingBack => "points: consumer, shared transaction failing",
             Self::ConsumerExternal => "points: consumer, no rows written",
             Self::ConsumerOfSuspects => "points: consumer, jobs tried before",
             Self::ConsumerOutOfTime => "points: consumer, no time to start",
+            Self::ConsumerOfGroups => "points: consumer, a busy group",
             Self::Starter => "points: workflow starter",
             Self::Collector => "points: collector",
             Self::CollectorCorrecting => "points: collector, correcting",
@@ -144,6 +150,7 @@ impl Case {
             | Self::ConsumerExternal
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
+            | Self::ConsumerOfGroups
             | Self::News
             | Self::NewsRevised => "news-consumer",
             Self::Starter => "starter",
@@ -154,7 +161,8 @@ impl Case {
             | Self::RelayInTrouble
             | Self::RelayPostponing
             | Self::RelayWithBadEvents
-            | Self::RelayForOthers => "relay",
+            | Self::RelayForOthers
+            | Self::RelayAdmitting => "relay",
             Self::Collector | Self::CollectorCorrecting | Self::CollectorBackfilling => "collector",
             Self::Price | Self::PriceReplacing | Self::PriceWithdrawing => "price-consumer",
             Self::Explain => "explain-consumer",
@@ -174,6 +182,7 @@ impl Case {
             | Self::ConsumerExternal
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
+            | Self::ConsumerOfGroups
             | Self::Starter
             | Self::News
             | Self::NewsRevised

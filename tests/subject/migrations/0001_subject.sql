@@ -12,3 +12,20 @@ begin
                    tailcar_outbox.tailcar_role('consumer'));
 end
 $$;
+
+-- Claims that made more than two jobs of a group run at once.
+create table subject_excess (job_id text not null);
+create function subject_count_group() returns trigger
+    language plpgsql security definer set search_path from current
+as $$
+begin
+    insert into subject_excess
+    select new.job_id
+      from tailcar_outbox.job
+     where finished_at is null and (destination, group_name, status) = (new.destination, new.group_name, 'CLAIMED')
+    having count(*) > 2;
+    return null;
+end
+$$;
+create trigger subject_claimed after update of claimed_by on tailcar_outbox.job
+    for each row when (new.group_name <> '' and new.status = 'CLAIMED') execute function subject_count_group();

@@ -42,6 +42,7 @@ class Upgrade(ReleaseTest):
             # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
             self.hand_over(range(44, 48), self.old, TODAY, template=self.old)
             self.release_obeys_schedules_cancels_and_pauses()
+            self.release_starts_no_parked_job_until_groups_are_forgotten()
 
     def release_obeys_schedules_cancels_and_pauses(self):
         stack = self.stack
@@ -66,6 +67,28 @@ class Upgrade(ReleaseTest):
             self.assertEqual([state for (state,) in states], expected)
             self.assertNotIn("CANCELLED", stack.request("api", "/pipeline"))
             self.assertEqual(stack.request("api", "/v1/pipeline/actions")[0]["action"], "PAUSE")
+
+    def release_starts_no_parked_job_until_groups_are_forgotten(self):
+        stack, states = self.stack, "select tailcar_job_state(job_id) from job where job_key like 'turn %' order by job_key"
+        stack.install(TODAY, template=TODAY)
+        stack.rows("""
+            delete from tailcar_limit;
+            insert into tailcar_limit (destination, concurrency, in_order, digest, held_until) values ('news', 1, true, '', now());
+            select tailcar_enqueue_in_group('acme', 'tailcar-smoke', '{}', 'turn ' || n, 'news') from generate_series(1, 3) n""")
+        stack.do("relay")
+        stack.install(self.old, template=self.old)
+
+        [[second]] = stack.rows("select job_id from job where job_key = 'turn 2'")
+        stack.deliver("news", [body for (body,) in stack.rows(f"select body from outbox_event where job_id = '{second}'")])
+        stack.elapse("1 hour")
+        for function in ("monitor", "reconciler", "janitor"):
+            stack.do(function, released_event(function))
+        stack.work()
+        self.assertEqual(stack.rows(states), [["succeeded"], ["queued"], ["queued"]])
+
+        self.assertEqual(stack.count("select tailcar_outbox.tailcar_forget_groups()"), 2)
+        stack.work()
+        self.assertEqual(stack.rows(states), [["succeeded"]] * 3)
 
     def test_json_prices_of_17_digits_are_collected_again_without_a_new_generation(self):
         """A parser that rounds their last digit otherwise would change the windows' digests."""

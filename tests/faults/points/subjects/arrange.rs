@@ -3,7 +3,7 @@
 use chrono::{TimeDelta, Utc};
 use system_tests::functions::{Functions, STEP};
 use system_tests::{Result, subject};
-use tailcar::{JobRequest, NewEvent, publish};
+use tailcar::{JobRequest, NewEvent, enqueue_all, publish};
 
 use super::super::case::Case;
 use super::Subjects;
@@ -37,6 +37,15 @@ impl Subjects<'_> {
                 self.run("update outbox_event set body = '' where status = 'NEW' and sequence % 2 = 0").await
             }
             Case::RelayForOthers => self.publish_with_a_bad_one().await,
+            Case::RelayAdmitting => {
+                self.commit(&["succeed"]).await?;
+                self.commit_in_group("succeed").await?;
+                self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
+            }
+            Case::ConsumerOfGroups => {
+                self.commit_in_group("group-busy-once").await?;
+                functions.relay().await.map(drop)
+            }
             Case::Consumer => {
                 let behaviours = [
                     "set-path",
@@ -112,6 +121,14 @@ impl Subjects<'_> {
         let jobs: Vec<_> =
             (0..).zip(behaviours).map(|(number, behave)| subject::job(&name, number, behave)).collect();
         subject::commit(&self.world.db, &jobs).await
+    }
+
+    /// One more than the limit allows.
+    async fn commit_in_group(&self, behave: &str) -> Result<()> {
+        let jobs =
+            (10..13).map(|number| JobRequest::from(subject::job(&self.name(), number, behave)).group("acme"));
+        enqueue_all(&mut *self.world.db.acquire().await?, jobs).await?;
+        Ok(())
     }
 
     async fn publish_with_a_bad_one(&self) -> Result<()> {
