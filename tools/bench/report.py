@@ -39,6 +39,9 @@ def write(values):
         if (ours := best(values, work, "Tailcar")) and (theirs := best(values, work, peer)):
             ratios = (_ratio(values, ours, theirs, by) for by in (unit, "database CPU"))
             goals.append([title, f"{ours} : {theirs}", least, *ratios])
+    if (grouped := "path-groups/Tailcar") in names and (plain := "path-10/Tailcar") in names:
+        ratios = (_ratio(values, grouped, plain, by) for by in ("rate", "database CPU"))
+        goals.append(["jobs in 1,000 groups, of jobs without", f"{grouped} : {plain}", 0.5, *ratios])
     _table(["goal", "compares", "at least", "median (lowest to highest)", "by database CPU"], goals)
 
 

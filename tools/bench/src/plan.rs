@@ -72,7 +72,8 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
         vec![
             path("path-own", all, jobs / 8, BATCH, Some(Own)),
             path("path-shared", PLAIN, jobs / 4, BATCH, Some(Shared)),
-            path("path-10", PLAIN, jobs / 4, BATCH, None),
+            path("path-10", PLAIN, jobs / 2, BATCH, None),
+            under("path-groups", PLAIN, jobs / 2, async |entrant| relay::path_in_groups(entrant, BATCH).await),
             path("path-100", PLAIN, jobs / 2, 100, None),
         ],
     ];

@@ -1,17 +1,20 @@
 //! The work that only Tailcar has: its relay, and the whole path from a commit to the end of the job.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join3;
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::{JobType, NewJob, Payload};
+use tailcar::database::limits::{Declaration, keep};
+use tailcar::job::limit::Limits;
+use tailcar::{JobType, Limit, NewJob, Payload, enqueue_all};
 
 use crate::entrant::{Entrant, Queue, Transaction};
 use crate::job::{COUNT_EFFECTS, Small, done};
 use crate::memory;
-use crate::queues::tailcar::{LONG, Tailcar};
+use crate::queues::tailcar::{LONG, Tailcar, keyed};
 use crate::work::{CALL, send_in_bulk};
 
 pub type Lanes = [&'static str; 3];
@@ -19,6 +22,7 @@ pub const LANES: Lanes = ["explain", "news", "price"];
 pub const ORDERED: Lanes = ["explain.fifo", "news.fifo", "price.fifo"];
 /// Jobs whose latency is measured.
 const SINGLE_JOBS: usize = 100;
+const GROUPS: usize = 1_000;
 
 /// The relay sends the events of three lanes to a queue that takes `call` to respond.
 pub async fn drain(entrant: &Entrant<Tailcar>, lanes: Lanes, call: Duration) {
@@ -43,8 +47,50 @@ pub async fn drain(entrant: &Entrant<Tailcar>, lanes: Lanes, call: Duration) {
 
 /// Writer, relay and consumers at the same time: many jobs at once, then one after another.
 pub async fn path(entrant: &Entrant<Tailcar>, batch: usize, transaction: Option<Transaction>) {
-    entrant.vacuum().await;
     let before = entrant.count(COUNT_EFFECTS).await;
+    let writer = async {
+        let all = async {
+            send_in_bulk(entrant).await;
+            done(entrant.jobs).await;
+        };
+        entrant.meter.measure(entrant.jobs, all).await;
+        measure_latency(entrant, async || entrant.queue.send(Small::new()).await).await;
+    };
+    beside_pipeline(entrant, batch, transaction, writer).await;
+    let rows = transaction.map_or(0, |_| entrant.jobs + SINGLE_JOBS);
+    assert_eq!(entrant.count(COUNT_EFFECTS).await - before, rows, "rows that were written");
+}
+
+/// The same with jobs in groups, each in order. Its latency is a hand-over: from the end of a job to that of its group's next.
+pub async fn path_in_groups(entrant: &Entrant<Tailcar>, batch: usize) {
+    let mut limits = Limits::default();
+    limits.add(Limit::in_order()).unwrap();
+    keep(&entrant.db, &[Declaration::new(Small::TYPE.destination, limits)], LONG).await.unwrap();
+    let send = async |numbers: Range<usize>, groups: usize| {
+        let jobs = numbers.map(|number| keyed(Small::new()).group((number % groups).to_string()));
+        enqueue_all(&mut entrant.db.acquire().await.unwrap(), jobs).await.unwrap();
+    };
+    let writer = async {
+        let all = async {
+            for first in (0..entrant.jobs).step_by(CALL) {
+                send(first..entrant.jobs.min(first + CALL), GROUPS).await;
+            }
+            done(entrant.jobs).await;
+        };
+        entrant.meter.measure(entrant.jobs, all).await;
+        send(0..SINGLE_JOBS, 1).await;
+        measure_latency(entrant, async || {}).await;
+    };
+    beside_pipeline(entrant, batch, None, writer).await;
+}
+
+async fn beside_pipeline(
+    entrant: &Entrant<Tailcar>,
+    batch: usize,
+    transaction: Option<Transaction>,
+    writer: impl Future<Output = ()>,
+) {
+    entrant.vacuum().await;
     let (queue, messages) = memory::queue(Duration::ZERO);
     let relay = entrant.queue.relay(&[Small::TYPE.destination], Duration::from_secs(1), queue);
     let is_over = &AtomicBool::new(false);
@@ -55,23 +101,17 @@ pub async fn path(entrant: &Entrant<Tailcar>, batch: usize, transaction: Option<
         }
     };
     let writer = async {
-        let all = async {
-            send_in_bulk(entrant).await;
-            done(entrant.jobs).await;
-        };
-        entrant.meter.measure(entrant.jobs, all).await;
-        measure_latency(entrant).await;
+        writer.await;
         is_over.store(true, Ordering::Relaxed);
     };
     join3(relays, entrant.queue.consume(messages, batch, transaction), writer).await;
-    let rows = transaction.map_or(0, |_| entrant.jobs + SINGLE_JOBS);
-    assert_eq!(entrant.count(COUNT_EFFECTS).await - before, rows, "rows that were written");
 }
 
-async fn measure_latency(entrant: &Entrant<Tailcar>) {
+/// From the end of `send` to that of the next job.
+async fn measure_latency(entrant: &Entrant<Tailcar>, send: impl AsyncFn()) {
     let mut waits = Vec::new();
     for _ in 0..SINGLE_JOBS {
-        entrant.queue.send(Small::new()).await;
+        send().await;
         let committed = Instant::now();
         done(1).await;
         waits.push(committed.elapsed().as_secs_f64() * 1_000.0);

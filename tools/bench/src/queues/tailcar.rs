@@ -109,7 +109,7 @@ impl Tailcar {
     }
 }
 
-fn keyed(job: Small) -> JobRequest {
+pub fn keyed(job: Small) -> JobRequest {
     let key = job.item_id.clone();
     job.key(key)
 }
