@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 84e9179d2884c38a
+      SchemaHash: 1c2c0a23879758f2
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
@@ -1574,7 +1574,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *gauge
-      AlarmDescription: "Collection is late. What to do: docs/alarms.md, WindowAge"
+      AlarmDescription: "Collection is late. Read the log of the collector, and collect the missed range once it runs again. More in Tailcar's manual: Respond to alarms, WindowAge"
       MetricName: WindowAgeSeconds
       EvaluationPeriods: 2
       Threshold: 180
@@ -1587,7 +1587,7 @@ Resources:
     Properties: &counter
       <<: *gauge
       TreatMissingData: notBreaching
-      AlarmDescription: "Bars may be missing: a source fails, is stale or leaves gaps. What to do: docs/alarms.md, BarsIncomplete"
+      AlarmDescription: "Bars may be missing: a source fails, is stale or leaves gaps. The collector logs 'a source is incomplete' with the source and the cause. More in Tailcar's manual: Respond to alarms, BarsIncomplete"
       MetricName: BarsIncomplete
       EvaluationPeriods: 5
 
@@ -1596,7 +1596,7 @@ Resources:
     Condition: HasConfig # without one there is nothing to collect
     Properties:
       <<: *counter
-      AlarmDescription: "News may be missing: a source fails or is stale. What to do: docs/alarms.md, NewsIncomplete"
+      AlarmDescription: "News may be missing: a source fails or is stale. The log of the collector names it. More in Tailcar's manual: Respond to alarms, NewsIncomplete"
       MetricName: NewsIncomplete
       EvaluationPeriods: 15
 
@@ -1604,7 +1604,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *counter
-      AlarmDescription: "Bedrock refuses the configured language model. What to do: docs/alarms.md, ModelMisconfigured"
+      AlarmDescription: "Bedrock refuses the configured language model. A consumer logs 'the model is misconfigured' with the cause: enable the model, or correct its id. More in Tailcar's manual: Respond to alarms, ModelMisconfigured"
       MetricName: ModelMisconfigured
       # Fires at once, and does not end in each pause between two news items.
       DatapointsToAlarm: 1
@@ -1614,7 +1614,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *counter
-      AlarmDescription: "Most calls of the language model are of no use. What to do: docs/alarms.md, ModelFallbacks"
+      AlarmDescription: "Most calls of the language model are of no use. The consumers log 'falling back to the rules' with the cause: raise max_tokens, or choose another model. More in Tailcar's manual: Respond to alarms, ModelFallbacks"
       MetricName: ModelFallbacks
       Statistic: Average
       Period: 900
@@ -1626,7 +1626,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: "The collector has had no successful run for five minutes. What to do: docs/alarms.md, Heartbeat"
+      AlarmDescription: "The collector has had no successful run for five minutes. Check its schedule, and its log for the error. More in Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: collector }]
       WarmUpConfiguration: *warm-up
   # <<<
