@@ -23,6 +23,9 @@ pub fn plain(text: &str) -> String {
 pub fn status(now: &Value) -> String {
     let mut columns =
         vec!["destination", "scheduled", "unfinished", "running", "retrying", "oldest_seconds", "dead"];
+    if items(&now["destinations"]).iter().any(|each| each["parked"].as_u64() > Some(0)) {
+        columns.insert(5, "parked");
+    }
     let mut parts: Vec<_> = items(&now["problems"])
         .iter()
         .map(|problem| ["summary", "advice"].map(|name| cell(name, &problem[name])).join("\n  "))

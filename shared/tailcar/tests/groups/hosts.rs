@@ -6,9 +6,13 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
-use tailcar::{Failure, Job, Limit, Pipeline, Worker};
+use tailcar::{Failure, Job, JobRequest, Limit, Pipeline, Worker};
 
 use crate::outbox::{HOUR, Outbox, SYNC, Sync, job};
+
+fn of_two_groups(each: u32) -> Vec<JobRequest> {
+    (0..each).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}")))).collect()
+}
 
 async fn until(outbox: &Outbox, query: &str) {
     let poll = async {
@@ -42,8 +46,7 @@ async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool)
     let outbox = Outbox { db };
     for in_workers in [false, true] {
         outbox.execute("delete from job; delete from tailcar_limit").await;
-        let jobs = || (0..15).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}"))));
-        outbox.enqueue(jobs()).await;
+        outbox.enqueue(of_two_groups(15)).await;
         let steps = Arc::new(Mutex::new(BTreeMap::<String, Vec<String>>::new()));
         let noted = Arc::clone(&steps);
         let handler = async move |job: Job<Sync>| {
@@ -53,7 +56,7 @@ async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool)
                     .unwrap()
                     .entry(job.group().unwrap().to_owned())
                     .or_default()
-                    .push(job.id().to_string())
+                    .push(job.id().to_string());
             };
             note();
             tokio::task::yield_now().await;
@@ -98,7 +101,7 @@ async fn rate_of_a_destination_holds_for_jobs_without_a_group(db: PgPool) {
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn busy_group_starts_none_of_its_other_jobs_and_delays_no_other_group(db: PgPool) {
     let outbox = Outbox { db };
-    outbox.enqueue((0..30).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}"))))).await;
+    outbox.enqueue(of_two_groups(30)).await;
     let handler = async |job: Job<Sync>| match job.group() {
         Some("a") => Err(anyhow::Error::from(Failure::group_busy(Some(HOUR), "429"))),
         _ => Ok(()),

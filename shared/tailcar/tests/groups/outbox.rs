@@ -42,7 +42,9 @@ pub fn job(key: &str) -> JobRequest {
 
 pub fn declared(rules: &[Limit]) -> [Declaration; 1] {
     let mut limits = Limits::default();
-    rules.iter().for_each(|rule| limits.add(*rule).unwrap());
+    for rule in rules {
+        limits.add(*rule).unwrap();
+    }
     [Declaration::new(SYNC, limits)]
 }
 

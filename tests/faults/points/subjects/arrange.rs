@@ -37,11 +37,7 @@ impl Subjects<'_> {
                 self.run("update outbox_event set body = '' where status = 'NEW' and sequence % 2 = 0").await
             }
             Case::RelayForOthers => self.publish_with_a_bad_one().await,
-            Case::RelayAdmitting => {
-                self.commit(&["succeed"]).await?;
-                self.commit_in_group("succeed").await?;
-                self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
-            }
+            Case::RelayAdmitting => self.commit_under_a_rate().await,
             Case::ConsumerOfGroups => {
                 self.commit_in_group("group-busy-once").await?;
                 functions.relay().await.map(drop)
@@ -121,6 +117,12 @@ impl Subjects<'_> {
         let jobs: Vec<_> =
             (0..).zip(behaviours).map(|(number, behave)| subject::job(&name, number, behave)).collect();
         subject::commit(&self.world.db, &jobs).await
+    }
+
+    async fn commit_under_a_rate(&self) -> Result<()> {
+        self.commit(&["succeed"]).await?;
+        self.commit_in_group("succeed").await?;
+        self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
     }
 
     /// One more than the limit allows.

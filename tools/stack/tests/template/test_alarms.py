@@ -80,13 +80,11 @@ class Alarms(unittest.TestCase):
                 needed_s = deploy_s + alarm["Period"] * alarm["EvaluationPeriods"]
                 self.assertEqual(warm_up_s > needed_s, alarm["TreatMissingData"] == "breaching")
 
-    def test_mail_of_an_alarm_that_every_stack_has_says_what_to_do_without_a_file_of_ours(self):
-        of_market = ("WindowAge", "BarsIncomplete", "NewsIncomplete", "ModelMisconfigured", "ModelFallbacks")
+    def test_mail_of_an_alarm_says_what_to_do_without_a_file_of_ours(self):
         for mail in (alarm["AlarmDescription"] for alarm in alarms().values()):
-            if not mail.endswith(of_market) and "collector" not in mail:
-                self.assertRegex(mail, "`tailcar |/aws/lambda/STACK-|Check that")
-                self.assertNotIn("docs/", mail)
-                self.assertLess(len(mail), 700)  # CloudWatch allows 1,024 with the stack's name
+            self.assertRegex(mail, r"`tailcar |/aws/lambda/STACK-|Check that|\blogs?\b")
+            self.assertNotIn("docs/", mail)
+            self.assertLess(len(mail), 700)  # CloudWatch allows 1,024 with the stack's name
 
     @market_only
     def test_each_alarm_names_its_own_section_of_the_page_about_alarms(self):
