@@ -1,5 +1,5 @@
 -- Jobs in groups. One that may not run yet is parked: it and its event are due at a time that never comes. So it has no message,
--- and the claims of every release refuse it. Triggers keep it so, whoever writes it. 0035 has what lets it run.
+-- and a claim finds it early. Triggers keep it so, whoever writes it. 0035 has what lets it run.
 
 alter table job
     add column group_name text collate "C",
@@ -22,7 +22,7 @@ create table tailcar_turn (
 create index tailcar_turn_in_group on tailcar_turn (destination, state, group_name, place);
 create index tailcar_turn_to_wake on tailcar_turn (destination, wake_at, place) where wake_at is not null;
 comment on table tailcar_turn is
-    'A job in its group, for as long as it can still run. Its indexes would cost jobs without a group if they were on job. Only who has locked the job changes it.';
+    'A job in its group, for as long as it can still run. Its indexes would cost jobs without a group if they were on job.';
 comment on column tailcar_turn.place is 'The sequence of its first event. It stays through redrives.';
 comment on column tailcar_turn.state is 'What tailcar_turn_state says, or pausing: retrying, and its group waits with it.';
 comment on column tailcar_turn.wake_at is 'When the parked job is due or, once it is, expires.';

@@ -25,10 +25,12 @@ MARKET_ROUTES = (
 
 
 def columns(stack: Stack) -> dict[str, str]:
-    """The select list of each table."""
+    """The select list of each table, without the time that says which code is running."""
     statement = f"""
         select table_name::text, string_agg(quote_ident(column_name), ', ' order by ordinal_position)
-          from information_schema.columns where table_schema in ('public', '{stack.SCHEMA}') group by 1"""
+          from information_schema.columns
+         where table_schema in ('public', '{stack.SCHEMA}') and column_name <> 'held_until'
+         group by 1"""
     return dict(stack.rows(statement))
 
 

@@ -19,6 +19,19 @@ begin
     select * into outcome, due from tailcar_give_back(id, holder, attempt, generation, 'defer', delay, error, null);
     if outcome <> 'lost' and turn.job_id is not null then
         update tailcar_turn set state = 'pausing' where job_id = id and state = 'retrying';
+        -- Only the job with the longest wait holds the group, so that an operator has one job to wake.
+        update tailcar_turn
+           set state = 'retrying'
+         where ctid = any(array(
+               select ctid
+                 from tailcar_turn
+                where job_id = any(array(select job_id
+                                           from tailcar_turn
+                                          where (destination, state, group_name) = (turn.destination, 'pausing', turn.group_name)
+                                          order by wake_at desc
+                                         offset 1))
+                  and state = 'pausing'
+                  for no key update skip locked));
         -- If there are more, the next one that starts says the same.
         perform tailcar_park_jobs(array(select job_id
                                           from tailcar_turn

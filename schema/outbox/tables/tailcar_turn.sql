@@ -1,7 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- A job in its group, for as long as it can still run. Its indexes would cost jobs without a group if they were on job.
--- Only who has locked the job changes it.
 CREATE TABLE tailcar_turn (
     job_id text COLLATE "C" NOT NULL,
     destination text COLLATE "C" NOT NULL,

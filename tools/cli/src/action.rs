@@ -132,11 +132,14 @@ struct Scope {
     /// The jobs of this type.
     #[arg(long = "type", group = "filter")]
     job_type: Option<String>,
+    /// The jobs of this group.
+    #[arg(long, group = "filter")]
+    group: Option<String>,
 }
 
 impl From<Scope> for RequestFilter {
-    fn from(Scope { destination, job_type }: Scope) -> Self {
-        Self { destination, job_type, ..Self::default() }
+    fn from(Scope { destination, job_type, group }: Scope) -> Self {
+        Self { destination, job_type, group, ..Self::default() }
     }
 }
 

@@ -61,7 +61,7 @@ pub fn job(seen: &Value) -> String {
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
         "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "wait_ends_at": seen["turn"]["until"],
-        "jobs_ahead": seen["turn"]["ahead"],
+        "waiting_ahead": seen["turn"]["ahead"],
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
         "due_at": row["finished_at"].is_null().then_some(due_at), "finished_at": row["finished_at"],
         "error": row["last_error"], "payload": row["payload"],

@@ -78,8 +78,10 @@ class Upgrade(ReleaseTest):
         stack.do("relay")
         stack.install(self.old, template=self.old)
 
-        [[second]] = stack.rows("select job_id from job where job_key = 'turn 2'")
-        stack.deliver("news", [body for (body,) in stack.rows(f"select body from outbox_event where job_id = '{second}'")])
+        # The first release starts any job that has a message and has not been tried.
+        if self.release != FIRST:
+            [[message]] = stack.rows("select body from outbox_event join job using (job_id) where job_key = 'turn 2'")
+            stack.deliver("news", [message])
         stack.elapse("1 hour")
         for function in ("monitor", "reconciler", "janitor"):
             stack.do(function, released_event(function))

@@ -8,11 +8,12 @@ use tailcar::consumer::give_back;
 use tailcar::relay::admission::admit_unroutable;
 use tailcar::repair::dead_letter::decide::decide;
 use tailcar::repair::operator::lane::{self, LaneOrder};
+use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run_now};
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, Limit, Payload};
 
-use crate::outbox::{HOUR, Index, NONE, Outbox, SYNC, job};
+use crate::outbox::{HOUR, Index, NONE, Outbox, SYNC, job, order};
 
 async fn reconcile(outbox: &Outbox) {
     reconciler::requeue(&outbox.db, &reconciler::Pace::default(), &reconciler::Position::default())
@@ -78,6 +79,42 @@ async fn running_a_job_now_ends_its_own_wait_and_passes_no_limit(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn of_several_busy_jobs_the_longest_wait_holds_the_group_and_waking_that_one_frees_it(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::concurrency(3)], &["a1", "a2", "a3", "a4"]).await;
+    outbox.send().await;
+    for (claim, hours) in
+        [(outbox.start("a1").await, 2), (outbox.start("a2").await, 3), (outbox.start("a3").await, 1)]
+    {
+        let _ = give_back::pause_group(&outbox.db, &claim, hours * HOUR, "429").await.unwrap();
+    }
+    outbox.elapse(90).await;
+    assert_eq!(outbox.send().await, NONE);
+
+    run_now(&outbox.db, &outbox.order("a2").await).await.unwrap();
+
+    assert_eq!(outbox.send().await, ["a2", "a3", "a4"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn filter_takes_one_group_and_wakes_no_job_that_only_waits_for_its_turn(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1", "b2", "c1", "d1"]).await;
+    outbox.send().await;
+    for (retrying, dead) in [("a1", "c1"), ("b1", "d1")] {
+        outbox.fail(retrying, HOUR).await;
+        outbox.kill(dead).await;
+    }
+    let of = |group: &str| {
+        let filter = Filter { group: Some(group.to_owned()), ..Filter::default() };
+        Order { selection: Selection::Filter { filter, limit: 10 }, ..order(job("a1").id()) }
+    };
+
+    assert_eq!(run_now(&outbox.db, &of("a")).await.unwrap().outcomes.len(), 1);
+    redrive(&outbox.db, &of("c"), None).await.unwrap();
+
+    assert_eq!(outbox.send().await, ["a1", "c1"]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn dead_job_holds_its_group_in_order_and_keeps_its_place_when_it_is_redriven(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "a3", "a4"]).await;
     outbox.send().await;
@@ -102,7 +139,7 @@ async fn job_that_waits_for_the_rate_of_its_redrive_still_holds_its_group(db: Pg
     outbox.kill("a1").await;
     outbox.kill("b1").await;
     let mut both = outbox.order("a1").await;
-    both.selection = tailcar::repair::operator::order::Selection::Ids(vec![job("a1").id(), job("b1").id()]);
+    both.selection = Selection::Ids(vec![job("a1").id(), job("b1").id()]);
 
     redrive(&outbox.db, &both, Some(1.0 / 3_600.0)).await.unwrap();
 

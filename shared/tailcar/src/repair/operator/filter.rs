@@ -15,6 +15,7 @@ pub struct Filter {
     pub reason: Option<String>,
     pub job_type: Option<String>,
     pub destination: Option<String>,
+    pub group: Option<String>,
     /// All jobs that died of the same cause have the same `tailcar_cause`.
     pub cause: Option<String>,
     pub dead_at_least: Option<Duration>,
@@ -32,6 +33,7 @@ impl Filter {
             "reason": self.reason,
             "job_type": self.job_type,
             "destination": self.destination,
+            "group": self.group,
             "state": self.state.map(JobState::as_str),
             "cause": self.cause,
             "as_of": self.as_of,
@@ -52,6 +54,7 @@ impl Filter {
                and ($1::text is null or dead_reason = $1)
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
+               and ($9::text is null or nullif(group_name, '') = $9)
                and ($4::double precision is null or finished_at <= now() - make_interval(secs => $4))
                and ($5::double precision is null or finished_at >= now() - make_interval(secs => $5))
                and ($6::text is null or tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) = $6)
@@ -67,6 +70,7 @@ impl Filter {
             self.cause,
             limit,
             self.as_of,
+            self.group,
         )
         .fetch_all(db)
         .fault_point("filter::dead_jobs")
@@ -74,7 +78,8 @@ impl Filter {
         Ok(found)
     }
 
-    /// Unfinished jobs, oldest first. `only_delayed` leaves out those that are due and whose message is too.
+    /// Unfinished jobs, oldest first. `only_delayed` leaves out those that are due, and whose message is too or which only
+    /// wait for their turn.
     pub(super) async fn waiting_jobs(
         &self,
         db: &mut PgConnection,
@@ -92,9 +97,10 @@ impl Filter {
                and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) = $1)
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
+               and ($7::text is null or nullif(group_name, '') = $7)
                and (not $4
-                    or next_attempt_at > now()
-                    or (select event.next_attempt_at > now()
+                    or coalesce(ready_at, next_attempt_at) > now()
+                    or (select event.next_attempt_at > now() and ready_at is null
                           from tailcar_outbox.outbox_event as event
                          where event_id = tailcar_outbox.tailcar_event_id(job.job_type, job.job_id, job.redrive_generation)))
                and ($6::bigint is null
@@ -109,6 +115,7 @@ impl Filter {
             only_delayed,
             limit,
             self.as_of,
+            self.group,
         )
         .fetch_all(db)
         .fault_point("filter::waiting_jobs")

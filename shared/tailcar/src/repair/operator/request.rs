@@ -192,7 +192,7 @@ fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 3] {
     [
         (
             !(is_for_waiting && describes_dead),
-            "this action's filter has only state, destination and job_type",
+            "this action's filter has only state, destination, job_type and group",
         ),
         (
             filter.state.as_deref().is_none_or(|state| is_for_waiting && is_waiting(state)),
@@ -208,6 +208,7 @@ impl From<RequestFilter> for Filter {
         Self {
             reason: filter.reason,
             job_type: filter.job_type,
+            group: filter.group,
             destination: filter.destination,
             cause: filter.cause,
             state: filter.state.as_deref().and_then(JobState::parse),

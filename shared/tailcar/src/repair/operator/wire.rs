@@ -133,6 +133,8 @@ pub struct RequestFilter {
     pub destination: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// For waiting jobs: `scheduled`, `queued` or `retrying`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,

@@ -102,6 +102,13 @@ impl Judge {
         );
     }
 
+    /// The job has said that its group is busy, for an hour. It takes the pause over from any other.
+    pub fn paused(&mut self, id: &str) {
+        let rows = &self.rows;
+        self.pausing.retain(|other, _| rows[other].group_name != rows[id].group_name);
+        self.pausing.insert(id.to_owned(), self.hour + 1);
+    }
+
     pub fn unfinished(&self) -> Vec<&Row> {
         self.rows.values().filter(|row| row.holds || !row.is_finished).collect()
     }

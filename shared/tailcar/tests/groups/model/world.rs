@@ -225,7 +225,7 @@ impl World {
             3 => {
                 if give_back::pause_group(db, &claim, WAIT, "429").await.unwrap() != give_back::ClaimEnd::Lost
                 {
-                    self.judge.pausing.insert(claim.job_id().to_string(), self.judge.hour + 1);
+                    self.judge.paused(claim.job_id().as_str());
                 }
             }
             4 => println!("the consumer of {} is killed", claim.job_id()),
