@@ -212,10 +212,11 @@ begin
                || ',"event_type":' || pg_catalog.to_json(job_type)::text
                || ',"job_id":"' || job_id || '","redrive_generation":0}',
                ordering_key, trace_header, coalesce(due_at, now()), coalesce(parked, due_at, now())
-          from inserted
-          join asked using (job_id)
+          from asked
          cross join lateral (select tailcar_event_id(job_type, job_id, 0)) as named (event_id)
          where turn = 1
+           -- Not a join, which the planner would make quadratic: it expects a single row.
+           and (job_id in (select job_id from inserted)) is true
          order by case when group_name is not null then place end, job_id -- the sequence is the order in a group
     )
     select pg_catalog.array_agg(job_id order by place), array(select job_id from inserted),
