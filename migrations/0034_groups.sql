@@ -78,6 +78,7 @@ comment on function tailcar_park is 'Parks a job of a group that is given back, 
 
 create function tailcar_line_up() returns trigger
     language plpgsql security definer
+    set plan_cache_mode = force_generic_plan
     set enable_seqscan = off
 as $$
 declare

@@ -1,6 +1,17 @@
 """Rows that make a stack look busy or broken, for the tests and the README's picture."""
 
-EMPTY = "truncate job, job_failure, outbox_event, lane, quarantined_message, operator_action, tailcar_throughput, tailcar_job_type"
+EMPTY = """truncate job, job_failure, outbox_event, lane, quarantined_message, operator_action, tailcar_throughput,
+                    tailcar_job_type, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission"""
+
+GROUPS = (
+    """insert into tailcar_limit (destination, concurrency, in_order, group_rate, group_period, digest, held_until, applied_until)
+       values ('bookings', 1, true, null, null, '', now(), 'infinity'), ('sync', 3, false, 100, '1 hour', '', now(), 'infinity')""",
+    "insert into lane (destination) values ('bookings'), ('sync')",
+    "select tailcar_enqueue_in_group('account ' || n % 3, 'booking', '{}', 'B-' || n, 'bookings') from generate_series(1, 12) n",
+    "select tailcar_enqueue_in_group(case when n % 50 = 0 then 'globex' else 'acme' end, 'sync') from generate_series(1, 400) n",
+    "select tailcar_admit('bookings'), tailcar_admit('sync')",
+    "update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now() where job_key = 'B-1'",
+)
 
 BUSY = """
     select setseed(0.5);

@@ -38,7 +38,7 @@ class Pages(ConsoleTest):
     def test_empty_pages_say_so(self):
         self.expect_heading("Healthy")
         expect(self.page.get_by_role("banner")).to_contain_text("Tailcar / tailcar")
-        for name in ("Pipeline", "Jobs", "Job types", "Quarantine", "Audit log"):
+        for name in ("Pipeline", "Jobs", "Groups", "Job types", "Quarantine", "Audit log"):
             self.click("link", name)
             expect(self.page.locator(".empty").first).to_be_visible()
             self.check(f"empty-{name.split()[0].lower()}")
@@ -64,6 +64,20 @@ class Pages(ConsoleTest):
         self.click("link", "send-receipt")
         expect(self.page.locator(".timeline li").last).to_contain_text("Next attempt")
         self.check("job-retrying")
+
+    def test_blocked_group_leads_to_the_job_that_holds_it(self):
+        self.show("/pipeline", *scenes.GROUPS)
+        self.check("groups-verdict")
+        self.click("link", 'A dead job blocks the group "account 1"')
+        self.check("groups")
+        links = self.page.get_by_role("row").filter(has_text="blocked").locator("a[href*='/jobs/']")
+        with self.page.expect_navigation():
+            links.first.click()
+        expect(self.page.locator("#turn")).to_contain_text("It waits for an earlier job that is dead")
+        self.check("job-parked")
+        with self.page.expect_navigation():
+            self.page.locator("#turn a").click()
+        expect(self.page.get_by_text("B-1", exact=True)).to_be_visible()
 
     def test_hostile_keys_payloads_errors_and_messages_stay_text(self):
         text = f"$text${HOSTILE}$text$"
