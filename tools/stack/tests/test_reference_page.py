@@ -16,6 +16,8 @@ LIMITS = {
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
     "a payload as PostgreSQL writes it": ("schema/outbox/functions/tailcar_payload_text.sql", r"octet_length\(written\) <= "),
     "the searchable part of a key": ("schema", r"left\(coalesce\(key, identity ->> 'key'\), "),
+    "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
+    "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
     "a stored error": (f"{BASE}/job", "ERROR_TEXT_MAX"),
     "an integration event": ("schema", "when bytes > "),
     "its attributes": ("schema", "when count > "),
