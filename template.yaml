@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 58f2411bf21c90b4
+      SchemaHash: e184f10db223bfea
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
@@ -928,7 +928,7 @@ Resources:
     Type: AWS::Logs::LogGroup
     Properties: { LogGroupName: !Sub "/aws/lambda/${AWS::StackName}-reconciler", RetentionInDays: *log-days }
 
-  # ── Janitor: each hour, removes old rows ───────────────────────────────────────────────────────────────────
+  # ── Janitor: every five minutes, removes old rows ──────────────────────────────────────────────────────────
 
   JanitorFunction:
     Type: AWS::Serverless::Function
@@ -955,7 +955,7 @@ Resources:
           Type: ScheduleV2
           Properties:
             Name: !Sub ${AWS::StackName}-janitor
-            ScheduleExpression: rate(1 hour)
+            ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }

@@ -1,10 +1,11 @@
 """Jobs that are ready to be enqueued, and the statements that write one or many."""
 
 import json
+import secrets
+import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from uuid import uuid4
 
 from ._call import Call
 from ._errors import Conflict
@@ -54,7 +55,7 @@ class JobRequest:
         fields = {
             "job_type": self._job_type,
             "destination": self._destination,
-            "identity": {"random": str(uuid4())} if self._key is None else {"key": self._key},
+            **({"job_id": _random_id()} if self._key is None else {"identity": {"key": self._key}}),
             "max_attempts": self._max_attempts,
             "max_age_seconds": self._max_age,
             "group": self._group,
@@ -68,6 +69,11 @@ class JobRequest:
         if outcome == "CONFLICT" and not self._ignores_conflict:
             raise Conflict(f"a {self._job_type} job with the key {self._key!r} already exists with another payload or destination")
         return Enqueued(job_id, is_new=outcome == "CREATED")
+
+
+def _random_id() -> str:
+    """As `tailcar_random_id` makes them: three digits count quarters of an hour, so that new jobs share index pages."""
+    return f"{int(time.time()) // 900 % 0x1000:03x}{secrets.token_hex(32)[3:]}"
 
 
 def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:

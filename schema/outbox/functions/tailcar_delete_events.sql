@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Deletes the events of deleted jobs. Unlike a foreign key with its index, it costs enqueuing nothing.
+-- Deletes the events and failures of deleted jobs. A foreign key would run a query for each job.
 CREATE FUNCTION tailcar_delete_events()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -11,10 +11,11 @@ AS $function$
 begin
     if tg_op = 'TRUNCATE' then
         delete from outbox_event where job_id is not null;
+        delete from job_failure;
     else
         delete from outbox_event
-         using deleted
-         where event_id = any(tailcar_event_ids(deleted.job_type, deleted.job_id, deleted.redrive_generation));
+         where event_id = any(array(select tailcar_event_id(job_type, job_id, generate_series(0, redrive_generation)) from deleted));
+        delete from job_failure where job_id = any(array(select job_id from deleted));
     end if;
     return null;
 end

@@ -15,7 +15,7 @@ declare
     count    bigint;
     wrong    text;
     bytes    bigint;
-    event_id text := encode(sha256(uuid_send(gen_random_uuid())), 'hex');
+    event_id text := tailcar_random_id();
     known    outbox_event;
     error    text;
 begin

@@ -21,12 +21,12 @@ begin
     if error is not null then
         raise invalid_parameter_value using message = error;
     end if;
-    -- What tailcar_job_id gives for an identity of this one field; a test compares them.
-    job_id := encode(sha256(convert_to(
-        pg_catalog.format('{"job_type":%s,"%s":%s}', pg_catalog.to_json(job_type),
-                          case when key is null then 'random' else 'key' end,
-                          pg_catalog.to_json(coalesce(key, gen_random_uuid()::text))),
-        'UTF8')), 'hex');
+    -- With a key, what tailcar_job_id gives for an identity of this one field; a test compares them.
+    job_id := case when key is null then tailcar_random_id()
+                   else encode(sha256(convert_to(
+                            pg_catalog.format('{"job_type":%s,"key":%s}', pg_catalog.to_json(job_type), pg_catalog.to_json(key)),
+                            'UTF8')), 'hex')
+              end;
     outcome := tailcar_write_job(job_id, job_type, destination, payload, max_attempts,
                                  make_interval(secs => seconds::double precision), key, run_at, null, null);
 end

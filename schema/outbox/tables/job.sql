@@ -74,7 +74,7 @@ CREATE TABLE job (
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT job_is_valid CHECK (tailcar_check_job(job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, deferred_count, redrive_generation, requeue_count, claimed_by, lease_until, dead_reason, finished_at, dismissed_at, enqueued_at, next_attempt_at, max_age, artifact_key, artifact_offset, artifact_length, dataset, window_start, window_generation)) NOT VALID
-) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
+) WITH (fillfactor=50, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 
 CREATE INDEX job_awaits_operator ON job USING btree (destination, finished_at, job_id) WHERE dead_reason <> 'STALE'::text AND dismissed_at IS NULL;
 
@@ -84,7 +84,7 @@ CREATE INDEX job_by_key ON job USING btree (job_key) WHERE job_key IS NOT NULL;
 
 CREATE INDEX job_dead ON job USING btree (finished_at, job_id) WHERE dead_reason IS NOT NULL;
 
-CREATE INDEX job_retirable ON job USING btree (COALESCE(dismissed_at, finished_at), job_id) WHERE finished_at IS NOT NULL AND (dead_reason IS NULL OR dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL);
+CREATE INDEX job_finished ON job USING btree (COALESCE(dismissed_at, finished_at)) WHERE finished_at IS NOT NULL AND (dead_reason IS NULL OR dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL);
 
 CREATE INDEX job_settled ON job USING btree (finished_at, job_id) WHERE dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL;
 

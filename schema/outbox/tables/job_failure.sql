@@ -7,8 +7,7 @@ CREATE TABLE job_failure (
     attempt integer NOT NULL,
     error text NOT NULL,
     failed_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
-    CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt),
-    CONSTRAINT job_failure_job_fkey FOREIGN KEY (job_id) REFERENCES job(job_id) ON DELETE CASCADE
+    CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt)
 );
 
 CREATE INDEX job_failure_by_time ON job_failure USING btree (failed_at);

@@ -15,8 +15,10 @@ CREATE TABLE lane (
     paused_until timestamp with time zone,
     -- The operator who began the last pause; null if a handler said busy.
     paused_by text,
-    -- When the relay of a stack last took the lane. Workers stand by while that is recent.
+    -- When the relay of a stack last watched or took the lane. Workers stand by while that is recent.
     relayed_at timestamp with time zone,
+    -- The end of the relay that has started last. Those that end sooner look less often.
+    watched_until timestamp with time zone,
     CONSTRAINT lane_pkey PRIMARY KEY (destination),
     CONSTRAINT lane_backs_off_after_failure CHECK ((failure_count = 0) = (retry_at IS NULL)),
     CONSTRAINT lane_failure_count_not_negative CHECK (failure_count >= 0),
@@ -25,3 +27,5 @@ CREATE TABLE lane (
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=100);
 
 CREATE TRIGGER lane_taken BEFORE UPDATE OF lease_token ON lane FOR EACH ROW WHEN (new.lease_token IS NOT NULL AND current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();
+
+CREATE TRIGGER lane_watched BEFORE UPDATE OF watched_until ON lane FOR EACH ROW WHEN (current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();

@@ -45,7 +45,7 @@
           ARTIFACT_BUCKET: !Ref ArtifactBucket
           SWEEP_GRACE_SECONDS: !FindInMap [Times, !Ref Profile, SweepGrace]
 {% elif part == "events" %}
-{{ schedule("sweeper", "hour") }}
+{{ schedule("sweeper", "1 hour") }}
 {% elif part == "permissions" %}
               - { Effect: Allow, Action: s3:ListBucket, Resource: !GetAtt ArtifactBucket.Arn }
               # Never a version, so that a deletion can be undone for a week.

@@ -64,9 +64,9 @@
           Type: ScheduleV2
           Properties:
             Name: !Sub ${AWS::StackName}-{{ name }}
-            ScheduleExpression: rate(1 {{ rate }})
+            ScheduleExpression: rate({{ rate }})
             State: {{ state }}
-            {% if rate == "minute" %}
+            {% if rate == "1 minute" %}
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
             {% else %}
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }

@@ -13,7 +13,7 @@
           EVENT_QUEUE_ARNS: !Sub "{% for each in event_queues %}{{ each ~ "=${" ~ each | logical ~ "QueueArn}" }}{{ "," if not loop.last }}{% endfor %}"
           {% endif %}
 {% elif part == "events" %}
-{{ schedule("relay", "minute", "!Ref RelayScheduleState" if kind == "binaries" else "!FindInMap [Times, !Ref Profile, Schedule]") }}
+{{ schedule("relay", "1 minute", "!Ref RelayScheduleState" if kind == "binaries" else "!FindInMap [Times, !Ref Profile, Schedule]") }}
 {% else %}
               {% if destinations %}
               - Effect: Allow

@@ -28,11 +28,11 @@
 
 {% call(part) function("reconciler", "Has lost messages sent again", "reconciler") %}
 {% if part == "events" %}
-{{ schedule("reconciler", "minute") }}
+{{ schedule("reconciler", "1 minute") }}
 {% endif %}
 {% endcall %}
 
-  {{ heading("Janitor: each hour, removes old rows") }}
+  {{ heading("Janitor: every five minutes, removes old rows") }}
 
 {% call(part) function("janitor", "Removes finished jobs and sent events past their retention", "janitor", "SweepTimeout") %}
 {% if part == "environment" %}
@@ -42,7 +42,7 @@
           RETENTION_DAYS: {{ "!Ref RetentionDays" if kind == "binaries" else 35 }} # longer than a message can spend in a queue and its dead-letter queue
           # <<<
 {% elif part == "events" %}
-{{ schedule("janitor", "hour") }}
+{{ schedule("janitor", "5 minutes") }}
 {% endif %}
 {% endcall %}
 
@@ -52,7 +52,7 @@
 {% if part == "environment" %}
           DEAD_LETTER_QUEUE_URLS: {{ queue_urls("DeadLetterQueue") }}
 {% elif part == "events" %}
-{{ schedule("monitor", "minute") }}
+{{ schedule("monitor", "1 minute") }}
 {% elif part == "permissions" and destinations %}
               - Effect: Allow
                 Action: sqs:GetQueueAttributes

@@ -14,6 +14,7 @@ mod pages;
 mod pipeline;
 mod problem;
 mod quarantine;
+mod retention;
 mod state;
 mod verdict;
 mod waiting;

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use super::verdict::{self, Evidence, Finding, RECENT};
 use super::waiting::{self, Retrying};
-use super::{groups, quarantine, state};
+use super::{groups, quarantine, retention, state};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
@@ -165,6 +165,8 @@ impl Pipeline {
             failed_starts: failing::starts(db).await?,
             quarantined: quarantine::recently_seen(db).await?,
             last_reconciled: minutes.last().map(|minute| minute.start),
+            janitor_caught_up_at: retention::caught_up_at(db).await?,
+            oldest_snapshot: retention::oldest_snapshot(db).await?,
         };
         Ok(Self { problems: verdict::findings(&pipeline, &evidence), ..pipeline })
     }

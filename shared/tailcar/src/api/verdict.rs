@@ -10,6 +10,7 @@ use super::filter::Filter;
 use super::format::{at_least, caller, duration, number, plural};
 use super::groups::Blocked;
 use super::pipeline::{Cause, Destination, Pipeline};
+use super::retention::Snapshot;
 use super::state::is_capped;
 use crate::job::JobState;
 use crate::monitor::failing::{self, FAILURES_MIN, FailedStart, FailingAttempts};
@@ -18,6 +19,10 @@ use crate::monitor::failing::{self, FAILURES_MIN, FailedStart, FailingAttempts};
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
 /// The default threshold of the alarm `OldestJob`.
 const LATE_SECONDS: u64 = 900;
+/// The janitor of an older template runs only once an hour.
+const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
+/// A backup or a report is over sooner, and the dead rows of fewer jobs slow nothing down.
+const SNAPSHOT_MAX: (TimeDelta, i64) = (TimeDelta::hours(1), 10_000);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -30,8 +35,8 @@ pub enum Severity {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Finding {
     pub severity: Severity,
-    /// `blocked`, `paused`, `cannot_start`, `failing`, `stalled`, `behind`, `blocked_group`, `dead_jobs`, `quarantine` or
-    /// `reconciler`.
+    /// `blocked`, `paused`, `cannot_start`, `failing`, `stalled`, `behind`, `blocked_group`, `dead_jobs`, `quarantine`,
+    /// `reconciler`, `retention` or `old_snapshot`.
     pub kind: &'static str,
     pub destination: Option<String>,
     pub summary: String,
@@ -61,6 +66,8 @@ pub struct Evidence {
     /// Those that were seen recently.
     pub quarantined: u64,
     pub last_reconciled: Option<DateTime<Utc>>,
+    pub janitor_caught_up_at: Option<DateTime<Utc>>,
+    pub oldest_snapshot: Option<Snapshot>,
 }
 
 /// The most severe come first.
@@ -72,6 +79,8 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
         blocked_groups,
         quarantined,
         last_reconciled,
+        janitor_caught_up_at,
+        oldest_snapshot,
     } = evidence;
     let now = pipeline.read_at;
     let of_destinations = pipeline.destinations.iter().flat_map(|each| {
@@ -85,7 +94,12 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
             .or_else(|| late(each));
         [flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
     });
-    let of_stack = [last_reconciled.and_then(|last| reconciler(now - last)), quarantine(*quarantined)];
+    let of_stack = [
+        last_reconciled.and_then(|last| reconciler(now - last)),
+        janitor_caught_up_at.and_then(|at| retention(now - at)),
+        oldest_snapshot.as_ref().and_then(|snapshot| old_snapshot(snapshot, now)),
+        quarantine(*quarantined),
+    ];
     let mut findings: Vec<_> = of_destinations.chain(of_stack).flatten().collect();
     findings.sort_by_key(|finding| finding.severity);
     findings
@@ -231,6 +245,27 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
             format!("The reconciler has not reported for {}", duration(silence.num_seconds().unsigned_abs()));
         let advice = "It replaces lost messages and fills the charts. Check its schedule and log.";
         Finding::new(Severity::Warning, "reconciler", summary, advice)
+    })
+}
+
+fn retention(behind: TimeDelta) -> Option<Finding> {
+    (behind > JANITOR_LATE).then(|| {
+        let summary = format!("The janitor has not caught up for {}", duration(behind.num_seconds().unsigned_abs()));
+        let advice = "Old jobs stay, and the database grows. Check the janitor's schedule and log. If it is removing rows, \
+                      have it run more often.";
+        Finding::new(Severity::Warning, "retention", summary, advice)
+    })
+}
+
+fn old_snapshot(Snapshot { holder, since, jobs }: &Snapshot, now: DateTime<Utc>) -> Option<Finding> {
+    let age = now - since;
+    (age > SNAPSHOT_MAX.0 && *jobs >= SNAPSHOT_MAX.1).then(|| {
+        let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
+        let advice = format!(
+            "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \
+             the relay gets slower."
+        );
+        Finding::new(Severity::Warning, "old_snapshot", summary, &advice)
     })
 }
 

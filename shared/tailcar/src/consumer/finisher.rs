@@ -26,7 +26,7 @@ use super::finish::complete_within;
 use super::leases::Hold;
 use super::mode::Writes;
 use super::patience::Patience;
-use super::session::Session;
+use super::session::{Open, Session};
 use super::tally::Tally;
 use super::transaction::{Aborted, Transaction};
 use crate::process::telemetry::Chain;
@@ -75,6 +75,10 @@ pub(super) async fn record(db: &PgPool, claim: &Claim, deadline: Deadline) -> Re
     }
 }
 
+fn too_late() -> Undone {
+    Undone::Blocked("no time was left to finish it".to_owned())
+}
+
 fn completion_time(deadline: Deadline) -> Duration {
     deadline.remaining().clamp(COMPLETION_TIME.0, COMPLETION_TIME.1)
 }
@@ -98,17 +102,28 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         let (overtake, overtaken) = mpsc::unbounded();
         let in_turn = async move {
             while let Some(jobs) = groups.next().await {
-                let mut session = None;
-                for ready in self.tally.timed(Box::pin(self.together(jobs))).await {
-                    let mut alone = self.tally.timed(self.alone(session.take(), ready)).boxed();
+                let mut begun = None;
+                let mut jobs = self.tally.timed(Box::pin(self.together(jobs))).await.into_iter().peekable();
+                while let Some(ready) = jobs.next() {
+                    let mode = ready.effects.finish_mode();
+                    // A worker's transaction has to wait for its turn before it begins.
+                    let chains = self.hold.is_none()
+                        && jobs.peek().is_some_and(|next| next.effects.finish_mode() == mode);
+                    let mut alone = self.tally.timed(self.alone(begun.take(), ready, chains)).boxed();
                     match timeout(self.deadline.remaining() / 2, &mut alone).await {
-                        Ok(kept) => session = kept,
+                        Ok(next) => begun = next,
                         Err(_) => drop(overtake.unbounded_send(alone)),
                     }
                 }
             }
         };
-        join(in_turn, overtaken.for_each_concurrent(None, |slow| slow.map(drop)).boxed()).await;
+        join(
+            in_turn,
+            overtaken
+                .for_each_concurrent(None, |slow| slow.map(|begun| begun.into_iter().for_each(Open::close)))
+                .boxed(),
+        )
+        .await;
     }
 
     /// Finishes what their handlers allow together; returns the jobs that need a transaction of their own.
@@ -129,14 +144,14 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         alone
     }
 
-    async fn alone(&self, mut session: Option<Session>, ready: Ready<'d>) -> Option<Session> {
-        match self.apply(&mut session, &ready).await {
+    async fn alone(&self, mut begun: Option<Open>, ready: Ready<'d>, chains: bool) -> Option<Open> {
+        match self.apply(&mut begun, &ready, chains).await {
             Err(undone) if undone.is_obstacle() && ready.attempt.has_prepared => {
                 drop(self.aside.unbounded_send(ready));
             }
             outcome => (self.report)(ready.attempt, outcome),
         }
-        session
+        begun
     }
 
     async fn repeat(&self, ready: Ready<'d>) {
@@ -151,7 +166,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         let mut patience = Patience::lasting(self.deadline.remaining());
         loop {
             let turn = self.turn.lock().await;
-            let outcome = self.apply(&mut None, ready).await;
+            let outcome = self.apply(&mut None, ready, false).await;
             drop(turn);
             match outcome {
                 Err(undone) if undone.is_obstacle() && !self.db.is_closed() && patience.wait().await => {}
@@ -160,15 +175,15 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs the job's own transaction.
-    async fn apply(&self, session: &mut Option<Session>, ready: &Ready<'d>) -> Result<(), Undone> {
+    /// Runs the job's own transaction. If it `chains`, it leaves the next one in `begun`.
+    async fn apply(&self, begun: &mut Option<Open>, ready: &Ready<'d>, chains: bool) -> Result<(), Undone> {
         let (began, jobs) = (Instant::now(), std::slice::from_ref(ready));
-        let mut done = self.transact(session, Transaction::of(jobs), Duration::MAX).await;
+        let mut done = self.transact(begun, Transaction::of(jobs).chained(chains), Duration::MAX).await;
         // The rollback has brought the claim back, so it was the handler that cancelled its own job.
         if matches!(done, Err(Aborted::Undone(Undone::Lost)))
             && claim::standing(self.db, &ready.attempt.claim).await.is_ok_and(|claim| claim != Standing::Lost)
         {
-            done = self.transact(session, Transaction::of(jobs).naming_its_claim(), Duration::MAX).await;
+            done = self.transact(begun, Transaction::of(jobs).naming_its_claim(), Duration::MAX).await;
         }
         done.map(drop).map_err(|aborted| match aborted {
             Aborted::Undone(undone) | Aborted::Stopped(undone) => undone,
@@ -208,42 +223,39 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs one transaction for at most `limit`. A session that has committed is left in `kept` for the next,
-    /// which saves three round trips.
+    /// Runs one transaction for at most `limit`. One that is chained leaves the next in `begun`.
     async fn transact(
         &self,
-        kept: &mut Option<Session>,
+        begun: &mut Option<Open>,
         transaction: Transaction<'_, 'd>,
-        limit: Duration,
+        mut limit: Duration,
     ) -> Result<usize, Aborted> {
         let _turn = OptionFuture::from(self.hold.map(Hold::turn_for_transaction)).await.transpose()?;
-        let mut session = self.session(kept.take()).await?;
-        let mut limit = limit.min(self.deadline.remaining());
-        if let Some(hold) = self.hold {
-            limit = limit.min(hold.before_transaction(&mut session.connection, transaction.mode()).await?);
-        }
-        let done = transaction.run(&mut session, limit, self.hold).await;
-        match done {
-            Ok(_) => *kept = Some(session),
-            // Nobody knows what state these have left the connection in.
-            Err(Aborted::TimedOut | Aborted::Stopped(_) | Aborted::EndedBy(_)) => {
-                drop(session.connection.detach());
+        let mut open = match (self.deadline.remaining(), begun.take()) {
+            (Duration::ZERO, begun) => {
+                begun.into_iter().for_each(Open::close);
+                return Err(too_late().into());
             }
-            Err(_) => {}
+            (_, Some(open)) => open,
+            (left, None) => {
+                let acquired = timeout(left, Session::acquire(self.db)).await.map_err(|_| too_late())?;
+                let mut session = acquired.map_err(Undone::blocked)?;
+                if let Some(hold) = self.hold {
+                    limit = limit
+                        .min(hold.before_transaction(&mut session.connection, transaction.mode()).await?);
+                }
+                transaction.begin(session, self.hold).await?
+            }
+        };
+        let is_chained = transaction.is_chained();
+        let done = transaction.run(&mut open, limit.min(self.deadline.remaining()), self.hold).await;
+        match done {
+            Ok(_) if is_chained => *begun = Some(open),
+            // Nobody knows what state these have left the connection in.
+            Err(Aborted::TimedOut | Aborted::Stopped(_) | Aborted::EndedBy(_)) => open.close(),
+            _ => {}
         }
         done
-    }
-
-    async fn session(&self, kept: Option<Session>) -> Result<Session, Undone> {
-        let too_late = || Undone::Blocked("no time was left to finish it".to_owned());
-        match (self.deadline.remaining(), kept) {
-            (Duration::ZERO, _) => Err(too_late()),
-            (_, Some(session)) => Ok(session),
-            (left, None) => timeout(left, Session::acquire(self.db))
-                .await
-                .map_err(|_| too_late())?
-                .map_err(Undone::blocked),
-        }
     }
 
     fn count_fallback(&self, jobs: usize) {

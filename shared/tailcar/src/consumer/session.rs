@@ -1,15 +1,17 @@
 //! A connection that is lent to `apply`, with the two settings that Tailcar's own statements depend on.
 
+use futures::FutureExt;
+use self_cell::{MutBorrow, self_cell};
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::PgRow;
-use sqlx::{AssertSqlSafe, PgConnection, PgPool, Postgres, Row};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, PgTransaction, Postgres, Row};
 
 use crate::fault::FaultPoint;
 
 pub(super) struct Session {
     pub connection: PoolConnection<Postgres>,
     /// As the pool gave them, which need not be the server's defaults.
-    pub settings: Settings,
+    settings: Settings,
 }
 
 impl Session {
@@ -20,9 +22,66 @@ impl Session {
             Settings::read(&show.fetch_all(&mut *connection).fault_point("session::acquire").await?)?;
         Ok(Self { connection, settings })
     }
+
+    pub(super) async fn begin(self, statement: String) -> sqlx::Result<Open> {
+        let mut lent = Lent::new(MutBorrow::new(self.connection), |_| None);
+        let begin = lent.with_dependent_mut(|connection, tx| {
+            let begin = connection.borrow_mut().begin_with(AssertSqlSafe(statement));
+            async move { begin.await.map(|begun| *tx = Some(begun)) }.boxed()
+        });
+        begin.fault_point("transaction::begin").await?;
+        Ok(Open { lent, settings: self.settings })
+    }
 }
 
-#[derive(PartialEq, Eq)]
+type Begun<'c> = Option<PgTransaction<'c>>;
+
+self_cell!(
+    /// A transaction that owns its connection, as those of a pool do, but can also close it.
+    struct Lent {
+        owner: MutBorrow<PoolConnection<Postgres>>,
+        #[not_covariant]
+        dependent: Begun,
+    }
+);
+
+/// A session within a transaction. It can pass from job to job: the message that commits one may begin the next.
+pub(super) struct Open {
+    lent: Lent,
+    settings: Settings,
+}
+
+impl Open {
+    /// Panics after [`Self::commit`] or [`Self::roll_back`].
+    pub(super) fn tx(&mut self) -> &mut PgConnection {
+        self.lent.with_dependent_mut(|_, tx| tx.as_deref_mut().expect("the transaction has not ended"))
+    }
+
+    /// Sets the role and the search path back, if they are not what `apply` has `left`.
+    pub(super) async fn restore(&mut self, left: &Settings) -> sqlx::Result<()> {
+        if *left == self.settings { Ok(()) } else { self.settings.clone().restore(self.tx()).await }
+    }
+
+    pub(super) async fn commit(&mut self) -> sqlx::Result<()> {
+        let commit = self.lent.with_dependent_mut(|_, tx| tx.take().map(|tx| tx.commit().boxed()));
+        commit.expect("the transaction has not ended").fault_point("transaction::commit").await
+    }
+
+    /// Does nothing after a commit, even one that has failed.
+    pub(super) async fn roll_back(&mut self) -> sqlx::Result<()> {
+        match self.lent.with_dependent_mut(|_, tx| tx.take().map(|tx| tx.rollback().boxed())) {
+            Some(rollback) => rollback.await,
+            None => Ok(()),
+        }
+    }
+
+    /// Without a word to the server, which may be busy or gone.
+    pub(super) fn close(self) {
+        drop(self.lent.into_owner().into_inner().detach());
+    }
+}
+
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Settings {
     role: String,
     search_path: String,
@@ -38,7 +97,7 @@ impl Settings {
     }
 
     /// Sets them beyond the transaction, in case `apply` has left out `LOCAL`.
-    pub(super) async fn restore(&self, tx: &mut PgConnection) -> sqlx::Result<()> {
+    async fn restore(&self, tx: &mut PgConnection) -> sqlx::Result<()> {
         sqlx::query!(
             r#"
             -- session::restore

@@ -19,7 +19,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('relay', '{select}', '{outbox_event}', null),
     ('relay', '{update}', '{outbox_event}', '{status, published_at, attempt_count, next_attempt_at, last_error}'),
     ('relay', '{select, insert}', '{lane}', null),
-    ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error}'),
+    ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error, watched_until}'),
     ('consumer', '{select, insert}', '{job}', null),
     ('consumer', '{update}', '{job}', '{status, attempt_count, blocked_count, deferred_count, next_attempt_at, claimed_by,
         lease_until, dead_reason, last_error, finished_at, keeps_workflow}'),
@@ -79,6 +79,9 @@ with on_tables (component, privileges, tables, columns) as (values
     ('monitor', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),
     ('api', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),
     ('operator', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),
+    ('janitor', '{select, insert, update}', '{tailcar_retention}', null),
+    ('api', '{select}', '{tailcar_retention}', null),
+    ('operator', '{select}', '{tailcar_retention}', null),
     -- The market.
     ('collector', '{select, insert}', '{news_revision}', null),
     ('inbox', '{select, insert}', '{news_revision}', null),

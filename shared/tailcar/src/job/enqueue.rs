@@ -122,7 +122,7 @@ impl Enqueued {
 ///
 /// [`Error::Payload`] for the first invalid payload, or [`Error::Database`]. Roll back.
 pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enqueued>, Error> {
-    let rows = jobs.iter().map(|job| Row::new(job, None, None)).collect::<Result<Vec<_>, _>>()?;
+    let rows = jobs.iter().map(|job| Row::new(job.id(), job, None, None)).collect::<Result<Vec<_>, _>>()?;
     write(tx, &rows).await
 }
 

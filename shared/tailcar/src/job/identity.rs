@@ -1,13 +1,15 @@
 //! A job's identity: the same work has the same id, in any process, on any day.
 //!
 //! `job_id` is the SHA-256 of canonical JSON, in hex; `event_id` names one wake-up of that job.
-//! Neither depends on a clock or on anything random.
+//! Neither depends on a clock or on anything random. Only a job without a key has no identity, and a random id.
 
 use std::fmt;
 
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
+use uuid::Uuid;
 
 use super::remark::Remark;
 
@@ -24,6 +26,12 @@ pub struct NotAJobId;
 impl JobId {
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// As `tailcar_random_id` makes them: three digits count quarters of an hour, so that new jobs share index pages.
+    pub(super) fn random(now: DateTime<Utc>) -> Self {
+        let quarter = now.timestamp().div_euclid(900).rem_euclid(0x1000);
+        Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]), Remark::default())
     }
 
     pub(super) fn with_remark(self, remark: String) -> Self {
@@ -185,6 +193,16 @@ mod tests {
     #[should_panic(expected = r#"the identity of a job has the field "job_type" twice"#)]
     fn job_type_is_no_field_to_add() {
         let _ = price_window().text("job_type", "news");
+    }
+
+    #[test]
+    fn random_ids_of_a_quarter_of_an_hour_begin_alike_and_still_differ() {
+        let at = |seconds| JobId::random(DateTime::from_timestamp(seconds, 0).unwrap()).0;
+        let starts = [-1, 0, 899, 900, 900 * 0x1001].map(|seconds| at(seconds)[..3].to_owned());
+
+        assert_eq!(starts, ["fff", "000", "000", "001", "001"]);
+        assert_ne!(at(0), at(0));
+        assert!(JobId::try_from(at(-1)).is_ok());
     }
 
     #[test]

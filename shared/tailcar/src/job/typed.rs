@@ -4,7 +4,6 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sqlx::{PgConnection, PgExecutor};
-use uuid::Uuid;
 
 use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
@@ -104,6 +103,7 @@ fn keyed<P: Payload>(key: &str) -> Identity {
 #[derive(Clone, Debug)]
 #[must_use = "a job does nothing until it is enqueued"]
 pub struct JobRequest {
+    id: JobId,
     job: NewJob,
     key: Option<String>,
     run_at: Option<DateTime<Utc>>,
@@ -115,13 +115,21 @@ pub struct JobRequest {
 
 impl From<NewJob> for JobRequest {
     fn from(job: NewJob) -> Self {
-        Self { job, key: None, run_at: None, group: None, ignores_conflict: false, refusal: None }
+        Self {
+            id: job.id(),
+            job,
+            key: None,
+            run_at: None,
+            group: None,
+            ignores_conflict: false,
+            refusal: None,
+        }
     }
 }
 
 impl<P: Payload> From<P> for JobRequest {
     fn from(payload: P) -> Self {
-        Self::new(&payload, P::TYPE.identity().text("random", &Uuid::new_v4().to_string()))
+        Self { id: JobId::random(Utc::now()), ..Self::new(&payload, P::TYPE.identity()) }
     }
 }
 
@@ -142,7 +150,7 @@ impl JobRequest {
 
     /// The id that the job will have. For the same type and key it is the same everywhere, in SQL too.
     pub fn id(&self) -> JobId {
-        self.job.id()
+        self.id.clone()
     }
 
     /// Has the job wait until `time`, a `chrono` time or a `SystemTime`. A time in the past means now.
@@ -216,7 +224,7 @@ impl JobRequest {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().of_job(self.id()));
         }
-        Row::new(&self.job, self.key.as_deref(), self.run_at)?.in_group(self.group.as_deref())
+        Row::new(self.id(), &self.job, self.key.as_deref(), self.run_at)?.in_group(self.group.as_deref())
     }
 }
 

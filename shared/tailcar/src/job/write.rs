@@ -40,6 +40,7 @@ pub(crate) struct Row<'a> {
 
 impl<'a> Row<'a> {
     pub(super) fn new(
+        job_id: JobId,
         job: &'a NewJob,
         key: Option<&'a str>,
         run_at: Option<DateTime<Utc>>,
@@ -47,10 +48,10 @@ impl<'a> Row<'a> {
         let texts = (&job.payload, &job.job_type, &job.destination, &job.ordering_key, &job.trace_header);
         let payload = payload::check(&texts).and_then(|()| payload::stored(&job.payload));
         Ok(Self {
-            job_id: job.id(),
             job_type: &job.job_type,
             destination: &job.destination,
-            payload: payload.map_err(|refusal| refusal.of_job(job.id()))?,
+            payload: payload.map_err(|refusal| refusal.of_job(job_id.clone()))?,
+            job_id,
             max_attempts: job.max_attempts,
             artifact: job.artifact.as_ref(),
             window: job.window.as_ref(),

@@ -21,7 +21,7 @@ select destination as "destination!", failed as "failed!", succeeded as "succeed
        select count(*) as succeeded
          from (select
                  from tailcar_outbox.job
-                -- In the words of the index job_retirable.
+                -- In the words of the index job_finished.
                 where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) >= since
                   and destination = failed.destination
                 order by coalesce(dismissed_at, finished_at)

@@ -15,7 +15,7 @@ with due as (
      cross join lateral (
            select destination, greatest(date_part('epoch', finished_at - enqueued_at) * 1000, 0)::bigint as ms
              from tailcar_outbox.job
-            -- In the words of the index job_retirable.
+            -- In the words of the index job_finished.
             where finished_at is not null and dead_reason is null
               and coalesce(dismissed_at, finished_at) >= minute and coalesce(dismissed_at, finished_at) < until
            offset 0) as succeeded

@@ -73,8 +73,12 @@ impl Upkeep {
     pub async fn clean_up(&self, retention: Retention) -> Infallible {
         loop {
             let report = step("janitor", janitor::run(&self.db, &retention, TimeLeft::lasting(STEP))).await;
-            let is_done = report.is_some_and(|report| !report.limit_reached);
-            sleep(if is_done { Duration::from_hours(1) } else { STEP }).await;
+            let pause = match report {
+                Some(report) if report.limit_reached => Duration::ZERO,
+                Some(_) => Duration::from_mins(5),
+                None => STEP,
+            };
+            sleep(pause).await;
         }
     }
 }

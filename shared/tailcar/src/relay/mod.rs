@@ -10,6 +10,7 @@
 //! drain   one pass over a lane: read ▸ send        batch     what fits into a call
 //! call    one call, its results ▸ settle           classify  who is responsible for a refusal
 //! sender  the interface to a queue                 admission gives the jobs of groups their turn
+//! watch   wakes the lanes that have work
 //! ```
 
 pub mod admission;
@@ -27,17 +28,19 @@ mod rhythm;
 pub mod sender;
 mod settings;
 mod trace;
+mod watch;
 mod work;
 
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use futures::future::{join, join_all};
+use futures::future::{OptionFuture, join_all, join3};
 use sqlx::PgPool;
 
 use self::burial::Unsendable;
 use self::classify::UNKNOWN_DESTINATION;
 use self::lane::Lane;
+use self::watch::Watch;
 #[cfg(feature = "lambda")]
 pub use crate::lambda::sqs::sender as sqs;
 use crate::process::telemetry::Chain;
@@ -80,12 +83,16 @@ impl<S: Sender> Relay<S> {
 
         let destinations: Vec<_> = self.settings.queues.keys().cloned().collect();
         crate::relay::lease::declare(&self.db, &destinations).await?;
-        let lanes = self.settings.queues.iter().map(|(destination, queue_url)| {
+        let due = tokio::sync::watch::Sender::default();
+        let lanes = join_all(self.settings.queues.iter().map(|(destination, queue_url)| {
             let Self { db, sender, settings } = self;
             let (message_bytes_max, report) = (OnceLock::new(), Mutex::default());
-            Lane { db, sender, settings, destination, queue_url, stop_at, message_bytes_max, report }.run()
-        });
-        let (reports, unknown) = join(join_all(lanes), self.bury_unroutable(&destinations)).await;
+            Lane { db, sender, settings, destination, queue_url, stop_at, message_bytes_max, report }
+                .run(due.subscribe())
+        }));
+        let watch =
+            OptionFuture::from(lingers.then(|| Watch::new(&self.db, &destinations, stop_at).run(due)));
+        let (reports, unknown, _) = join3(lanes, self.bury_unroutable(&destinations), watch).await;
 
         // Only logged: the next invocation tries again.
         let unknown_destination = unknown.unwrap_or_else(|error| {

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 pub(super) const PASS_MAX: Duration = Duration::from_secs(3);
 /// How long a lane is read at the shortest interval after something was found.
 const ACTIVE: Duration = Duration::from_secs(1);
-/// The pause between reads of an active lane, and the longest one for an idle lane.
-const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(180));
+/// The pause between reads of an active lane.
+const ACTIVE_POLL: Duration = Duration::from_millis(10);
+/// The longest pause between two looks at a lane.
+pub(super) const IDLE_POLL: Duration = Duration::from_millis(180);
 /// Reads from the start take at most one twentieth of the time.
 const RESCAN_SPACING: u32 = 20;
 
@@ -22,11 +24,11 @@ pub(super) struct Rhythm {
 impl Rhythm {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        Self { pause: POLL.0, active_until: now, rescan_at: now }
+        Self { pause: ACTIVE_POLL, active_until: now, rescan_at: now }
     }
 
     pub(super) fn found(&mut self) {
-        self.pause = POLL.0;
+        self.pause = ACTIVE_POLL;
         self.active_until = Instant::now() + ACTIVE;
     }
 
@@ -34,9 +36,13 @@ impl Rhythm {
     pub(super) fn next_pause(&mut self) -> Duration {
         let pause = self.pause;
         if self.active_until <= Instant::now() {
-            self.pause = (self.pause * 2).min(POLL.1);
+            self.pause = (self.pause * 2).min(IDLE_POLL);
         }
         pause
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.pause == IDLE_POLL
     }
 
     pub(super) fn is_rescan_due(&self) -> bool {
@@ -62,7 +68,7 @@ mod tests {
 
         rhythm.found();
 
-        assert_eq!([rhythm.next_pause(), rhythm.next_pause()], [POLL.0; 2]);
+        assert_eq!([rhythm.next_pause(), rhythm.next_pause()], [ACTIVE_POLL; 2]);
     }
 
     #[test]

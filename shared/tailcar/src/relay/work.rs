@@ -1,7 +1,8 @@
 //! Works on one lane during one invocation: takes it, drains it, looks for more, and gives it back.
 //!
-//! A lane that another relay holds or that backs off is tried again later. A relay whose time is up gives its
-//! lane back, so that the next one continues at once. Errors of a lane end in its report.
+//! A lane is held only while it has work; in between it waits for the watch. One that backs off is tried again later.
+//! A relay whose time is up gives its lane back, so that the next one continues at once. Errors of a lane end in its
+//! report.
 
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
@@ -14,45 +15,70 @@ use super::lease::{self, LaneWrite, Lease, Taken};
 use super::report::{Ending, LaneReport};
 use super::rhythm::Rhythm;
 use super::sender::Sender;
+use super::watch::Due;
 use crate::process::telemetry::Chain;
 
-/// How often to try a lane that another relay holds. A hand-over takes no longer than this.
-const HAND_OVER: Duration = Duration::from_millis(150);
 /// The pause after a transient database error.
 const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 
-/// The pause before the lane is taken again; `None`: not in this invocation.
-type Pause = Option<Duration>;
+/// When the lane is taken again.
+#[derive(Clone, Copy)]
+enum Next {
+    WhenDue,
+    After(Duration),
+    /// Not in this invocation.
+    Never,
+}
 
 impl<S: Sender> Lane<'_, S> {
     /// Works until time runs out or, with a linger of zero, until nothing is due.
-    pub(super) async fn run(self) -> LaneReport {
-        loop {
-            let pause = self.turn().await.unwrap_or_else(|error| self.leave(&error));
-            match pause {
-                Some(pause) if !self.is_one_shot() && pause < self.time_left() => {
-                    tokio::time::sleep(pause).await;
-                }
-                _ => break,
-            }
+    pub(super) async fn run(self, mut due: Due) -> LaneReport {
+        let mut goes_on = self.is_one_shot() || self.wait(Next::WhenDue, &mut due).await;
+        while goes_on {
+            let next = self.turn(&due).await.unwrap_or_else(|error| self.leave(&error));
+            due.mark_unchanged();
+            goes_on = !self.is_one_shot() && self.wait(next, &mut due).await;
         }
         let report = self.report.into_inner().unwrap_or_else(PoisonError::into_inner);
         report.log(self.destination);
         report
     }
 
-    async fn turn(&self) -> Result<Pause, crate::Error> {
+    /// Returns `false` if the invocation ends first.
+    async fn wait(&self, next: Next, due: &mut Due) -> bool {
+        match next {
+            Next::WhenDue => {
+                while due.changed().await.is_ok() {
+                    if self.is_due(due) {
+                        return true;
+                    }
+                }
+                false
+            }
+            Next::After(pause) if pause < self.time_left() => {
+                tokio::time::sleep(pause).await;
+                true
+            }
+            Next::After(_) | Next::Never => false,
+        }
+    }
+
+    fn is_due(&self, due: &Due) -> bool {
+        due.borrow().iter().any(|destination| destination == self.destination)
+    }
+
+    async fn turn(&self, due: &Due) -> Result<Next, crate::Error> {
         match lease::take(self.db, self.destination, self.settings.lease).await? {
-            Taken::Ours(lease) => self.drain(lease).await,
-            Taken::Held => Ok(self.ended(Ending::Held, None, Some(HAND_OVER))),
+            Taken::Ours(lease) => self.drain(lease, due).await,
+            Taken::Held => Ok(self.ended(Ending::Held, None, Next::WhenDue)),
             Taken::BackingOff { wait, last_error } => {
-                Ok(self.ended(Ending::BackingOff, Some(last_error), Some(wait)))
+                Ok(self.ended(Ending::BackingOff, Some(last_error), Next::After(wait)))
             }
         }
     }
 
     /// Passes over the lane until it is empty, time runs out, the lease is lost or an error occurs.
-    async fn drain(&self, mut lease: Lease) -> Result<Pause, crate::Error> {
+    async fn drain(&self, mut lease: Lease, due: &Due) -> Result<Next, crate::Error> {
         let (mut place, mut rhythm) = (Place::new(), Rhythm::new());
         loop {
             let (began, rescans) = (Instant::now(), self.is_one_shot() || rhythm.is_rescan_due());
@@ -75,7 +101,10 @@ impl<S: Sender> Lane<'_, S> {
                 }
                 Ok(None) if place.gate.has_work() => {}
                 Ok(None) if self.is_one_shot() || rhythm.pause >= self.time_left() => {
-                    return self.give_back(lease, Ending::Drained).await;
+                    return self.give_back(lease, Ending::Drained, Next::Never).await;
+                }
+                Ok(None) if rhythm.is_idle() && !self.is_due(due) => {
+                    return self.give_back(lease, Ending::Drained, Next::WhenDue).await;
                 }
                 Ok(None) => tokio::time::sleep(rhythm.next_pause().min(place.gate.wait())).await,
                 Err(stop) => return self.stop(lease, stop).await,
@@ -83,14 +112,14 @@ impl<S: Sender> Lane<'_, S> {
         }
     }
 
-    async fn stop(&self, lease: Lease, stop: Stop) -> Result<Pause, crate::Error> {
+    async fn stop(&self, lease: Lease, stop: Stop) -> Result<Next, crate::Error> {
         let failures = lease.failures().saturating_add(1);
         match stop {
-            Stop::OutOfTime => self.give_back(lease, Ending::OutOfTime).await,
+            Stop::OutOfTime => self.give_back(lease, Ending::OutOfTime, Next::Never).await,
             Stop::BackOff(error) => self.back_off(lease, error, self.delay(failures)).await,
             // The next probe sends another event. It comes soon, since several bad ones may be at the front.
             Stop::Unclear(error) => self.back_off(lease, error, self.delay(1)).await,
-            Stop::Lost => Ok(self.ended(Ending::Held, None, Some(HAND_OVER))),
+            Stop::Lost => Ok(self.ended(Ending::Held, None, Next::WhenDue)),
             Stop::Database(error) => {
                 // The first error counts. If this fails too, the lease ends by itself.
                 let _ = lease::release(self.db, lease).await;
@@ -99,32 +128,33 @@ impl<S: Sender> Lane<'_, S> {
         }
     }
 
-    async fn give_back(&self, lease: Lease, ending: Ending) -> Result<Pause, crate::Error> {
-        self.ended(ending, None, None);
+    async fn give_back(&self, lease: Lease, ending: Ending, next: Next) -> Result<Next, crate::Error> {
+        self.ended(ending, None, next);
         lease::release(self.db, lease).await?;
-        Ok(None)
+        Ok(next)
     }
 
-    async fn back_off(&self, lease: Lease, error: String, delay: Duration) -> Result<Pause, crate::Error> {
+    async fn back_off(&self, lease: Lease, error: String, delay: Duration) -> Result<Next, crate::Error> {
         let (destination, delay_s) = (self.destination, delay.as_secs_f64());
         warn!(destination, delay_s, "lane {destination} backs off for {delay_s} s: {error}");
         let kept = lease::back_off(self.db, lease, delay, &error).await?;
         self.note(|report| report.back_offs += u64::from(kept == LaneWrite::Done));
-        Ok(self.ended(Ending::BackingOff, Some(error), Some(delay)))
+        Ok(self.ended(Ending::BackingOff, Some(error), Next::After(delay)))
     }
 
-    fn leave(&self, error: &crate::Error) -> Pause {
+    fn leave(&self, error: &crate::Error) -> Next {
         let (destination, words) = (self.destination, Chain(error).to_string());
         warn!(destination, error = words, "lane {destination} stopped: a database statement failed");
         self.note(|report| report.failures += 1);
-        self.ended(Ending::Failed, Some(words), error.is_transient().then_some(DATABASE_PAUSE))
+        let next = if error.is_transient() { Next::After(DATABASE_PAUSE) } else { Next::Never };
+        self.ended(Ending::Failed, Some(words), next)
     }
 
-    fn ended(&self, ending: Ending, error: Option<String>, pause: Pause) -> Pause {
+    fn ended(&self, ending: Ending, error: Option<String>, next: Next) -> Next {
         self.note(|report| {
             report.ending = ending;
             report.last_error = error.or(report.last_error.take());
         });
-        pause
+        next
     }
 }

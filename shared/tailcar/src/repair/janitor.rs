@@ -4,6 +4,8 @@
 //! It removes jobs that are SUCCEEDED, DEAD(`STALE`) or dismissed, when they are so old that no message about
 //! them can exist. Unfinished jobs, jobs with a NEW event, other dead jobs and artifacts stay.
 //!
+//! The event of a job that has succeeded goes much sooner, once 10,000 newer jobs have: it would take more space than its job.
+//!
 //! It removes small batches until none are left or time runs out. Locked rows are left to the next run. Several
 //! may run at once.
 
@@ -53,17 +55,19 @@ pub async fn run(db: &PgPool, retention: &Retention, time: TimeLeft) -> Result<J
     let mut report = JanitorReport::default();
     loop {
         let removed = remove_jobs(db, age, batch).await?;
+        let trimmed = trim_events(db, batch).await?;
         let published = remove_published(db, age, batch).await?;
         let quarantined = remove_quarantined(db, age, batch).await?;
         report.jobs += removed.jobs;
-        report.events += removed.events + published;
+        report.events += removed.events + trimmed.events + published;
         report.quarantined += quarantined;
-        let most = removed.jobs.max(published).max(quarantined);
+        let most = removed.jobs.max(trimmed.jobs).max(published).max(quarantined);
         report.limit_reached = i64::try_from(most).is_ok_and(|most| most >= batch);
         if !report.limit_reached || !time.allows(batch_time) {
             break;
         }
     }
+    note_run(db, !report.limit_reached).await?;
     report.log();
     Ok(report)
 }
@@ -90,28 +94,7 @@ pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> 
     let removed = sqlx::query!(
         r#"
         -- janitor::remove_jobs
-        with served as (
-            select job_id, tailcar_outbox.tailcar_event_ids(job_type, job_id, redrive_generation) as event_ids
-              from tailcar_outbox.job
-             where coalesce(dismissed_at, finished_at) < now() - $1::interval
-               and finished_at is not null
-               and (dead_reason is null or dead_reason = 'STALE' or dismissed_at is not null)
-               -- Not "not exists", which old statistics turn into a scan of all events for each job.
-               and 'NEW' <> all (select e.status
-                                    from tailcar_outbox.outbox_event e
-                                   where e.event_id = any(tailcar_outbox.tailcar_event_ids(job.job_type, job.job_id, job.redrive_generation)))
-             order by coalesce(dismissed_at, finished_at), job_id
-             limit $2
-               for update skip locked
-        ), event as (
-            delete from tailcar_outbox.outbox_event e
-             using (select unnest(event_ids) as event_id from served) as sent
-             where e.event_id = sent.event_id
-            returning e.event_id
-        ), removed as (
-            delete from tailcar_outbox.job using served where job.job_id = served.job_id returning job.job_id
-        )
-        select (select count(*) from removed) as "jobs!", (select count(*) from event) as "events!"
+        select jobs as "jobs!", events as "events!" from tailcar_outbox.tailcar_remove_jobs($1, $2)
         "#,
         interval(age),
         limit,
@@ -120,6 +103,37 @@ pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> 
     .fault_point("janitor::remove_jobs")
     .await?;
     Ok(Removed { jobs: unsigned(removed.jobs), events: unsigned(removed.events) })
+}
+
+/// Removes the events of the next `limit` jobs that have succeeded. Those jobs are counted, but stay.
+async fn trim_events(db: &PgPool, limit: i64) -> Result<Removed, Error> {
+    let trimmed = sqlx::query!(
+        r#"
+        -- janitor::trim_events
+        select jobs as "jobs!", events as "events!" from tailcar_outbox.tailcar_trim_events($1)
+        "#,
+        limit,
+    )
+    .fetch_one(db)
+    .fault_point("janitor::trim_events")
+    .await?;
+    Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
+}
+
+/// Lets the verdict tell a janitor that falls behind.
+async fn note_run(db: &PgPool, has_caught_up: bool) -> Result<(), Error> {
+    sqlx::query!(
+        r#"
+        -- janitor::note_run
+        insert into tailcar_outbox.tailcar_retention default values
+            on conflict (only_row) do update set caught_up_at = excluded.caught_up_at where $1
+        "#,
+        has_caught_up,
+    )
+    .execute(db)
+    .fault_point("janitor::note_run")
+    .await?;
+    Ok(())
 }
 
 /// Removes at most `limit` events for others that were sent longer than `age` ago.

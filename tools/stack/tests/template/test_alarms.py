@@ -25,7 +25,7 @@ WATCHED = {
 """Metrics of the whole stack. Stale and dismissed jobs raise no alarm."""
 GAUGES = {"DeadJobs", "DeadLetterDepth", "FailingDestinations", "OldestUnfinishedJobAgeSeconds", "LanesBackingOff"}
 """The monitor's. While it is down, their alarms must not report OK."""
-RATES_S = {"rate(1 minute)": 60, "rate(1 hour)": 60 * 60}
+RATES_S = {"rate(1 minute)": 60, "rate(5 minutes)": 5 * 60, "rate(1 hour)": 60 * 60}
 
 
 def alarms(**parameters):

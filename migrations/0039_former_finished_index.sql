@@ -1,0 +1,3 @@
+-- no-transaction
+-- Replaced by job_finished.
+drop index concurrently if exists job_retirable;

@@ -1,0 +1,15 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- tailcar_complete_unless_locked for one job. It raises if the claim is lost, so that a commit can follow unseen.
+CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer)
+ RETURNS void
+ LANGUAGE plpgsql
+ SET lock_timeout TO '50ms'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    if cardinality(tailcar_complete(array[job_id], array[holder], array[attempt], array[generation])) = 0 then
+        raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
+    end if;
+end
+$function$;

@@ -1,0 +1,29 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- What keeps vacuum from removing dead rows, since when at least, and how many jobs have succeeded meanwhile.
+CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp with time zone, OUT jobs bigint)
+ RETURNS SETOF record
+ LANGUAGE sql
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+    with holders (holder, xid, is_cause) as (
+        -- A transaction that has written holds back every snapshot that is taken meanwhile, in any database.
+        select format('process %s of the user %s', pid, usename), xid, is_cause
+          from pg_stat_activity
+         cross join lateral (values (backend_xid, true), (backend_xmin, false)) as held (xid, is_cause)
+         where (is_cause or datname is null or datname = current_database())
+           and pid not in (select pid from pg_stat_progress_vacuum)
+        union all
+        select format('the replication slot %s', slot_name), xmin, false from pg_replication_slots
+        union all
+        select format('the prepared transaction %s', gid), transaction, true from pg_prepared_xacts
+    ), oldest as (
+        select holder, age(xid) from holders where xid is not null order by 2 desc, is_cause desc limit 1
+    )
+    -- Only a superuser may see when another user's transaction began. But a row is counted here each minute.
+    select holder, min(counted_at), coalesce(sum(done.jobs), 0)::bigint
+      from oldest
+      join tailcar_throughput as counted on age(counted.xmin) < oldest.age
+     cross join lateral (select sum(value::bigint) from jsonb_each_text(succeeded)) as done (jobs)
+     group by holder
+$function$;

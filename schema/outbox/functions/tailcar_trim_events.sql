@@ -1,0 +1,48 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Deletes the sent events of the next jobs that have succeeded, except for the newest 10,000 jobs. An event that it
+-- misses, because that was still NEW or its job committed late, goes with its job.
+CREATE FUNCTION tailcar_trim_events(most bigint, OUT jobs bigint, OUT events bigint)
+ RETURNS record
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    -- Sessions keep their plans, and those made for a tiny outbox would read all of the next backlog.
+    kept  constant integer := 10000;
+    since timestamptz;
+    until timestamptz;
+begin
+    select trimmed_until into since from tailcar_retention for update skip locked;
+    select coalesce(dismissed_at, finished_at) into until
+      from job
+     where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) > since
+     order by coalesce(dismissed_at, finished_at) desc
+    offset kept limit 1;
+
+    -- One statement, so that the event of a job that was deleted and enqueued again meanwhile is not seen.
+    with succeeded as (
+        select job_type, job_id, redrive_generation, coalesce(dismissed_at, finished_at) as at
+          from job
+         where finished_at is not null and dead_reason is null
+           and coalesce(dismissed_at, finished_at) > since and coalesce(dismissed_at, finished_at) <= until
+         order by coalesce(dismissed_at, finished_at)
+         fetch first (most) rows with ties
+    ), trimmed as (
+        delete from outbox_event
+         where event_id = any(array(select tailcar_event_id(job_type, job_id, generate_series(0, redrive_generation))
+                                      from succeeded
+                                     -- The row of an event for others is what keeps its id taken.
+                                     where job_type <> 'tailcar-event'))
+           and status = 'PUBLISHED'
+        returning true
+    )
+    select count(*), (select count(*) from trimmed), max(at) into jobs, events, until from succeeded;
+    update tailcar_retention set trimmed_until = until where jobs > 0;
+end
+$function$;

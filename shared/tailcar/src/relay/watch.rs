@@ -1,0 +1,132 @@
+//! Asks in one statement which destinations have something to send, so that an idle lane costs none.
+//!
+//! It only wakes lanes; they decide for themselves what to send. So when it cannot ask, it wakes them all.
+
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use sqlx::pool::PoolConnection;
+use sqlx::{PgConnection, PgPool, Postgres};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::rhythm::{IDLE_POLL, PASS_MAX, Rhythm};
+use crate::Error;
+use crate::fault::FaultPoint;
+use crate::job::values::interval;
+use crate::process::telemetry::Chain;
+
+/// The pause while a newer relay watches too, and after an error.
+const SLOW_POLL: Duration = Duration::from_secs(1);
+/// A connection that takes longer to answer has been dropped on the way.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// The destinations that had something to do at the last look.
+pub(super) type Due = watch::Receiver<Vec<String>>;
+
+pub(super) struct Watch<'a> {
+    db: &'a PgPool,
+    destinations: &'a [String],
+    stop_at: Instant,
+    rhythm: Rhythm,
+    /// Kept between looks, since the pool checks a connection with a statement of its own.
+    connection: Option<PoolConnection<Postgres>>,
+}
+
+struct Look {
+    due: Option<Vec<String>>,
+    /// Another relay watches all these destinations, and for longer.
+    is_relieved: bool,
+}
+
+impl<'a> Watch<'a> {
+    pub fn new(db: &'a PgPool, destinations: &'a [String], stop_at: Instant) -> Self {
+        Self { db, destinations, stop_at, rhythm: Rhythm::new(), connection: None }
+    }
+
+    /// Tells `lanes` what it sees, until its time is over or they have all ended.
+    pub async fn run(mut self, lanes: watch::Sender<Vec<String>>) {
+        if let Err(error) = self.announce().await {
+            warn!(error = %Chain(&error), "other relays and workers were not told that this relay runs");
+        }
+        loop {
+            let (due, pause) = match self.look().await {
+                Ok(look) => {
+                    (look.due.unwrap_or_default(), if look.is_relieved { SLOW_POLL } else { IDLE_POLL })
+                }
+                Err(error) => {
+                    warn!(error = %Chain(&error), "the outbox could not be watched; each lane looks for itself");
+                    (self.destinations.to_vec(), SLOW_POLL)
+                }
+            };
+            lanes.send_replace(due);
+            if pause >= self.time_left() || timeout(pause, lanes.closed()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// A lane that is locked is left out, so that it delays no other.
+    async fn announce(&self) -> Result<(), Error> {
+        sqlx::query!(
+            r#"
+            -- watch::announce
+            update tailcar_outbox.lane
+               set watched_until = now() + $2
+             where destination in (select destination
+                                     from tailcar_outbox.lane
+                                    where destination = any($1)
+                                      for no key update skip locked)
+            "#,
+            self.destinations,
+            interval(self.time_left()),
+        )
+        .execute(self.db)
+        .fault_point("watch::announce")
+        .await?;
+        Ok(())
+    }
+
+    async fn look(&mut self) -> Result<Look, Error> {
+        let mut connection = match self.connection.take() {
+            Some(kept) => kept,
+            None => self.db.acquire().await?,
+        };
+        let (began, rescans) = (Instant::now(), self.rhythm.is_rescan_due());
+        let recent = (!rescans).then_some(PASS_MAX);
+        let Ok(look) = timeout(ANSWER_MAX, self.ask(&mut connection, recent)).await else {
+            drop(connection.detach());
+            return Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into());
+        };
+        if rescans {
+            self.rhythm.rescanned(began, began.elapsed());
+        }
+        let has_spare = self.db.num_idle() > 0 || self.db.size() < self.db.options().get_max_connections();
+        if has_spare && look.as_ref().is_ok_and(|look| look.due.is_none()) {
+            self.connection = Some(connection);
+        }
+        look
+    }
+
+    async fn ask(&self, db: &mut PgConnection, recent: Option<Duration>) -> Result<Look, Error> {
+        let look = sqlx::query_as!(
+            Look,
+            r#"
+            -- watch::ask
+            select tailcar_outbox.tailcar_due_destinations($1, $2) as due,
+                   count(*) = cardinality($1) as "is_relieved!"
+              from tailcar_outbox.lane
+             where destination = any($1) and watched_until > now() + $3
+            "#,
+            self.destinations,
+            recent.map(interval),
+            interval(self.time_left() + SLOW_POLL),
+        );
+        Ok(look.fetch_one(db).fault_point("watch::ask").await?)
+    }
+
+    fn time_left(&self) -> Duration {
+        self.stop_at.saturating_duration_since(Instant::now())
+    }
+}
