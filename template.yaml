@@ -487,7 +487,9 @@ Resources:
       Role: !GetAtt RelayRole.Arn
       LoggingConfig: { LogGroup: !Ref RelayLog }
       Timeout: !FindInMap [Times, !Ref Profile, RelayTimeout]
+      # >>> properties of the relay
       MemorySize: 256 # it runs all the time, so memory is most of its cost
+      # <<<
       Environment:
         Variables:
           TAILCAR_FUNCTION: relay
@@ -1670,4 +1672,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: 74ee281c529ea6f4
+# Digest: cbe346d2ee4f5c41

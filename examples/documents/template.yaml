@@ -483,7 +483,9 @@ Resources:
       Role: !GetAtt RelayRole.Arn
       LoggingConfig: { LogGroup: !Ref RelayLog }
       Timeout: !FindInMap [Times, !Ref Profile, RelayTimeout]
+      # >>> properties of the relay
       MemorySize: 256 # it runs all the time, so memory is most of its cost
+      # <<<
       Environment:
         Variables:
           TAILCAR_FUNCTION: relay
@@ -730,7 +732,7 @@ Resources:
     Type: AWS::Logs::LogGroup
     Properties: { LogGroupName: !Sub "/aws/lambda/${AWS::StackName}-reconciler", RetentionInDays: *log-days }
 
-  # ── Janitor: each hour, removes old rows ───────────────────────────────────────────────────────────────────
+  # ── Janitor: every five minutes, removes old rows ──────────────────────────────────────────────────────────
 
   JanitorFunction:
     Type: AWS::Serverless::Function
@@ -757,7 +759,7 @@ Resources:
           Type: ScheduleV2
           Properties:
             Name: !Sub ${AWS::StackName}-janitor
-            ScheduleExpression: rate(1 hour)
+            ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
@@ -1218,4 +1220,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":45}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: 81559e482dc614bc
+# Digest: 88221c95e6cf1cc2

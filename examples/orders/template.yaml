@@ -465,7 +465,9 @@ Resources:
       Role: !GetAtt RelayRole.Arn
       LoggingConfig: { LogGroup: !Ref RelayLog }
       Timeout: !FindInMap [Times, !Ref Profile, RelayTimeout]
-      MemorySize: 256 # it runs all the time, so memory is most of its cost
+      # >>> properties of the relay
+      MemorySize: 128 # it runs all the time, so memory is most of its cost
+      # <<<
       Environment:
         Variables:
           TAILCAR_FUNCTION: relay
@@ -793,7 +795,7 @@ Resources:
     Type: AWS::Logs::LogGroup
     Properties: { LogGroupName: !Sub "/aws/lambda/${AWS::StackName}-reconciler", RetentionInDays: *log-days }
 
-  # ── Janitor: each hour, removes old rows ───────────────────────────────────────────────────────────────────
+  # ── Janitor: every five minutes, removes old rows ──────────────────────────────────────────────────────────
 
   JanitorFunction:
     Type: AWS::Serverless::Function
@@ -820,7 +822,7 @@ Resources:
           Type: ScheduleV2
           Properties:
             Name: !Sub ${AWS::StackName}-janitor
-            ScheduleExpression: rate(1 hour)
+            ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
@@ -1217,4 +1219,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: aa807302d18cad7c
+# Digest: 413baa34f1e3fd20

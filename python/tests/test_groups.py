@@ -28,6 +28,16 @@ def test_busy_group_keeps_its_other_jobs_from_starting_and_no_others(outbox):
     assert 3500 < outbox.value("select extract(epoch from max(ready_at) - now()) from tailcar_outbox.job") <= 3600
 
 
+def test_ids_without_a_key_begin_like_those_of_sql(outbox):
+    def start():
+        return outbox.value("select left(job_id, 3) from tailcar_outbox.tailcar_enqueue_job('work')")
+
+    before, jobs, after = start(), tailcar.enqueue_all(outbox.db, [WORK.job(Work())] * 2), start()
+
+    assert {job.id[:3] for job in jobs} <= {before, after}
+    assert [job.is_new for job in jobs] == [True, True]
+
+
 def test_fixture_runs_queued_jobs_of_groups(tailcar_jobs, outbox):
     pipeline = tailcar.Pipeline()
     pipeline.external(WORK)(lambda _: None)

@@ -1,7 +1,11 @@
-//! A network in front of PostgreSQL that goes down, or forgets its connections in silence. It passes TLS on.
+//! A network in front of PostgreSQL that goes down, or forgets its connections in silence. It passes TLS on, and counts
+//! round trips.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use sqlx::postgres::PgConnectOptions;
-use tokio::io::copy_bidirectional;
+use tokio::io::{self, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -18,6 +22,7 @@ pub struct Network {
     /// They lead through it.
     pub options: PgConnectOptions,
     events: watch::Sender<Event>,
+    trips: Arc<AtomicUsize>,
 }
 
 impl Network {
@@ -26,15 +31,21 @@ impl Network {
         let options = server.clone().port(listener.local_addr().unwrap().port());
         let (events, upstream) =
             (watch::Sender::new(Event::Up), (server.get_host().to_owned(), server.get_port()));
-        let network = Self { options, events: events.clone() };
+        let trips = Arc::default();
+        let network = Self { options, events: events.clone(), trips: Arc::clone(&trips) };
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 if *events.borrow() != Event::Down {
-                    tokio::spawn(carry(client, upstream.clone(), events.subscribe()));
+                    tokio::spawn(carry(client, upstream.clone(), events.subscribe(), Arc::clone(&trips)));
                 }
             }
         });
         network
+    }
+
+    /// How often clients have sent something since the last call.
+    pub fn round_trips(&self) -> usize {
+        self.trips.swap(0, Ordering::Relaxed)
     }
 
     /// Closes all connections, and each new one.
@@ -52,12 +63,27 @@ impl Network {
     }
 }
 
-async fn carry(mut client: TcpStream, upstream: (String, u16), mut events: watch::Receiver<Event>) {
+async fn carry(
+    mut client: TcpStream,
+    upstream: (String, u16),
+    mut events: watch::Receiver<Event>,
+    trips: Arc<AtomicUsize>,
+) {
     let mut server = TcpStream::connect(upstream).await.unwrap();
+    let ((mut asks, mut to_client), (mut answers, mut to_server)) = (client.split(), server.split());
+    let up = async {
+        let mut buffer = vec![0; 1 << 16];
+        while let length @ 1.. = asks.read(&mut buffer).await? {
+            trips.fetch_add(1, Ordering::Relaxed);
+            to_server.write_all(&buffer[..length]).await?;
+        }
+        io::Result::Ok(())
+    };
     let event = tokio::select! {
         biased;
         _ = events.changed() => *events.borrow(),
-        _ = copy_bidirectional(&mut client, &mut server) => return,
+        _ = up => return,
+        _ = io::copy(&mut answers, &mut to_client) => return,
     };
     drop(server);
     if event == Event::Silence {

@@ -3,7 +3,9 @@
 
 {% call(part) function("relay", "Sends outbox events to their queues", "relay", "RelayTimeout") %}
 {% if part == "properties" %}
-      MemorySize: 256 # it runs all the time, so memory is most of its cost
+      # >>> properties of the relay
+      MemorySize: {{ 128 if kind == "pipeline" and not event_queues else 256 }} # it runs all the time, so memory is most of its cost
+      # <<<
 {% elif part == "environment" %}
           RELAY_LINGER_SECONDS: {{ "!Ref RelayLingerSeconds" if kind == "binaries" else "!FindInMap [Times, !Ref Profile, RelayLinger]" }}
           QUEUE_URLS: {{ queue_urls("Queue") }}

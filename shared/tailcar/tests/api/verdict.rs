@@ -1,10 +1,12 @@
 //! The problems that the first page opens with.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::monitor::Gauges;
 use testkit::jobs::queued_job;
+use tokio::time::{sleep, timeout};
 
 use super::{execute, get, read};
 
@@ -26,7 +28,7 @@ const QUARANTINED: &str =
     "insert into quarantined_message values ('m', 'q', null, '{}', 1, 'X', 'x', '2020-01-01')";
 
 async fn problems_after(db: &PgPool, statements: &[&str]) -> Vec<String> {
-    execute(db, "truncate job, outbox_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message cascade").await;
+    execute(db, "truncate job, outbox_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message, tailcar_retention").await;
     queued_job(db).await;
     execute(db, &format!("insert into lane values ('news'); {}", statements.join(";"))).await;
     read(db, "/v1/pipeline").await["problems"].as_array().unwrap().iter().map(ToString::to_string).collect()
@@ -55,6 +57,10 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, PAUSED], "busy"),
         (&[PAUSED, "update lane set paused_by = 'arn:aws:iam::1:user/ada'"], "Paused by user/ada."),
         (&[DEAD], "1 dead job in news"),
+        (
+            &["insert into tailcar_retention (caught_up_at) values (now() - interval '4 hours')"],
+            "janitor has not caught up for 4 h",
+        ),
         (&[QUARANTINED], "1 quarantined message "),
         (
             &[RETRYING, FAILING, "update tailcar_throughput set minute = minute - interval '1 hour'"],
@@ -81,6 +87,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[FAILED, "update job_failure set failed_at = now() - interval '3 min'"],
         &[CANNOT_START, "update tailcar_start_failure set failed_at = now() - interval '1 hour'"],
         &[BROKEN, SENT],
+        &["insert into tailcar_retention (caught_up_at) values (now() - interval '2 hours')"],
         &[PAUSED, "update lane set paused_until = now(), paused_by = 'ada'"],
         &[DEAD, "update job set dismissed_at = now()"],
         &[QUARANTINED, "update quarantined_message set last_seen_at = first_seen_at"],
@@ -90,4 +97,34 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     }
     let (_, page) = get(&db, "/pipeline").await;
     assert!(page.contains("<h1>Healthy</h1>") && !page.contains(">Market<"), "{page}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: PgPool) {
+    let counted = |ago: &str, jobs: u32| {
+        format!(
+            r#"insert into tailcar_throughput values (now(), '{{"news": {jobs}}}', '{{}}', now() - interval '{ago}')"#
+        )
+    };
+    let mut backup = db.begin_with("begin isolation level repeatable read; select").await.unwrap();
+    let pid: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut *backup).await.unwrap();
+
+    for (ago, jobs) in [("50 min", 1_000_000), ("20 hours", 9_999)] {
+        assert_eq!(problems_after(&db, &[&counted(ago, jobs)]).await, [""; 0], "{ago}");
+    }
+    let problems = problems_after(&db, &[&counted("2 hours", 10_000)]).await;
+    assert!(matches!(&problems[..], [one] if one.contains("held back for at least 2 h")), "{problems:?}");
+
+    // The transactions of other tests hold it back too, for a moment.
+    let until = async |is_seen: &dyn Fn(&str) -> bool| {
+        while !is_seen(&read(&db, "/v1/pipeline").await["problems"].to_string()) {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let named = format!("process {pid} of the user postgres");
+    timeout(Duration::from_mins(1), until(&|problems| problems.contains(&named))).await.expect(&named);
+    backup.rollback().await.unwrap();
+    timeout(Duration::from_mins(1), until(&|problems| problems == "[]"))
+        .await
+        .expect("the problem ends with the snapshot");
 }

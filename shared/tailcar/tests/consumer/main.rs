@@ -5,6 +5,7 @@
 mod batches;
 mod calls;
 mod cancelling;
+mod chains;
 mod closures;
 mod dispositions;
 mod external;

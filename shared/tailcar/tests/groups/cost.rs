@@ -64,8 +64,8 @@ async fn admission_reads_about_the_same_beside_endless_jobs_and_groups(db: PgPoo
                     insert into tailcar_admission select 'sync', group_name, now(), 1 from tailcar_turn where state = 'scheduled'").await;
     let beside_groups = cost(&outbox, "ccc").await;
 
-    // The indexes are two levels deeper.
-    assert!(beside_jobs.max(beside_groups) < 2 * few, "{few}, {beside_jobs}, {beside_groups}");
+    // Each index has three levels in place of one.
+    assert!(beside_jobs.max(beside_groups) < 3 * few, "{few}, {beside_jobs}, {beside_groups}");
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -208,3 +208,28 @@ async fn job_without_a_group_that_says_its_group_is_busy_waits_alone(db: PgPool)
     outbox.add(&["3"]).await;
     assert_eq!(outbox.send().await, ["3"]);
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn idle_relay_is_woken_exactly_when_a_group_has_something_to_do(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order(), Limit::group_rate(2, HOUR)], &[]).await;
+    let wakes = async |why: &str, sent: &[&str]| {
+        let due = "select tailcar_outbox.tailcar_due_destinations('{sync}', null) is not null";
+        assert_eq!(outbox.text(due).await, "true", "{why}");
+        assert_eq!(outbox.send().await, sent, "{why}");
+        assert_eq!(outbox.text(due).await, "false", "after {why}");
+    };
+
+    wakes("a new limit", &[]).await;
+    outbox.add(&["a1", "a2", "a3"]).await;
+    wakes("new jobs", &["a1"]).await;
+    outbox.succeed("a1").await;
+    wakes("the end of a job", &["a2"]).await;
+    outbox.succeed("a2").await;
+    wakes("an end beyond the rate", &[]).await;
+    outbox.elapse(61).await;
+    wakes("the end of the period", &["a3"]).await;
+    outbox.fail("a3", HOUR).await;
+    wakes("a failure", &[]).await;
+    outbox.elapse(61).await;
+    wakes("the time of the retry", &["a3"]).await;
+}

@@ -10,7 +10,7 @@ const JOBS: usize = 12;
 /// One round of the schedule, half a day after the last: janitor, reconciler, relay, consumers. They go
 /// through the whole `queue`, because undecidable messages stay at its front.
 pub fn round(queue: usize) -> Vec<Operation> {
-    let mut operations = vec![Operation::Pass(13), Operation::Purge(500)];
+    let mut operations = vec![Operation::Pass(13), Operation::Purge];
     operations.extend([Operation::BuryStrays, Operation::Reconcile]);
     let relay = [Step::Die, Step::Take, Step::Read, Step::Send, Step::Mark, Step::Recover, Step::Release];
     operations.extend(relay.map(|step| Operation::Relay(0, step)));

@@ -10,9 +10,6 @@ use proptest::sample::select;
 use crate::seldom;
 use crate::subject::Slot;
 
-/// How many rows the janitor removes at once: one, so that the order matters, or all.
-pub const LIMITS: [i64; 3] = [1, 500, 500];
-
 /// One step of a relay, which may act on an outdated view of the lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -105,8 +102,8 @@ pub enum Operation {
     Reconcile,
     /// Events whose destination no relay drains are given up.
     BuryStrays,
-    /// The janitor removes at most this many jobs with their events.
-    Purge(i64),
+    /// The janitor removes old jobs with their events.
+    Purge,
     /// Somebody deletes the job with SQL.
     DeleteJob(Slot),
     /// Somebody deletes its events.
@@ -195,7 +192,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         1 => (1..3_i64).prop_map(Op::Backfill),
         2 => Just(Op::Reconcile),
         1 => Just(Op::BuryStrays),
-        3 => select(LIMITS.to_vec()).prop_map(Op::Purge),
+        3 => Just(Op::Purge),
         1 => free().prop_map(Op::DeleteJob),
         1 => any_slot().prop_map(Op::DeleteEvents),
         4 => (1..5_i64).prop_map(Op::Pass),

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::operations::{LIMITS, Operation, Step};
+use crate::operations::{Operation, Step};
 use crate::real::{RETENTION, SAFE_DELAY};
 use crate::subject::Slot;
 
@@ -59,13 +59,13 @@ pub fn claimed() -> impl Strategy<Value = Vec<Operation>> {
 pub fn purged() -> impl Strategy<Value = Vec<Operation>> {
     use Step::{Mark, Read, Release, Send, Take};
     let slot = select(vec![Slot::Plain, Slot::Frail, Slot::Perishable]);
-    (slot, select(LIMITS.to_vec())).prop_map(|(slot, limit)| {
+    slot.prop_map(|slot| {
         let claim = || [Operation::Forge(slot, 0), Operation::ClaimBatch(every_message())];
         let mut operations = vec![Operation::Enqueue(slot)];
         operations.extend([Take, Read, Send, Mark, Release].map(|step| Operation::Relay(0, step)));
         operations.extend(claim());
         operations.extend([Operation::Complete(0), Operation::Cancel(slot), Operation::Pass(RETENTION)]);
-        operations.extend([Operation::Purge(limit), Operation::Enqueue(slot)]);
+        operations.extend([Operation::Purge, Operation::Enqueue(slot)]);
         operations.extend(claim());
         operations.extend([Operation::Complete(1), Operation::Complete(0)]);
         // Finished messages disappear, and others come to the front.

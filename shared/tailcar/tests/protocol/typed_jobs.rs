@@ -1,6 +1,6 @@
 //! A job's key means the same in Rust and in SQL.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
@@ -110,4 +110,26 @@ async fn payload_that_json_cannot_hold_is_refused(db: PgPool) {
     let refused = Grid([((1, 2), 3)].into()).enqueue(&mut db.acquire().await.unwrap()).await;
 
     assert!(matches!(refused, Err(Error::Payload(_))), "{refused:?}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn ids_without_a_key_begin_with_the_quarter_of_an_hour_whoever_makes_them(db: PgPool) {
+    let quarter = || format!("{:03x}", chrono::Utc::now().timestamp() / 900 % 0x1000);
+    let (first, mut tx) = (quarter(), db.begin().await.unwrap());
+
+    let mut ids =
+        vec![by_sql(&db, "'invoice'").await.unwrap().0, invoice(1).enqueue(&mut tx).await.unwrap().id.into()];
+    ids.extend(
+        enqueue_all(&mut tx, [invoice(1), invoice(1)]).await.unwrap().into_iter().map(|job| job.id.into()),
+    );
+    ids.push(
+        sqlx::query_scalar("select tailcar_outbox.tailcar_publish('mail', 'x')")
+            .fetch_one(&mut *tx)
+            .await
+            .unwrap(),
+    );
+
+    let quarters = [first, quarter()];
+    assert!(ids.iter().all(|id| id.len() == 64 && quarters.contains(&id[..3].to_owned())), "{ids:?}");
+    assert_eq!(ids.iter().collect::<HashSet<_>>().len(), 5);
 }

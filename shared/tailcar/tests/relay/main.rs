@@ -8,6 +8,7 @@ mod answers;
 mod draining;
 mod events;
 mod fixtures;
+mod idle;
 mod lane;
 mod lanes;
 mod lease;

@@ -150,3 +150,40 @@ async fn janitors_at_the_same_moment_remove_each_row_once(db: PgPool) {
     assert_eq!(total, 40);
     assert_eq!(count(&db, "select count(*) from job").await, 0);
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn run_that_is_out_of_time_removes_the_oldest_and_has_not_caught_up(db: PgPool) {
+    const BEHIND: &str =
+        "select count(*) from tailcar_retention where caught_up_at < now() - interval '1 hour'";
+    clean(&db).await;
+    sqlx::query("update tailcar_retention set caught_up_at = '2020-01-01'").execute(&db).await.unwrap();
+    let (old, oldest) =
+        (old_job(&db, JobStatus::Succeeded, 36).await, old_job(&db, JobStatus::Succeeded, 37).await);
+
+    run(&db, &Retention { batch: 1, ..Retention::default() }, TimeLeft::lasting(Duration::ZERO))
+        .await
+        .unwrap();
+
+    assert_eq!((is_there(&db, &old).await, is_there(&db, &oldest).await), (true, false));
+    assert_eq!(count(&db, BEHIND).await, 1);
+    clean(&db).await;
+    assert_eq!(count(&db, BEHIND).await, 0);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn failures_go_with_their_job_however_that_goes(db: PgPool) {
+    const FAILURES: &str = "select count(*) from job_failure";
+    for days in [36, 1, 1] {
+        let id = old_job(&db, JobStatus::Succeeded, days).await;
+        set(&db, "insert into job_failure values ($1, 0, 1, '503')", &id).await;
+    }
+
+    clean(&db).await;
+    assert_eq!(count(&db, FAILURES).await, 2);
+    for (statement, left) in
+        [("delete from job where job_id = (select min(job_id) from job)", 1), ("truncate job", 0)]
+    {
+        sqlx::query(statement).execute(&db).await.unwrap();
+        assert_eq!(count(&db, FAILURES).await, left, "{statement}");
+    }
+}

@@ -14,4 +14,5 @@ mod quarantine;
 mod reconcile;
 mod redrive;
 mod steering;
+mod trimming;
 mod workflows;

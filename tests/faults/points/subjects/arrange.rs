@@ -29,7 +29,12 @@ impl Subjects<'_> {
                     .await
             }
             Case::ConsumerOutOfTime | Case::Starter => self.send(functions, &["succeed"; 2]).await,
-            Case::Relay | Case::RelayLingering | Case::RelayInTrouble | Case::RelayPostponing => {
+            Case::RelayLingering => {
+                self.commit(&["succeed"; 16]).await?;
+                // A trickle, so that the relay keeps its lane.
+                self.run("update outbox_event set next_attempt_at = now() + sequence % 16 * interval '0.5 s' where status = 'NEW'").await
+            }
+            Case::Relay | Case::RelayInTrouble | Case::RelayPostponing => {
                 self.commit(&["succeed", "succeed"]).await
             }
             Case::RelayWithBadEvents => {

@@ -50,6 +50,8 @@ fn check_settings(template: &Yaml) -> Result<(), String> {
     {
         return Err("settings: EndpointsReach must be this-account or any-account".to_owned());
     }
+    check_function(&template["Resources"]["RelayFunction"]["Properties"])
+        .map_err(|error| format!("properties of the relay: {error}"))?;
     check_function(&template["Globals"]["Function"])
         .map_err(|error| format!("properties of all functions: {error}"))
 }
@@ -141,6 +143,7 @@ mod tests {
         let own = "# >>> properties of mail";
         for (from, right, wrong, place) in [
             ("&log-days 30", "&log-days 365", "&log-days 10", "settings: LogRetentionDays"),
+            ("MemorySize: 128", "MemorySize: 256", "MemorySize: 64", "properties of the relay: MemorySize"),
             ("reach this-account", "reach any-account", "reach all", "settings: EndpointsReach"),
             (
                 "MemorySize: 512",

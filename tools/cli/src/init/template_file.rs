@@ -13,6 +13,11 @@ const BEGIN: &str = "# >>> ";
 const END: &str = "# <<<";
 const DESCRIPTION: &str = "# Made from: ";
 const DIGEST: &str = "# Digest: ";
+/// A region that earlier templates lack, and what they had in its place. Their relay must not get slower.
+const RELAY: (&str, &str) = (
+    "properties of the relay",
+    "      MemorySize: 256 # it runs all the time, so memory is most of its cost",
+);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TemplateFile {
@@ -81,6 +86,9 @@ impl TemplateFile {
     /// Copies the regions that the user has changed in `old`; returns the names of those that have no place here.
     pub fn keep_regions_of(&mut self, old: &Self) -> Result<Vec<String>, Error> {
         let defaults = Self::new(&old.description)?.regions;
+        if !old.regions.contains_key(RELAY.0) {
+            self.regions.insert(RELAY.0.to_owned(), vec![RELAY.1.to_owned()]);
+        }
         let mut lost = Vec::new();
         for (name, lines) in old.regions.iter().filter(|(name, lines)| defaults.get(*name) != Some(lines)) {
             match self.regions.get_mut(name) {
@@ -147,10 +155,26 @@ mod tests {
 
     #[test]
     fn edit_elsewhere_is_noticed_and_other_line_ends_are_no_edit() {
-        assert!(edited("MemorySize: 256", "MemorySize: 128").unwrap().was_edited());
+        assert!(edited("RelayTimeout: 90", "RelayTimeout: 91").unwrap().was_edited());
         assert!(edited("# >>> outputs\n  # <<<", "# >>> outputs").unwrap_err().contains("outputs"));
         assert!(edited("# >>> outputs", "# >>> resources").unwrap_err().contains("resources"));
         assert_eq!(edited("\n", "\r\n").unwrap(), generated(&["mail"]).unwrap());
+    }
+
+    #[test]
+    fn relay_of_an_earlier_template_keeps_its_memory() {
+        let mut old = generated(&["mail"]).unwrap();
+        assert!(old.to_string().contains("MemorySize: 128"));
+        old.regions.remove(RELAY.0);
+
+        for _ in 0..2 {
+            let mut new = generated(&["mail"]).unwrap();
+            new.keep_regions_of(&old).unwrap();
+            assert!(
+                new.to_string().contains("MemorySize: 256") && !new.to_string().contains("MemorySize: 128")
+            );
+            old = new;
+        }
     }
 
     #[test]

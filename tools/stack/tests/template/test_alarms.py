@@ -57,11 +57,12 @@ class Alarms(unittest.TestCase):
         counts = [alarm for alarm in alarms().values() if not re.search("Seconds|Heartbeat|Fallbacks", alarm["MetricName"])]
         self.assertEqual({(alarm["ComparisonOperator"], alarm["Threshold"]) for alarm in counts}, {("GreaterThanThreshold", 0)})
 
-    def test_each_scheduled_function_has_a_heartbeat_alarm_with_the_period_of_its_schedule(self):
+    def test_each_scheduled_function_has_a_heartbeat_alarm_whose_period_holds_a_run(self):
         schedules = properties("AWS::Scheduler::Schedule").values()
         rates = {named(part["Target"]["Arn"]): RATES_S[part["ScheduleExpression"]] for part in schedules}
         beats = {name: alarm for name, alarm in alarms().items() if alarm["MetricName"] == "Heartbeat"}
-        self.assertEqual({name.replace("HeartbeatAlarm", "Function"): beat["Period"] for name, beat in beats.items()}, rates)
+        periods = {name.replace("HeartbeatAlarm", "Function"): beat["Period"] for name, beat in beats.items()}
+        self.assertEqual({name: period % rates[name] for name, period in periods.items()}, dict.fromkeys(rates, 0))
         self.assertEqual({(beat["ComparisonOperator"], beat["Threshold"]) for beat in beats.values()}, {("LessThanThreshold", 1)})
 
     def test_missing_data_raises_an_alarm_only_for_heartbeats_and_the_window_age(self):

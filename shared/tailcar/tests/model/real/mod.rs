@@ -136,7 +136,7 @@ impl Real {
             Operation::Backfill(minute) => self.backfill(*minute).await,
             Operation::Reconcile => self.reconcile().await,
             Operation::BuryStrays => self.bury_strays().await,
-            Operation::Purge(limit) => self.purge(*limit).await,
+            Operation::Purge => self.purge().await,
             Operation::DeleteJob(slot) => self.delete("delete from job where job_id = $1", *slot).await,
             Operation::DeleteEvents(slot) => {
                 self.delete("delete from outbox_event where job_id = $1", *slot).await

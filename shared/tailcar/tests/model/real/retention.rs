@@ -7,8 +7,8 @@ use crate::outcome::Outcome;
 use crate::subject::{Slot, hours};
 
 impl Real {
-    pub(super) async fn purge(&self, limit: i64) -> Outcome {
-        Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), limit).await.unwrap())
+    pub(super) async fn purge(&self) -> Outcome {
+        Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), 500).await.unwrap())
     }
 
     pub(super) async fn delete(&self, statement: &'static str, slot: Slot) -> Outcome {

@@ -195,7 +195,7 @@ impl Reference {
             Operation::Backfill(minute) => self.backfill(*minute),
             Operation::Reconcile => self.reconcile(),
             Operation::BuryStrays => self.bury_strays(),
-            Operation::Purge(limit) => self.purge(*limit),
+            Operation::Purge => self.purge(),
             Operation::DeleteJob(slot) => self.delete_job(*slot),
             Operation::DeleteEvents(slot) => self.delete_events(*slot),
             Operation::Pass(hours) => {

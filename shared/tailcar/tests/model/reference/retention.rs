@@ -13,13 +13,11 @@ fn settled(job: &Job) -> Option<Instant> {
 }
 
 impl Reference {
-    /// Removes retirable jobs with their events, those that were settled first. Their effects stay.
-    pub(super) fn purge(&mut self, limit: i64) -> Outcome {
+    /// Removes retirable jobs with their events. Their effects stay.
+    pub(super) fn purge(&mut self) -> Outcome {
         let is_sent = |slot: &Slot| self.events.iter().all(|((of, _), event)| of != slot || !event.is_new());
         let served = self.jobs.iter().filter(|(slot, job)| self.is_retirable(job) && is_sent(slot));
-        let mut served: Vec<_> = served.map(|(slot, _)| *slot).collect();
-        served.sort_by_key(|slot| (settled(&self.jobs[slot]), slot.job_id()));
-        served.truncate(usize::try_from(limit).unwrap());
+        let served: Vec<_> = served.map(|(slot, _)| *slot).collect();
         let events = self.events.len();
         for slot in &served {
             self.delete_job(*slot);

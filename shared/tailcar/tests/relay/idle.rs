@@ -1,0 +1,120 @@
+//! A relay without work asks little of the database, and still misses nothing. A slow machine only asks less.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use tailcar::database::{pool, runner};
+use tailcar::relay::{Relay, Settings};
+use testkit::Queues;
+use testkit::network::Network;
+use testkit::outbox::fill;
+use tokio::time::{sleep, timeout};
+
+use crate::fixtures::{BUDGET, NEWS, execute, number, settings};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn lingering(db: PgPool, linger: Duration) -> Relay<Queues> {
+    let others: Vec<_> = (1..20).map(|number| format!("idle-{number}")).collect();
+    let destinations: Vec<_> = others.iter().map(String::as_str).chain([NEWS]).collect();
+    Relay::new(db, Queues::default(), Settings { linger, ..settings(&destinations) })
+}
+
+/// Runs `test` while a relay of twenty destinations lingers behind a network.
+async fn beside_relay(db: &PgPool, connections: u32, test: impl AsyncFnOnce(&Network)) {
+    let network = Network::before(&db.connect_options()).await;
+    let relay = lingering(pool::lazy(network.options.clone(), connections), BUDGET);
+    let test = async {
+        until(db, "select count(*) from lane where watched_until is not null").await;
+        test(&network).await;
+    };
+    tokio::select! {
+        ended = relay.run(2 * BUDGET) => panic!("{ended:?}"),
+        () = test => {}
+    }
+}
+
+async fn until(db: &PgPool, count: &'static str) {
+    let poll = async {
+        while number(db, count).await == 0 {
+            sleep(SECOND / 50).await;
+        }
+    };
+    timeout(BUDGET / 2, poll).await.expect(count);
+}
+
+/// Waits for three seconds with so few round trips.
+async fn quiet(network: &Network, each_second: usize) {
+    let mut counts = Vec::new();
+    while counts.last().is_none_or(|count| *count > 3 * each_second) {
+        assert!(counts.len() < 5, "round trips in three seconds: {counts:?}");
+        network.round_trips();
+        sleep(3 * SECOND).await;
+        counts.push(network.round_trips());
+    }
+}
+
+/// Enqueues a job, and waits until it is sent and its lane is free again.
+async fn sent(db: &PgPool, label: &str) {
+    fill(db, NEWS, label, 1, "{}").await.unwrap();
+    until(db, "select (bool_and(status = 'PUBLISHED') and every(lease_token is null))::int::bigint from outbox_event, lane").await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn twenty_idle_destinations_cost_six_round_trips_a_second_also_after_work(db: PgPool) {
+    beside_relay(&db, 4, async |network| {
+        assert!(runner::since_relay(&db).await.unwrap().is_some(), "workers have to stand by");
+        sent(&db, "a").await;
+        execute(
+            &db,
+            "update lane set pause_count = 1, paused_until = now() + '1 hour' where destination = 'idle-1'",
+        )
+        .await;
+        fill(&db, "idle-1", "paused", 1, "{}").await.unwrap();
+
+        quiet(network, 6).await;
+    })
+    .await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn relay_that_a_newer_one_outlasts_looks_seldom_but_stands_in_if_that_dies(db: PgPool) {
+    beside_relay(&db, 4, async |network| {
+        let newer = lingering(db.clone(), 10 * BUDGET);
+        tokio::select! {
+            ended = newer.run(10 * BUDGET) => panic!("{ended:?}"),
+            () = until(&db, "select count(*) from lane where watched_until > now() + '5 min'") => {}
+        }
+
+        quiet(network, 1).await;
+        sent(&db, "a").await;
+    })
+    .await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn watch_leaves_the_only_connection_to_the_lanes(db: PgPool) {
+    beside_relay(&db, 1, async |_| sent(&db, "a").await).await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn relay_goes_on_when_the_connection_that_watches_is_closed_or_falls_silent(db: PgPool) {
+    beside_relay(&db, 4, async |network| {
+        sent(&db, "a").await;
+        network.come_up();
+        sent(&db, "closed").await;
+        network.swallow();
+        sent(&db, "silent").await;
+    })
+    .await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn lanes_look_for_themselves_if_the_watch_cannot(db: PgPool) {
+    execute(&db, "drop function tailcar_outbox.tailcar_due_destinations").await;
+    beside_relay(&db, 4, async |_| {
+        fill(&db, NEWS, "a", 1, "{}").await.unwrap();
+        until(&db, "select count(*) from outbox_event where status = 'PUBLISHED'").await;
+    })
+    .await;
+}
