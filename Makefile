@@ -248,6 +248,10 @@ bench-python: ## Measure handlers in Python beside Procrastinate, with fsync on 
 bench-market: ## Measure the market's functions late in a session and in a drop of all prices (SYMBOLS="80 800 8000"; Linux)
 	python3 -m tools.bench.market $(SYMBOLS)
 
+.PHONY: bench-relay
+bench-relay: ## Measure the relay with the CPU that Lambda gives 128 and 256 MB (Linux)
+	python3 -m tools.bench.relay
+
 .PHONY: bench-growth
 bench-growth: ## Time pages, repair, retention and gauges with millions of jobs (BENCH_JOBS, BENCH_FINISHED for the sizes)
 	$(TOOL) run -- cargo bench --profile dev --bench growth

@@ -15,7 +15,7 @@ PANELS = {
     "finish-": "take and finish, each at its best",
     "row-own/": "write a row in each job's transaction",
 }
-QUEUES = ["Tailcar", "pgmq", "graphile_worker", "awa"]
+QUEUES = ["Tailcar", "River", "pgmq", "graphile_worker", "awa"]
 
 WIDTH, COLUMNS, TOP, ROW, LABEL = 960, 3, 44, 24, 120
 PANEL_WIDTH, PANEL_HEIGHT = WIDTH // COLUMNS, ROW * (len(QUEUES) + 1) + 16

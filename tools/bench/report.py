@@ -5,6 +5,9 @@
 
 from statistics import median
 
+from .life import is_part
+from .tables import table
+
 COSTS = {
     "rate": "jobs a second",
     "database CPU": "database CPU, µs a job",
@@ -19,20 +22,22 @@ GOALS = [
     ("enqueue one by one from Rust", "enqueue-rust", "pgmq", "rate", 0.85),
     ("the same from SQL, by database CPU", "enqueue-sql", "pgmq", "database CPU", 0.8),
     ("enqueue in bulk", "enqueue-bulk", "graphile_worker", "rate", 1.0),
+    ("a row in each job's own transaction, 1 ms from the database", "row-far", "pgmq", "rate", 1.0),
+    ("the same beside River", "row-far", "River", "rate", 1.0),
 ]
 """The title, how the name of the work begins, the peer, the unit, and the share of the peer's speed that Tailcar should reach."""
 
 
 def write(values):
-    names = [name for name, unit in values if unit == "rate"]
-    _table(["measurement", *COSTS.values()], [[name, *(_number(values[name, unit]) for unit in COSTS)] for name in names])
+    names = [name for name, unit in values if unit == "rate" and not is_part(name)]
+    table(["measurement", *COSTS.values()], [[name, *(_number(values[name, unit]) for unit in COSTS)] for name in names])
 
     timed = [name for name in names if (name, "p50") in values]
     waits = [[name, *(f"{median(values[name, share]):.1f}" for share in ("p50", "p99"))] for name in timed]
-    _table(["commit to done", "p50, ms", "p99, ms"], waits)
+    table(["commit to done", "p50, ms", "p99, ms"], waits)
 
     pairs = [(name, plain) for name in names if (plain := name.rpartition("/")[0]) in names]
-    _table(["condition", "share of the rate without it"], [[name, _ratio(values, name, plain, "rate")] for name, plain in pairs])
+    table(["condition", "share of the rate without it"], [[name, _ratio(values, name, plain, "rate")] for name, plain in pairs])
 
     goals = []
     for title, work, peer, unit, least in GOALS:
@@ -42,7 +47,7 @@ def write(values):
     if (grouped := "path-groups/Tailcar") in names and (plain := "path-10/Tailcar") in names:
         ratios = (_ratio(values, grouped, plain, by) for by in ("rate", "database CPU"))
         goals.append(["jobs in 1,000 groups, of jobs without", f"{grouped} : {plain}", 0.5, *ratios])
-    _table(["goal", "compares", "at least", "median (lowest to highest)", "by database CPU"], goals)
+    table(["goal", "compares", "at least", "median (lowest to highest)", "by database CPU"], goals)
 
 
 def best(values, work, queue):
@@ -61,10 +66,3 @@ def _ratio(values, one, other, unit):
 def _number(rounds):
     value = median(rounds)
     return f"{value:,.0f}" if value >= 10 else f"{value:.2f}"
-
-
-def _table(head, rows):
-    if rows:
-        print()
-        for cells in [head, ["---"] * len(head), *rows]:
-            print("|", " | ".join(map(str, cells)), "|")

@@ -9,7 +9,7 @@ from tools.stack import postgres, servers
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
-from . import chart, report
+from . import chart, life, report
 
 PACKAGE = ["--manifest-path", "tools/bench/Cargo.toml", "--target-dir", "target/bench", "--release", "--locked"]
 PROGRAM = PROJECT / "target/bench/release/bench"
@@ -37,6 +37,7 @@ def run(words):
         measured = subprocess.run([PROGRAM, *words], env=environment, stdout=subprocess.PIPE, text=True, check=False)
     if measured.returncode == 0:
         values = rounds(measured.stdout)
+        life.write(values)
         report.write(values)
         if not words:
             (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
@@ -44,9 +45,9 @@ def run(words):
 
 
 def rounds(output):
-    """The values of all rounds but the first, by measurement and unit."""
+    """The values of all rounds but the first, by measurement and unit. A life has steps, which all count."""
     values = defaultdict(list)
     for line in output.splitlines():
         name, unit, value = json.loads(line)
         values[name, unit].append(value)
-    return {key: some[1:] or some for key, some in values.items()}
+    return {key: some if life.is_part(key[0]) else some[1:] or some for key, some in values.items()}

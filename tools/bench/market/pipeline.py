@@ -7,10 +7,10 @@ import psutil
 from pg8000.native import Connection
 
 from tools.stack import postgres
-from tools.stack.paths import HOME
+from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import Failed
 
-from .function import Function
+from ..function import Function
 from .provider import OPEN, STARTS, Provider
 
 FUNCTIONS = ("collector", "price-consumer", "explain-consumer", "api")
@@ -23,7 +23,8 @@ class Pipeline:
         self._db = Connection("postgres", host="127.0.0.1", port=server["port"], password=server["password"], database=database)
         self._file = HOME / f"bench-market-{server['port']}.toml"
         self._file.write_text(configuration)
-        self.functions = {name: Function(name, postgres.url(server, database), self._file) for name in FUNCTIONS}
+        url, settings = postgres.url(server, database), {"TAILCAR_CONFIG": str(self._file)}
+        self.functions = {name: Function(PROJECT / "target/market" / name, url, settings) for name in FUNCTIONS}
 
     def close(self) -> None:
         for function in self.functions.values():

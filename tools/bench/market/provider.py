@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 from itertools import accumulate
 from urllib.parse import parse_qsl, urlparse
 
-from .loopback import Response, serve
+from ..loopback import Response, serve
 
 OPEN = datetime(2026, 5, 12, 13, 30, tzinfo=timezone.utc)
 STARTS = [(OPEN + timedelta(minutes=minute)).strftime("%Y-%m-%dT%H:%M:%SZ") for minute in range(390)]

@@ -9,6 +9,8 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 
 use crate::job::{CREATE_EFFECTS, Small};
 use crate::meter::Meter;
+use crate::plan::BATCH;
+use crate::proxy;
 
 /// Writers, readers or invocations at the same time.
 pub const SIDE_BY_SIDE: usize = 8;
@@ -27,7 +29,7 @@ pub trait Queue: Send + Sync + 'static {
     fn send(&self, job: Small) -> impl Future<Output = ()> + Send;
 
     /// Commits many jobs in one call.
-    async fn send_all(&self, jobs: Vec<Small>);
+    fn send_all(&self, jobs: Vec<Small>) -> impl Future<Output = ()> + Send;
 
     /// Does the `jobs` jobs that are open with a handler that writes nothing, and measures it. Eight consumers each
     /// take `batch` jobs in one statement.
@@ -38,6 +40,35 @@ pub trait Queue: Send + Sync + 'static {
 pub trait Transactional: Queue {
     /// Like [`Queue::finish`], but the handler writes a row.
     async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize);
+}
+
+/// A queue that keeps finished jobs.
+pub trait Keeper: Queue {
+    /// Where it keeps them.
+    const TABLE: &'static str;
+    /// Inserts a [history](crate::history).
+    const HISTORY: &'static str;
+
+    /// Takes the `jobs` open jobs to their end, ten at a time, and measures each part of that.
+    async fn work(self: &Arc<Self>, meter: &Meter, jobs: usize) {
+        self.finish(&meter.part("finish"), BATCH, jobs).await;
+    }
+
+    /// Removes those that finished longer than `age` ago.
+    async fn remove(&self, age: Duration);
+}
+
+/// Repeats `delete` until it finds nothing that is older than its parameter.
+pub async fn remove_in_batches(db: &PgPool, delete: &'static str, age: Duration) {
+    let age = Duration::from_secs(age.as_secs());
+    while sqlx::query(delete).bind(age).execute(db).await.unwrap().rows_affected() > 0 {}
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Network {
+    Near,
+    /// Through the [`proxy`], which makes each round trip take this much longer.
+    Proxied(Duration),
 }
 
 #[derive(Clone, Copy)]
@@ -57,8 +88,12 @@ pub struct Entrant<Q> {
 }
 
 impl<Q: Queue> Entrant<Q> {
-    pub async fn new(name: &str, database: &str, jobs: usize) -> Self {
-        let db = warm(PgPoolOptions::new(), server(database)).await;
+    pub async fn new(name: &str, database: &str, network: Network, jobs: usize) -> Self {
+        let server = match network {
+            Network::Near => server(database),
+            Network::Proxied(delay) => proxy::before(server(database), delay),
+        };
+        let db = warm(PgPoolOptions::new(), server).await;
         sqlx::query(CREATE_EFFECTS).execute(&db).await.unwrap();
         let queue = Arc::new(Q::new(db.clone()).await);
         Self { meter: Meter::new(name, db.clone()), db, queue, jobs }

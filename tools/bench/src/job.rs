@@ -14,8 +14,10 @@ pub const COUNT_EFFECTS: &str = "select count(*) from effect";
 pub static DONE: Semaphore = Semaphore::const_new(0);
 static CREATED: AtomicUsize = AtomicUsize::new(0);
 
-#[derive(Clone, Debug, Serialize, Deserialize, awa::JobArgs)]
+#[derive(Clone, Debug, Serialize, Deserialize, awa::JobArgs, riverqueue::JobArgs)]
+#[river(kind = "small", unique(by_args))]
 pub struct Small {
+    #[river(unique)]
     pub item_id: String,
     revision: String,
     data: String,

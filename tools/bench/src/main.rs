@@ -1,23 +1,27 @@
 //! Measures Tailcar and other job queues in turn, on the PostgreSQL server of `DATABASE_URL`.
 //!
 //! Arguments select the measurements whose names contain one of them. A job that is missing or fails ends the run.
-//! Prints each value as a line of JSON; `make bench` makes tables of them. `JOBS`, `ROUNDS` and `HISTORY`
-//! change the sizes.
+//! Prints each value as a line of JSON; `make bench` makes tables of them. `JOBS`, `ROUNDS`, `HISTORY` and
+//! `LIFE_HISTORY` change the sizes.
 
 mod cpu;
 mod entrant;
 mod history;
+mod idle;
 mod job;
+mod life;
 mod measurement;
 mod memory;
 mod meter;
 mod plan;
+mod proxy;
 mod relay;
 mod work;
 mod queues {
     pub mod awa;
     pub mod graphile;
     pub mod pgmq;
+    pub mod river;
     pub mod tailcar;
 }
 
@@ -27,16 +31,31 @@ async fn main() {
     let rounds = size("ROUNDS", 3);
     let mut groups = plan::groups(size("JOBS", 10_000), size("HISTORY", 10_000_000));
 
-    let matches_nothing = |word: &&String| !groups.iter().flatten().any(|one| one.matches(word));
+    let (mut lives, mut stacks) = (plan::lives(size("LIFE_HISTORY", 1_000_000)), plan::idle_stacks());
+
+    let is_of = |life: &life::Life, word: &str| life.name.to_lowercase().contains(&word.to_lowercase());
+    let others = || groups.iter().flatten().chain(&stacks);
+    let matches_nothing =
+        |word: &&String| !others().any(|one| one.matches(word)) && !lives.iter().any(|one| is_of(one, word));
     if let Some(word) = words.iter().find(matches_nothing) {
         eprintln!("`{word}` selects none of these measurements:");
-        groups.iter().flatten().for_each(|one| eprintln!("  {}", one.name()));
+        let names = lives.iter().map(|life| &*life.name).chain(others().map(measurement::Measurement::name));
+        names.for_each(|name| eprintln!("  {name}"));
         std::process::exit(2);
     }
-    for group in &mut groups {
+    lives.retain(|one| words.is_empty() || words.iter().any(|word| is_of(one, word)));
+    for group in groups.iter_mut().chain([&mut stacks]) {
         group.retain(|one| words.is_empty() || words.iter().any(|word| one.matches(word)));
     }
 
+    while let Some(mut life) = lives.pop() {
+        if life.step().await {
+            lives.insert(0, life);
+        }
+    }
+    for mut stack in stacks {
+        stack.round().await;
+    }
     for mut group in groups.into_iter().filter(|group| !group.is_empty()) {
         for round in 0..=rounds {
             eprintln!("round {round} of {rounds}{}", if round == 0 { ", which only warms up" } else { "" });

@@ -7,7 +7,8 @@ use futures::StreamExt;
 use futures::future::maybe_done;
 use futures::stream::{self, LocalBoxStream};
 
-use crate::entrant::{Entrant, Queue, create_database};
+use crate::entrant::{Entrant, Network, Queue, create_database};
+use crate::queues::tailcar::SORTED_HISTORY;
 use crate::{history, memory, relay};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -19,12 +20,13 @@ pub enum Condition {
     Down,
     /// An older transaction is open, like that of a backup. Meanwhile PostgreSQL removes no old row versions.
     Snapshot,
+    Behind(Network),
 }
 
 impl Condition {
     fn word(self) -> &'static str {
         match self {
-            Self::Plain => "",
+            Self::Plain | Self::Behind(_) => "",
             Self::History(_) => "history",
             Self::Down => "down",
             Self::Snapshot => "snapshot",
@@ -75,9 +77,10 @@ async fn set_up<Q: Queue>(name: String, condition: Condition, jobs: usize) -> En
     let database = if let Condition::History(_) = condition { condition.word() } else { &name };
     let database = database.replace(['/', '-'], "_");
     let is_new = create_database(&database).await;
-    let entrant = Entrant::new(&name, &database, jobs).await;
+    let network = if let Condition::Behind(network) = condition { network } else { Network::Near };
+    let entrant = Entrant::new(&name, &database, network, jobs).await;
     match condition {
-        Condition::History(jobs) if is_new => history::write(&entrant.db, jobs).await,
+        Condition::History(jobs) if is_new => history::write(&entrant.db, SORTED_HISTORY, jobs).await,
         Condition::Down => relay::enqueue(&entrant.db, memory::DOWN, 100_000).await,
         _ => {}
     }

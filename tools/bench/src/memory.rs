@@ -50,6 +50,12 @@ impl Queue for NoRetries {
     }
 }
 
+impl MemoryQueue {
+    pub fn push(&self, body: String) {
+        self.messages.send(body).unwrap();
+    }
+}
+
 impl Sender for MemoryQueue {
     async fn send(&self, queue_url: &str, entries: &[BatchEntry]) -> Result<SendReply, SendError> {
         if queue_url == DOWN {
@@ -59,7 +65,7 @@ impl Sender for MemoryQueue {
             tokio::time::sleep(self.latency).await;
         }
         for entry in entries {
-            self.messages.send(entry.body.clone()).unwrap();
+            self.push(entry.body.clone());
         }
         Ok(SendReply { sent: entries.iter().map(|entry| entry.id.clone()).collect(), refused: Vec::new() })
     }

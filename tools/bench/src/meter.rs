@@ -28,6 +28,10 @@ impl Meter {
         Self { is_silent: true, ..self.clone() }
     }
 
+    pub fn part(&self, part: &str) -> Self {
+        Self { name: format!("{}/{part}", self.name), ..self.clone() }
+    }
+
     /// Does `work` on `jobs` jobs.
     pub async fn measure(&self, jobs: usize, work: impl Future<Output = ()>) {
         let work = async {
@@ -51,7 +55,7 @@ impl Meter {
         self.note("client CPU", micros(client));
         self.note("WAL", wal / jobs);
         self.note("round trips", trips / jobs);
-        eprintln!("  {:<40} {rate:>6.0}/s {:>6.0} µs of database CPU", self.name, micros(database));
+        eprintln!("  {:<44} {rate:>6.0}/s {:>6.0} µs of database CPU", self.name, micros(database));
     }
 
     pub fn note(&self, unit: &str, value: f64) {

@@ -5,23 +5,47 @@
 use std::time::Duration;
 
 use crate::entrant::Transaction::{self, Own, Shared};
-use crate::entrant::{Entrant, Queue, Transactional};
-use crate::measurement::Condition::{self, Down, History, Plain, Snapshot};
+use crate::entrant::{Entrant, Network, Queue, Transactional};
+use crate::idle;
+use crate::life::Life;
+use crate::measurement::Condition::{self, Behind, Down, History, Plain, Snapshot};
 use crate::measurement::Measurement;
 use crate::queues::awa::{self, Awa};
 use crate::queues::graphile::{self, Graphile};
 use crate::queues::pgmq::{self, Pgmq};
+use crate::queues::river::River;
 use crate::queues::tailcar::{self, Tailcar};
 use crate::relay::{self, LANES, Lanes, ORDERED};
 use crate::work::{self, enqueue_from_rust, enqueue_in_bulk};
 
 /// What a deployed consumer gets by default.
-const BATCH: usize = 10;
+pub const BATCH: usize = 10;
 /// How long a call of SQS is assumed to take.
 const SQS: Duration = Duration::from_millis(10);
+/// A database in another zone of AWS.
+const FAR: &[Condition] = &[Behind(Network::Proxied(Duration::from_millis(1)))];
 const PLAIN: &[Condition] = &[Plain];
 /// The conditions that apply to other queues too.
 const COMMON: &[Condition] = &[Plain, Snapshot];
+
+pub fn lives(history: usize) -> Vec<Life> {
+    vec![
+        Life::new::<Tailcar>("life", history),
+        Life::new::<Tailcar<false>>("life", history),
+        Life::new::<Pgmq>("life", history),
+        Life::new::<River>("life", history),
+        Life::new::<Tailcar>("life-thrice", 3 * history),
+    ]
+}
+
+/// Each is measured once, since it only counts.
+pub fn idle_stacks() -> Vec<Measurement> {
+    let stack = |destinations: usize| {
+        let work = async move |entrant: &_| idle::minute(entrant, destinations).await;
+        Measurement::new(&format!("idle-{destinations}"), Behind(idle::NETWORK), 0, work)
+    };
+    [1, 20].map(stack).into()
+}
 
 pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
     let all = &[Plain, History(history), Down, Snapshot];
@@ -30,6 +54,7 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             under("enqueue-rust", all, jobs / 8, enqueue_from_rust::<Tailcar>),
             under("enqueue-rust", COMMON, jobs / 8, enqueue_from_rust::<Pgmq>),
             under("enqueue-rust", COMMON, jobs / 8, enqueue_from_rust::<Graphile>),
+            under("enqueue-rust", PLAIN, jobs / 8, enqueue_from_rust::<River>),
             under("enqueue-rust", PLAIN, jobs / 32, enqueue_from_rust::<Awa>),
         ],
         vec![
@@ -41,6 +66,7 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             under("enqueue-bulk", all, jobs, enqueue_in_bulk::<Tailcar>),
             under("enqueue-bulk", COMMON, jobs, enqueue_in_bulk::<Pgmq>),
             under("enqueue-bulk", COMMON, jobs, enqueue_in_bulk::<Graphile>),
+            under("enqueue-bulk", PLAIN, jobs, enqueue_in_bulk::<River>),
             under("enqueue-bulk", PLAIN, jobs / 4, enqueue_in_bulk::<Awa>),
         ],
         vec![
@@ -52,6 +78,7 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             finish::<Tailcar>(BATCH, all, jobs / 4),
             finish::<Pgmq>(BATCH, COMMON, jobs / 4),
             finish::<Graphile>(BATCH, COMMON, jobs / 4),
+            finish::<River>(BATCH, PLAIN, jobs / 4),
         ],
         // One group, because each queue's best setting is compared with the others'.
         vec![
@@ -64,8 +91,12 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             under("finish-recommended", PLAIN, jobs, graphile::finish_as_recommended),
             under("finish-recommended", PLAIN, jobs / 4, awa::finish_as_recommended),
         ],
-        vec![rows::<Tailcar>("row-own", jobs / 8, Own), rows::<Pgmq>("row-own", jobs / 8, Own)],
-        vec![rows::<Tailcar>("row-shared", jobs / 4, Shared), rows::<Pgmq>("row-shared", jobs / 4, Shared)],
+        own_transactions("row-own", PLAIN, jobs / 8),
+        own_transactions("row-far", FAR, jobs / 8),
+        vec![
+            rows::<Tailcar>("row-shared", PLAIN, jobs / 4, Shared),
+            rows::<Pgmq>("row-shared", PLAIN, jobs / 4, Shared),
+        ],
         vec![drain("relay-instant", all, 3 * jobs, LANES, Duration::ZERO)],
         vec![drain("relay-10ms", all, 3 * jobs, LANES, SQS)],
         vec![drain("relay-fifo", all, 3 * jobs, ORDERED, SQS)],
@@ -73,7 +104,9 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             path("path-own", all, jobs / 8, BATCH, Some(Own)),
             path("path-shared", PLAIN, jobs / 4, BATCH, Some(Shared)),
             path("path-10", PLAIN, jobs / 2, BATCH, None),
-            under("path-groups", PLAIN, jobs / 2, async |entrant| relay::path_in_groups(entrant, BATCH).await),
+            under("path-groups", PLAIN, jobs / 2, async |entrant| {
+                relay::path_in_groups(entrant, BATCH).await
+            }),
             path("path-100", PLAIN, jobs / 2, 100, None),
         ],
     ];
@@ -98,8 +131,19 @@ fn finish<Q: Queue>(batch: usize, conditions: &[Condition], jobs: usize) -> Vec<
     under::<Q>(&what, conditions, jobs, async move |entrant| work::finish(entrant, batch).await)
 }
 
-fn rows<Q: Transactional>(what: &str, jobs: usize, transaction: Transaction) -> Vec<Measurement> {
-    under::<Q>(what, PLAIN, jobs, async move |entrant| work::write_rows(entrant, BATCH, transaction).await)
+fn own_transactions(what: &str, conditions: &[Condition], jobs: usize) -> Vec<Vec<Measurement>> {
+    [rows::<Tailcar>, rows::<Pgmq>, rows::<River>].map(|rows| rows(what, conditions, jobs, Own)).into()
+}
+
+fn rows<Q: Transactional>(
+    what: &str,
+    conditions: &[Condition],
+    jobs: usize,
+    transaction: Transaction,
+) -> Vec<Measurement> {
+    under::<Q>(what, conditions, jobs, async move |entrant| {
+        work::write_rows(entrant, BATCH, transaction).await
+    })
 }
 
 fn drain(

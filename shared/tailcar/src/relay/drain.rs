@@ -25,8 +25,8 @@ use super::outbox::{self, Bounds, Cursor, Event, EventKey, Postponed};
 use super::rhythm::PASS_MAX;
 use super::sender::Sender;
 
-/// Events and their bytes in one read. A small function can hold several of these.
-const READ: Bounds = Bounds { events: 500, bytes: 8 * 1024 * 1024, body_bytes: CALL_BYTES_MAX };
+/// Events and their bytes in one read. A lane needs up to ten times as much memory: for its batches, and their requests.
+const READ: Bounds = Bounds { events: 500, bytes: 2 * 1024 * 1024, body_bytes: CALL_BYTES_MAX };
 /// A probe sends one event, so that no other event can make it fail.
 const PROBE: Bounds = Bounds { events: 1, ..READ };
 /// Batches in progress at the same time: the next is read while calls of the last are in flight.

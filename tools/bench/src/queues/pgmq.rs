@@ -1,12 +1,13 @@
 //! pgmq: messages are read and then archived, since Tailcar keeps its jobs too. There are no handlers and no attempts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use pgmq::{Message, PGMQueueExt};
 use serde_json::Value;
 use sqlx::{Connection, PgConnection, PgPool};
 
-use crate::entrant::{Queue, Transaction, Transactional, side_by_side};
+use crate::entrant::{Keeper, Queue, Transaction, Transactional, remove_in_batches, side_by_side};
 use crate::job::Small;
 use crate::meter::Meter;
 
@@ -76,5 +77,20 @@ impl Queue for Pgmq {
 impl Transactional for Pgmq {
     async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize) {
         meter.measure(jobs, side_by_side(|_| self.clone().consume(batch, Some(transaction)))).await;
+    }
+}
+
+impl Keeper for Pgmq {
+    const TABLE: &'static str = "pgmq.a_small";
+    const HISTORY: &'static str = "
+        insert into pgmq.a_small (msg_id, read_ct, enqueued_at, archived_at, vt, message)
+        select n - $3, 1, at, at, at, payload from past";
+
+    /// It has no retention of its own.
+    async fn remove(&self, age: Duration) {
+        let oldest = "delete from pgmq.a_small
+                       where ctid = any(array(select ctid from pgmq.a_small where archived_at < now() - $1
+                                               order by archived_at limit 1000))";
+        remove_in_batches(&self.0.connection, oldest, age).await;
     }
 }

@@ -1,33 +1,45 @@
 //! Tailcar as a new user installs it, with its relay and consumers. Only SQS is replaced.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use sqlx::{PgConnection, PgPool};
 use tailcar::consumer::{Engine, Limits};
 use tailcar::database::pool;
 use tailcar::lambda::time_left::TimeLeft;
+use tailcar::relay::outbox::{self, Bounds, Cursor};
 use tailcar::relay::{Relay, Settings};
+use tailcar::repair::janitor::{self, Retention};
 use tailcar::{Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, enqueue_all, external_fn};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
-use crate::entrant::{CONNECTIONS, Queue, Transaction, Transactional, side_by_side, warm};
+use crate::entrant::{CONNECTIONS, Keeper, Queue, Transaction, Transactional, side_by_side, warm};
 use crate::job::{DONE, Small, done};
 use crate::memory::{self, DOWN, MemoryQueue, Messages, NoRetries};
 use crate::meter::Meter;
+use crate::plan::BATCH;
 
 pub const SEND: &str = "select tailcar_outbox.tailcar_enqueue_job('small', $1::jsonb, key => $2)";
+/// Ids are spread evenly like real ones, but come in order, so that each page of an index is written once.
+pub const SORTED_HISTORY: &str = "
+    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, attempt_count, status, payload, finished_at)
+    select lpad(to_hex(n * 4294967296 / $3), 8, '0') || right(encode(sha256(key::bytea), 'hex'), 56),
+           'small', 'small', 8, 1, 'SUCCEEDED', '{}', at
+      from past";
 /// The time that an invocation has.
 pub const LONG: Duration = Duration::from_mins(10);
 /// Calls of the relay in flight, over all lanes.
 const IN_FLIGHT: usize = 64;
 
-pub struct Tailcar {
+pub struct Tailcar<const HAS_KEYS: bool = true> {
     service: PgPool,
     /// The pool that Tailcar's functions create, with its checks and limits.
     functions: PgPool,
+    /// Jobs without keys.
+    sent: AtomicUsize,
 }
 
 impl Payload for Small {
@@ -64,7 +76,25 @@ impl Handler for WriteRow {
     }
 }
 
-impl Tailcar {
+impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
+    /// Does what `enqueue_all` does, but moves the time in each id to when its job would come at ten a second.
+    async fn send_without_keys(&self, jobs: Vec<Small>) {
+        let row = |job| {
+            let [mut row]: [Value; 1] =
+                serde_json::from_str(&JobRequest::from(job).statement().unwrap().parameter).unwrap();
+            let (quarter, random) = row["job_id"].as_str().unwrap().split_at(3);
+            let later = self.sent.fetch_add(1, Ordering::Relaxed) / 9_000;
+            row["job_id"] = json!(format!(
+                "{:03x}{random}",
+                (usize::from_str_radix(quarter, 16).unwrap() + later) % 0x1000
+            ));
+            row
+        };
+        let write = "select outcome from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups($1::text::json))";
+        let rows = Value::from_iter(jobs.into_iter().map(row));
+        sqlx::query(write).bind(rows.to_string()).execute(&self.service).await.unwrap();
+    }
+
     /// Its relay always knows a queue that is down. Only some measurements have events for it.
     pub fn relay(&self, lanes: &[&str], linger: Duration, queue: MemoryQueue) -> Relay<MemoryQueue> {
         let queues = lanes.iter().chain([&DOWN]).map(|&lane| (lane.to_owned(), lane.to_owned())).collect();
@@ -114,8 +144,8 @@ pub fn keyed(job: Small) -> JobRequest {
     job.key(key)
 }
 
-impl Queue for Tailcar {
-    const NAME: &'static str = "Tailcar";
+impl<const HAS_KEYS: bool> Queue for Tailcar<HAS_KEYS> {
+    const NAME: &'static str = if HAS_KEYS { "Tailcar" } else { "Tailcar without keys" };
     const OPEN: &'static str = "
         select (select count(*) from tailcar_outbox.job where destination = 'small' and finished_at is null)
              + (select count(*) from tailcar_outbox.job where dead_reason is not null)";
@@ -124,14 +154,20 @@ impl Queue for Tailcar {
         tailcar::migrate(&service).await.unwrap();
         let server = pool::with_limits((*service.connect_options()).clone());
         let options = pool::lazy(server.clone(), CONNECTIONS).options().clone();
-        Self { service, functions: warm(options, server).await }
+        Self { service, functions: warm(options, server).await, sent: AtomicUsize::new(0) }
     }
 
     async fn send(&self, job: Small) {
+        if !HAS_KEYS {
+            return self.send_without_keys(vec![job]).await;
+        }
         keyed(job).enqueue(&mut self.service.acquire().await.unwrap()).await.unwrap();
     }
 
     async fn send_all(&self, jobs: Vec<Small>) {
+        if !HAS_KEYS {
+            return self.send_without_keys(jobs).await;
+        }
         enqueue_all(&mut self.service.acquire().await.unwrap(), jobs.into_iter().map(keyed)).await.unwrap();
     }
 
@@ -143,5 +179,43 @@ impl Queue for Tailcar {
 impl Transactional for Tailcar {
     async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize) {
         self.measure(meter, batch, Some(transaction), jobs).await;
+    }
+}
+
+impl<const HAS_KEYS: bool> Keeper for Tailcar<HAS_KEYS> {
+    const TABLE: &'static str = "tailcar_outbox.job";
+    const HISTORY: &'static str = if HAS_KEYS {
+        "insert into tailcar_outbox.job (job_id, job_key, job_type, destination, max_attempts, attempt_count, status, payload,
+                                         finished_at)
+         select encode(sha256(key::bytea), 'hex'), key, 'small', 'small', 8, 1, 'SUCCEEDED', payload, at from past"
+    } else {
+        "insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, attempt_count, status, payload, finished_at)
+         select lpad(to_hex(floor(date_part('epoch', at) / 900)::bigint % 4096), 3, '0')
+                || substr(encode(sha256(key::bytea), 'hex'), 4), 'small', 'small', 8, 1, 'SUCCEEDED', payload, at
+           from past"
+    };
+
+    /// With the relay's two statements, since the relay itself would read 500 events at a time.
+    async fn work(self: &Arc<Self>, meter: &Meter, jobs: usize) {
+        const BOUNDS: Bounds = Bounds { events: BATCH, bytes: 1 << 20, body_bytes: 1 << 20 };
+        let (db, (queue, messages)) = (&self.functions, memory::queue(Duration::ZERO));
+        let relay = async move {
+            for _ in 0..jobs / BATCH {
+                let due = outbox::read_due(db, Small::TYPE.destination, Cursor::START, BOUNDS).await.unwrap();
+                let (keys, bodies): (Vec<_>, Vec<_>) =
+                    due.events.into_iter().map(|event| (event.key, event.body)).unzip();
+                bodies.into_iter().flatten().for_each(|body| queue.push(body));
+                outbox::mark_published(db, &keys).await.unwrap();
+            }
+        };
+        meter.part("relay").measure(jobs, relay).await;
+        meter.part("finish").measure(jobs, self.consume(messages, BATCH, None)).await;
+        done(jobs).await;
+    }
+
+    async fn remove(&self, age: Duration) {
+        janitor::run(&self.functions, &Retention { age, ..Retention::default() }, TimeLeft::lasting(LONG))
+            .await
+            .unwrap();
     }
 }

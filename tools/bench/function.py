@@ -3,13 +3,14 @@
 import json
 import subprocess
 import time
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from queue import Empty, Queue
 from typing import Any
 
 import psutil
 
-from tools.stack.paths import HOME, PROJECT
+from tools.stack.paths import HOME
 from tools.stack.say import Failed
 
 from .loopback import Response, serve
@@ -18,8 +19,17 @@ TIMEOUT_S = 250
 """Far above the template's, so that a busy machine finishes too."""
 
 
+def _accept(_: bytes) -> bytes:
+    """As an S3 that keeps nothing."""
+    return b""
+
+
 class Function:
-    def __init__(self, name: str, database_url: str, configuration: Path) -> None:
+    def __init__(
+        self, program: Path, database_url: str, settings: Mapping[str, str], aws: Callable[[bytes], bytes] = _accept
+    ) -> None:
+        """`aws` answers the body of each call to a service."""
+        name, self._aws = program.name, aws
         self._events: Queue[object] = Queue()
         self._results: Queue[tuple[str, bytes]] = Queue()
         self._log = HOME / f"logs/bench-{name}.log"
@@ -40,14 +50,15 @@ class Function:
             "STACK_NAME": "bench",
             "DATABASE_URL": f"{database_url}?sslmode=disable",
             "DATABASE_CONNECTIONS_MAX": "4",
-            "TAILCAR_CONFIG": str(configuration),
             "FUNCTION_TIMEOUT_SECONDS": str(TIMEOUT_S),
             "LEASE_MARGIN_SECONDS": "10",
             "VISIBILITY_TIMEOUT_SECONDS": "270",
             "RECONCILER_DELAY_SECONDS": "300",
+            **settings,
         }
         with self._log.open("w") as log:
-            self._process = subprocess.Popen([PROJECT / "target/market" / name], env=environment, stdout=log, stderr=log)
+            self._process = subprocess.Popen([program], env=environment, stdout=log, stderr=log)
+        self.pid = self._process.pid
 
     def invoke(self, event: object) -> Any:
         self._events.put(event)
@@ -80,4 +91,5 @@ class Function:
             return {f"lambda-runtime-{name}": str(value) for name, value in context.items()}, event
         if "/runtime/" in path:
             self._results.put((path, body))
-        return {}, b""  # S3 accepts each artifact and keeps none
+            return {}, b""
+        return {}, self._aws(body)
