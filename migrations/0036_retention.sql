@@ -9,6 +9,8 @@ comment on table tailcar_retention is 'How far the janitor has got. Its first ru
 comment on column tailcar_retention.trimmed_until is 'Jobs that succeeded later still have their events.';
 comment on column tailcar_retention.caught_up_at is 'When a run last left nothing to do.';
 
+-- These functions spell tailcar_event_ids out, since each call of that starts a query of its own.
+
 create function tailcar_trim_events(most bigint, out jobs bigint, out events bigint)
     language plpgsql volatile
     set plan_cache_mode = force_generic_plan
@@ -23,7 +25,7 @@ declare
     since timestamptz;
     until timestamptz;
 begin
-    select trimmed_until into since from tailcar_retention for update skip locked;
+    select trimmed_until into since from tailcar_retention for update;
     select coalesce(dismissed_at, finished_at) into until
       from job
      where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) > since
@@ -112,15 +114,16 @@ create function tailcar_oldest_snapshot(out holder text, out since timestamptz, 
 as $$
     with holders (holder, xid, is_cause) as (
         -- A transaction that has written holds back every snapshot that is taken meanwhile, in any database.
-        select format('process %s of the user %s', pid, usename), xid, is_cause
+        select concat('process ', pid, ' of the user ' || usename, ' in the database ' || datname), xid, is_cause
           from pg_stat_activity
          cross join lateral (values (backend_xid, true), (backend_xmin, false)) as held (xid, is_cause)
          where (is_cause or datname is null or datname = current_database())
            and pid not in (select pid from pg_stat_progress_vacuum)
         union all
-        select format('the replication slot %s', slot_name), xmin, false from pg_replication_slots
+        select format('the %s replication slot %s', case when active then 'active' else 'inactive' end, slot_name), xmin, false
+          from pg_replication_slots
         union all
-        select format('the prepared transaction %s', gid), transaction, true from pg_prepared_xacts
+        select format('the prepared transaction %L in the database %s', gid, database), transaction, true from pg_prepared_xacts
     ), oldest as (
         select holder, age(xid) from holders where xid is not null order by 2 desc, is_cause desc limit 1
     )
@@ -132,7 +135,8 @@ as $$
      group by holder
 $$;
 comment on function tailcar_oldest_snapshot is
-    'What keeps vacuum from removing dead rows, since when at least, and how many jobs have succeeded meanwhile.';
+    'What keeps vacuum from removing dead rows, since when at least, and how many jobs and events for others were done '
+    'meanwhile. It looks back a day at most.';
 
 do $$
 declare

@@ -7,7 +7,7 @@ create function tailcar_random_id() returns text
            || substr(encode(sha256(uuid_send(gen_random_uuid())), 'hex'), 4);
 comment on function tailcar_random_id is
     'The id of a job without a key, or of an event for others. Only three digits count quarters of an hour, so that the '
-    'eight that people see still tell jobs apart.';
+    'first few still tell jobs apart.';
 
 create or replace function tailcar_try_enqueue_job(job_type text, payload jsonb default '{}', key text default null,
                                                    destination text default null, max_attempts integer default null,

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- What keeps vacuum from removing dead rows, since when at least, and how many jobs have succeeded meanwhile.
+-- What keeps vacuum from removing dead rows, since when at least, and how many jobs and events for others were done
+-- meanwhile. It looks back a day at most.
 CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp with time zone, OUT jobs bigint)
  RETURNS SETOF record
  LANGUAGE sql
@@ -8,15 +9,16 @@ CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp wit
 AS $function$
     with holders (holder, xid, is_cause) as (
         -- A transaction that has written holds back every snapshot that is taken meanwhile, in any database.
-        select format('process %s of the user %s', pid, usename), xid, is_cause
+        select concat('process ', pid, ' of the user ' || usename, ' in the database ' || datname), xid, is_cause
           from pg_stat_activity
          cross join lateral (values (backend_xid, true), (backend_xmin, false)) as held (xid, is_cause)
          where (is_cause or datname is null or datname = current_database())
            and pid not in (select pid from pg_stat_progress_vacuum)
         union all
-        select format('the replication slot %s', slot_name), xmin, false from pg_replication_slots
+        select format('the %s replication slot %s', case when active then 'active' else 'inactive' end, slot_name), xmin, false
+          from pg_replication_slots
         union all
-        select format('the prepared transaction %s', gid), transaction, true from pg_prepared_xacts
+        select format('the prepared transaction %L in the database %s', gid, database), transaction, true from pg_prepared_xacts
     ), oldest as (
         select holder, age(xid) from holders where xid is not null order by 2 desc, is_cause desc limit 1
     )

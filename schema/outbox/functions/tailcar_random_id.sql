@@ -1,7 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- The id of a job without a key, or of an event for others. Only three digits count quarters of an hour, so that the
--- eight that people see still tell jobs apart.
+-- first few still tell jobs apart.
 CREATE FUNCTION tailcar_random_id()
  RETURNS text
  LANGUAGE sql

@@ -18,7 +18,7 @@ declare
     since timestamptz;
     until timestamptz;
 begin
-    select trimmed_until into since from tailcar_retention for update skip locked;
+    select trimmed_until into since from tailcar_retention for update;
     select coalesce(dismissed_at, finished_at) into until
       from job
      where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) > since

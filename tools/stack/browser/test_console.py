@@ -142,7 +142,7 @@ class Actions(ConsoleTest):
         self.check("result")
 
         site.invoke("relay")
-        self.click("link", job_id[:8])
+        self.click("link", job_id[:12])
         expect(page.locator("h1")).to_contain_text("succeeded", timeout=60_000)
         expect(page.locator(".timeline")).to_contain_text("try again")
         self.check("job-redriven")

@@ -9,23 +9,27 @@ use crate::fault::FaultPoint;
 /// The oldest snapshot on the server. Vacuum removes nothing that it can see.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// Such as "process 1234 of the user shop".
+    /// Such as "the inactive replication slot replica1".
     pub holder: String,
     /// It was taken before this.
     pub since: DateTime<Utc>,
-    /// How many have succeeded meanwhile.
+    /// How many have succeeded meanwhile, with the events for others that were sent.
     pub jobs: i64,
 }
 
-/// When the janitor last left nothing to do; `None` before its first run.
+/// When the janitor last left nothing to do. Before its first run, since when the reconciler has run without it.
 pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     let at = sqlx::query_scalar!(
         r#"
         -- pipeline::caught_up_at
-        select caught_up_at from tailcar_outbox.tailcar_retention
+        select coalesce((select caught_up_at from tailcar_outbox.tailcar_retention),
+                        -- Janitors before this migration left no row.
+                        (select greatest(min(counted_at), (select installed_on from tailcar_outbox._sqlx_migrations where version = 36))
+                           from tailcar_outbox.tailcar_throughput
+                         having count(*) > 0))
         "#
     );
-    Ok(at.fetch_optional(db).fault_point("pipeline::caught_up_at").await?)
+    Ok(at.fetch_one(db).fault_point("pipeline::caught_up_at").await?)
 }
 
 /// `None` if it is newer than the reconciler's last count.

@@ -23,6 +23,8 @@ const LATE_SECONDS: u64 = 900;
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
 /// A backup or a report is over sooner, and the dead rows of fewer jobs slow nothing down.
 const SNAPSHOT_MAX: (TimeDelta, i64) = (TimeDelta::hours(1), 10_000);
+/// Jobs are counted for only a day, so this much is too old for any number.
+const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -259,11 +261,11 @@ fn retention(behind: TimeDelta) -> Option<Finding> {
 
 fn old_snapshot(Snapshot { holder, since, jobs }: &Snapshot, now: DateTime<Utc>) -> Option<Finding> {
     let age = now - since;
-    (age > SNAPSHOT_MAX.0 && *jobs >= SNAPSHOT_MAX.1).then(|| {
+    (age > if *jobs < SNAPSHOT_MAX.1 { SNAPSHOT_MAX_IF_QUIET } else { SNAPSHOT_MAX.0 }).then(|| {
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
             "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \
-             the relay gets slower."
+             the relay gets slower. Find out what it does, and end it if nobody needs it."
         );
         Finding::new(Severity::Warning, "old_snapshot", summary, &advice)
     })

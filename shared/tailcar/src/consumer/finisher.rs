@@ -75,6 +75,15 @@ pub(super) async fn record(db: &PgPool, claim: &Claim, deadline: Deadline) -> Re
     }
 }
 
+/// The job that `slow` may have begun a transaction for has not waited.
+async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
+    if let Some(mut unused) = slow.await
+        && unused.roll_back().await.is_err()
+    {
+        unused.close();
+    }
+}
+
 fn too_late() -> Undone {
     Undone::Blocked("no time was left to finish it".to_owned())
 }
@@ -117,13 +126,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
                 }
             }
         };
-        join(
-            in_turn,
-            overtaken
-                .for_each_concurrent(None, |slow| slow.map(|begun| begun.into_iter().for_each(Open::close)))
-                .boxed(),
-        )
-        .await;
+        join(in_turn, overtaken.for_each_concurrent(None, end_overtaken).boxed()).await;
     }
 
     /// Finishes what their handlers allow together; returns the jobs that need a transaction of their own.

@@ -10,7 +10,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::milliseconds;
 
-/// The `application_name` by which the trigger `lane_taken` tells the relay of a local run from that of a stack.
+/// The `application_name` by which the triggers of `lane` tell the relay of a local run from that of a stack.
 pub const LOCAL_RELAY: &str = "tailcar local run";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -142,11 +142,11 @@ impl Session {
         Ok(value)
     }
 
-    /// Lifts the lock timeout for a concurrent build, which has to outwait every open transaction and blocks
+    /// Lifts the lock timeout for a concurrent build or drop, which has to outwait every open transaction and blocks
     /// no writer meanwhile.
     async fn prepare_for(&mut self, migration: &Migration) -> sqlx::Result<Option<IndexBuild>> {
         let build = IndexBuild::of(&mut self.connection, migration).await?;
-        if build.is_some() {
+        if build.is_some() || drops_index_concurrently(migration) {
             self.execute("set lock_timeout = 0").await?;
         }
         Ok(build)
@@ -155,6 +155,16 @@ impl Session {
     async fn execute(&mut self, statement: &'static str) -> sqlx::Result<()> {
         sqlx::raw_sql(statement).execute(&mut self.connection).await.map(drop)
     }
+}
+
+fn drops_index_concurrently(migration: &Migration) -> bool {
+    let first = migration
+        .sql
+        .as_str()
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty() && !line.starts_with("--"));
+    migration.no_tx && first.is_some_and(|line| line.to_lowercase().starts_with("drop index concurrently"))
 }
 
 /// The key that sqlx locks, so that its tools and the migrators of earlier releases are excluded too.

@@ -1,7 +1,7 @@
 //! A job's identity: the same work has the same id, in any process, on any day.
 //!
 //! `job_id` is the SHA-256 of canonical JSON, in hex; `event_id` names one wake-up of that job.
-//! Neither depends on a clock or on anything random. Only a job without a key has no identity, and a random id.
+//! Neither depends on a clock or on anything random. Only a job without a key gets a random id.
 
 use std::fmt;
 

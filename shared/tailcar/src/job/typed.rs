@@ -103,6 +103,7 @@ fn keyed<P: Payload>(key: &str) -> Identity {
 #[derive(Clone, Debug)]
 #[must_use = "a job does nothing until it is enqueued"]
 pub struct JobRequest {
+    /// That of `job`, unless it has no key.
     id: JobId,
     job: NewJob,
     key: Option<String>,
@@ -129,7 +130,9 @@ impl From<NewJob> for JobRequest {
 
 impl<P: Payload> From<P> for JobRequest {
     fn from(payload: P) -> Self {
-        Self { id: JobId::random(Utc::now()), ..Self::new(&payload, P::TYPE.identity()) }
+        let id = JobId::random(Utc::now());
+        let request = Self::new(&payload, P::TYPE.identity().text("random", id.as_str()));
+        Self { id, ..request }
     }
 }
 

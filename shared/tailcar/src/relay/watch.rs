@@ -1,6 +1,6 @@
 //! Asks in one statement which destinations have something to send, so that an idle lane costs none.
 //!
-//! It only wakes lanes; they decide for themselves what to send. So when it cannot ask, it wakes them all.
+//! It only wakes lanes; they decide for themselves what to send. So when it gets no answer, it wakes them all.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -17,10 +17,12 @@ use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::process::telemetry::Chain;
 
-/// The pause while a newer relay watches too, and after an error.
+/// The pause while a newer relay watches too, or the lanes look for themselves.
 const SLOW_POLL: Duration = Duration::from_secs(1);
-/// A connection that takes longer to answer has been dropped on the way.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+/// If it takes longer, the connection is lost, or one lane is full of dead rows and must not hold up the others.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// For how long the lanes look for themselves after an error.
+const BREAK: Duration = Duration::from_secs(10);
 
 /// The destinations that had something to do at the last look.
 pub(super) type Due = watch::Receiver<Vec<String>>;
@@ -30,6 +32,7 @@ pub(super) struct Watch<'a> {
     destinations: &'a [String],
     stop_at: Instant,
     rhythm: Rhythm,
+    break_until: Instant,
     /// Kept between looks, since the pool checks a connection with a statement of its own.
     connection: Option<PoolConnection<Postgres>>,
 }
@@ -42,7 +45,14 @@ struct Look {
 
 impl<'a> Watch<'a> {
     pub fn new(db: &'a PgPool, destinations: &'a [String], stop_at: Instant) -> Self {
-        Self { db, destinations, stop_at, rhythm: Rhythm::new(), connection: None }
+        Self {
+            db,
+            destinations,
+            stop_at,
+            rhythm: Rhythm::new(),
+            break_until: Instant::now(),
+            connection: None,
+        }
     }
 
     /// Tells `lanes` what it sees, until its time is over or they have all ended.
@@ -51,14 +61,11 @@ impl<'a> Watch<'a> {
             warn!(error = %Chain(&error), "other relays and workers were not told that this relay runs");
         }
         loop {
-            let (due, pause) = match self.look().await {
-                Ok(look) => {
-                    (look.due.unwrap_or_default(), if look.is_relieved { SLOW_POLL } else { IDLE_POLL })
+            let (due, pause) = match self.look_unless_on_break().await {
+                Some(Look { due, is_relieved }) => {
+                    (due.unwrap_or_default(), if is_relieved { SLOW_POLL } else { IDLE_POLL })
                 }
-                Err(error) => {
-                    warn!(error = %Chain(&error), "the outbox could not be watched; each lane looks for itself");
-                    (self.destinations.to_vec(), SLOW_POLL)
-                }
+                None => (self.destinations.to_vec(), SLOW_POLL),
             };
             lanes.send_replace(due);
             if pause >= self.time_left() || timeout(pause, lanes.closed()).await.is_ok() {
@@ -69,6 +76,8 @@ impl<'a> Watch<'a> {
 
     /// A lane that is locked is left out, so that it delays no other.
     async fn announce(&self) -> Result<(), Error> {
+        // First, so that the time for connecting is not added to its end.
+        let mut connection = self.db.acquire().await?;
         sqlx::query!(
             r#"
             -- watch::announce
@@ -82,10 +91,22 @@ impl<'a> Watch<'a> {
             self.destinations,
             interval(self.time_left()),
         )
-        .execute(self.db)
+        .execute(&mut *connection)
         .fault_point("watch::announce")
         .await?;
         Ok(())
+    }
+
+    async fn look_unless_on_break(&mut self) -> Option<Look> {
+        if Instant::now() < self.break_until {
+            return None;
+        }
+        let look = self.look().await;
+        if let Err(error) = &look {
+            warn!(error = %Chain(error), "the outbox could not be watched; each lane looks for itself");
+            self.break_until = Instant::now() + BREAK;
+        }
+        look.ok()
     }
 
     async fn look(&mut self) -> Result<Look, Error> {

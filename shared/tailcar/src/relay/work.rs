@@ -129,7 +129,7 @@ impl<S: Sender> Lane<'_, S> {
     }
 
     async fn give_back(&self, lease: Lease, ending: Ending, next: Next) -> Result<Next, crate::Error> {
-        self.ended(ending, None, next);
+        let next = self.ended(ending, None, next);
         lease::release(self.db, lease).await?;
         Ok(next)
     }

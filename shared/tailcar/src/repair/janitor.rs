@@ -6,7 +6,7 @@
 //!
 //! The event of a job that has succeeded goes much sooner, once 10,000 newer jobs have: it would take more space than its job.
 //!
-//! It removes small batches until none are left or time runs out. Locked rows are left to the next run. Several
+//! It removes small batches until none are left or time runs out. Locked jobs are left to the next run. Several
 //! may run at once.
 
 use std::time::Duration;

@@ -103,7 +103,8 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
 async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: PgPool) {
     let counted = |ago: &str, jobs: u32| {
         format!(
-            r#"insert into tailcar_throughput values (now(), '{{"news": {jobs}}}', '{{}}', now() - interval '{ago}')"#
+            r#"insert into tailcar_retention default values;
+               insert into tailcar_throughput values (now(), '{{"news": {jobs}}}', '{{}}', now() - interval '{ago}')"#
         )
     };
     let mut backup = db.begin_with("begin isolation level repeatable read; select").await.unwrap();
@@ -112,6 +113,7 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: P
     for (ago, jobs) in [("50 min", 1_000_000), ("20 hours", 9_999)] {
         assert_eq!(problems_after(&db, &[&counted(ago, jobs)]).await, [""; 0], "{ago}");
     }
+    assert_eq!(problems_after(&db, &[&counted("24 hours", 0)]).await.len(), 1);
     let problems = problems_after(&db, &[&counted("2 hours", 10_000)]).await;
     assert!(matches!(&problems[..], [one] if one.contains("held back for at least 2 h")), "{problems:?}");
 
@@ -127,4 +129,17 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: P
     timeout(Duration::from_mins(1), until(&|problems| problems == "[]"))
         .await
         .expect("the problem ends with the snapshot");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn janitor_that_has_never_run_is_missed_three_hours_after_the_upgrade(db: PgPool) {
+    let reconciled = "insert into tailcar_throughput values (now(), '{}', '{}', now() - interval '20 hours')";
+    for (installed, statement, problems) in
+        [("2 hours", reconciled, 0), ("4 hours", reconciled, 1), ("4 hours", "", 0)]
+    {
+        let upgraded = format!(
+            "update tailcar_outbox._sqlx_migrations set installed_on = now() - interval '{installed}'"
+        );
+        assert_eq!(problems_after(&db, &[&upgraded, statement]).await.len(), problems, "{installed}");
+    }
 }

@@ -161,3 +161,19 @@ async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
 
     assert!(Chain(&error).to_string().contains("lock timeout"), "{error:?}");
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn drop_outwaits_a_long_transaction_too(db: PgPool) {
+    execute(&db, "create table item (id int); create index item_by_id on item (id)").await;
+    let open = db.begin_with("begin; select from item").await.unwrap();
+    let migrations = own("-- no-transaction\ndrop index concurrently item_by_id");
+    let commit = async {
+        session(&db, BUILD_WAITS).await;
+        open.commit().await.unwrap();
+    };
+
+    let pool = impatient(&db, "first");
+    let (applied, ()) = tokio::join!(migrate_own(&pool, &migrations), commit);
+
+    assert_eq!(applied.unwrap().len(), 1);
+}

@@ -14,10 +14,8 @@ const END: &str = "# <<<";
 const DESCRIPTION: &str = "# Made from: ";
 const DIGEST: &str = "# Digest: ";
 /// A region that earlier templates lack, and what they had in its place. Their relay must not get slower.
-const RELAY: (&str, &str) = (
-    "properties of the relay",
-    "      MemorySize: 256 # it runs all the time, so memory is most of its cost",
-);
+const RELAY: &str = "properties of the relay";
+const EARLIER_RELAY: &str = "      MemorySize: 256 # it runs all the time, so memory is most of its cost";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TemplateFile {
@@ -86,8 +84,8 @@ impl TemplateFile {
     /// Copies the regions that the user has changed in `old`; returns the names of those that have no place here.
     pub fn keep_regions_of(&mut self, old: &Self) -> Result<Vec<String>, Error> {
         let defaults = Self::new(&old.description)?.regions;
-        if !old.regions.contains_key(RELAY.0) {
-            self.regions.insert(RELAY.0.to_owned(), vec![RELAY.1.to_owned()]);
+        if !old.regions.contains_key(RELAY) {
+            self.regions.insert(RELAY.to_owned(), vec![EARLIER_RELAY.to_owned()]);
         }
         let mut lost = Vec::new();
         for (name, lines) in old.regions.iter().filter(|(name, lines)| defaults.get(*name) != Some(lines)) {
@@ -165,7 +163,7 @@ mod tests {
     fn relay_of_an_earlier_template_keeps_its_memory() {
         let mut old = generated(&["mail"]).unwrap();
         assert!(old.to_string().contains("MemorySize: 128"));
-        old.regions.remove(RELAY.0);
+        old.regions.remove(RELAY);
 
         for _ in 0..2 {
             let mut new = generated(&["mail"]).unwrap();

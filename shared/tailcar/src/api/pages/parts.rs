@@ -60,7 +60,7 @@ pub fn job_link(id: &str) -> Markup {
 pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTime<Utc>) -> Markup {
     let rows = jobs.into_iter().map(|job| {
         let name = html! {
-            a.text href={ (address("/pipeline/jobs/")) (job.job_id) } { (job.job_type) " " code.nowrap { (format!("{:.8}", job.job_id)) } }
+            a.text href={ (address("/pipeline/jobs/")) (job.job_id) } { (job.job_type) " " code.nowrap { (format!("{:.12}", job.job_id)) } }
             @if let Some(key) = &job.key { code.clamp { (key) } }
         };
         let event = match job.state {
