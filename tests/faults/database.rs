@@ -60,8 +60,13 @@ async fn set_read_only(world: &World, on: bool) -> Result<()> {
     let command = format!(
         r#"set transaction read write; alter database "{database}" set default_transaction_read_only = {setting}"#
     );
-    sqlx::raw_sql(AssertSqlSafe(command)).execute(&world.db).await?;
-    cut_sessions(world).await
+    // The test's own sessions end too: one that was opened meanwhile would stay read-only.
+    let mut own = world.db.acquire().await?.detach();
+    sqlx::raw_sql(AssertSqlSafe(command)).execute(&mut own).await?;
+    let cut = "select pg_terminate_backend(pid, 5000) from pg_stat_activity
+                where datname = current_database() and backend_type = 'client backend' and pid <> pg_backend_pid()";
+    sqlx::query(cut).execute(&mut own).await?;
+    Ok(())
 }
 
 async fn read_only(servers: &Servers) -> Result<Finding> {

@@ -8,7 +8,7 @@ use tailcar::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 use tailcar::relay::{Ending, Relay, RelayReport, Settings};
 use testkit::outbox::{count, fill};
 use testkit::{Health, QueueFault, Queues};
-use tokio::sync::Barrier;
+use tokio::sync::watch;
 
 use crate::fixtures::{BUDGET, NEWS, drain, let_time_pass, number, relay, settings, url};
 
@@ -46,8 +46,8 @@ async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffect
 /// Two queues. The call to one hangs from before the first message of [`NEWS`] until its last, and then fails.
 struct Hanging {
     healthy: Queues,
-    began: Barrier,
-    ended: Barrier,
+    began: watch::Sender<bool>,
+    ended: watch::Sender<bool>,
 }
 
 impl Hanging {
@@ -58,20 +58,20 @@ impl Hanging {
 impl Sender for Hanging {
     async fn send(&self, queue_url: &str, entries: &[BatchEntry]) -> Result<SendReply, SendError> {
         if queue_url != url(NEWS) {
-            self.began.wait().await;
-            self.ended.wait().await;
+            self.began.send_replace(true);
+            self.ended.subscribe().wait_for(|ended| *ended).await.unwrap();
             return Err(SendError::unanswered("outlasted the healthy lane"));
         }
         let reply = self.healthy.send(queue_url, entries).await;
         if self.healthy.count(queue_url) == usize::from(Self::MESSAGES) {
-            self.ended.wait().await;
+            self.ended.send_replace(true);
         }
         reply
     }
 
     async fn message_bytes_max(&self, queue_url: &str) -> Result<usize, SendError> {
         if queue_url == url(NEWS) {
-            self.began.wait().await;
+            self.began.subscribe().wait_for(|began| *began).await.unwrap();
         }
         self.healthy.message_bytes_max(queue_url).await
     }
@@ -82,7 +82,11 @@ impl Sender for Hanging {
 async fn healthy_lane_is_drained_while_a_call_of_another_hangs(db: PgPool) {
     fill(&db, "hanging", "a", 1, "{}").await.unwrap();
     fill(&db, NEWS, "a", Hanging::MESSAGES.into(), "{}").await.unwrap();
-    let queues = Hanging { healthy: Queues::default(), began: Barrier::new(2), ended: Barrier::new(2) };
+    let queues = Hanging {
+        healthy: Queues::default(),
+        began: watch::Sender::new(false),
+        ended: watch::Sender::new(false),
+    };
     let settings = Settings { send_timeout: BUDGET / 2, in_flight: 1, ..settings(&["hanging", NEWS]) };
 
     let lanes = Relay::new(db, queues, settings).run(BUDGET).await.unwrap().destinations;

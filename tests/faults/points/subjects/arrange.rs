@@ -29,11 +29,7 @@ impl Subjects<'_> {
                     .await
             }
             Case::ConsumerOutOfTime | Case::Starter => self.send(functions, &["succeed"; 2]).await,
-            Case::RelayLingering => {
-                self.commit(&["succeed"; 16]).await?;
-                // A trickle, so that the relay keeps its lane.
-                self.run("update outbox_event set next_attempt_at = now() + sequence % 16 * interval '0.5 s' where status = 'NEW'").await
-            }
+            Case::RelayLingering => self.commit_a_trickle().await,
             Case::Relay | Case::RelayInTrouble | Case::RelayPostponing => {
                 self.commit(&["succeed", "succeed"]).await
             }
@@ -122,6 +118,12 @@ impl Subjects<'_> {
         let jobs: Vec<_> =
             (0..).zip(behaviours).map(|(number, behave)| subject::job(&name, number, behave)).collect();
         subject::commit(&self.world.db, &jobs).await
+    }
+
+    /// So that a relay keeps its lane.
+    async fn commit_a_trickle(&self) -> Result<()> {
+        self.commit(&["succeed"; 16]).await?;
+        self.run("update outbox_event set next_attempt_at = now() + sequence % 16 * interval '0.5 s' where status = 'NEW'").await
     }
 
     async fn commit_under_a_rate(&self) -> Result<()> {
