@@ -6,6 +6,13 @@ import unittest
 from tools.compat.slow.test_semver import document
 from tools.compat.workspace import TODAY
 
+CLOSURES = {
+    ("tailcar::consumer::closure::ExternalClosure", "external"),
+    ("tailcar::consumer::closure::TransactionClosure", "transaction"),
+    ("tailcar::pipeline::worker::MakePipeline", "new"),
+}
+"""These traits stand for `Fn` bounds, to give the compiler better advice. A user writes a closure, and never names one."""
+
 
 def documented(crate):
     """The items that the documentation shows, by id."""
@@ -48,4 +55,4 @@ def hidden_types(folder):
 
 class HiddenTypes(unittest.TestCase):
     def test_no_documented_signature_has_one(self):
-        self.assertEqual(hidden_types(document(TODAY)), set())
+        self.assertEqual(hidden_types(document(TODAY)), CLOSURES)

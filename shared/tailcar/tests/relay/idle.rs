@@ -29,7 +29,7 @@ async fn beside_relay(db: &PgPool, connections: u32, test: impl AsyncFnOnce(&Net
         test(&network).await;
     };
     tokio::select! {
-        ended = relay.run(2 * BUDGET) => panic!("{ended:?}"),
+        ended = Box::pin(relay.run(2 * BUDGET)) => panic!("{ended:?}"),
         () = test => {}
     }
 }
@@ -82,7 +82,7 @@ async fn relay_that_a_newer_one_outlasts_looks_seldom_but_stands_in_if_that_dies
     beside_relay(&db, 4, async |network| {
         let newer = lingering(db.clone(), 10 * BUDGET);
         tokio::select! {
-            ended = newer.run(10 * BUDGET) => panic!("{ended:?}"),
+            ended = Box::pin(newer.run(10 * BUDGET)) => panic!("{ended:?}"),
             () = until(&db, "select count(*) from lane where watched_until > now() + '5 min'") => {}
         }
 

@@ -25,8 +25,7 @@ impl Subjects<'_> {
             Case::RelayRecovering => {
                 functions.relay().await?;
                 self.commit(&["succeed"]).await?;
-                self.run("update lane set failure_count = 1, retry_at = now(), last_error = 'on purpose'")
-                    .await
+                self.run("update lane set failure_count = 1, retry_at = now(), last_error = 'meant'").await
             }
             Case::ConsumerOutOfTime | Case::Starter => self.send(functions, &["succeed"; 2]).await,
             Case::RelayLingering => self.commit_a_trickle().await,
