@@ -39,6 +39,10 @@ pub async fn minute(entrant: &Entrant<Tailcar>, destinations: usize) {
         Gauges::read(&others, Vec::new(), BTreeMap::new()).await.unwrap();
         janitor::run(&others, &janitor::Retention::default(), time).await.unwrap();
     };
+    // A new stack first counts the last day for its charts, a part in each run.
+    for _ in 0..100 {
+        throughput::record(&others).await.unwrap();
+    }
     // As in a warm sandbox, the connections are open and the statements prepared.
     tokio::join!(relay(&newer, WARM_UP), scheduled());
 

@@ -46,7 +46,7 @@ impl Meter {
         let (trips, client, began) = (self.round_trips(), cpu::of_client(), Instant::now());
         work.await;
         let (took, client, trips) = (began.elapsed(), cpu::of_client() - client, self.round_trips() - trips);
-        let (database, wal) = (cpu::of_database(&self.db).await - database, self.wal().await - wal);
+        let (database, wal) = (cpu::of_database(&self.db).await.since(&database), self.wal().await - wal);
 
         let jobs = jobs as f64;
         let (rate, micros) = (jobs / took.as_secs_f64(), |time: Duration| time.as_secs_f64() * 1e6 / jobs);
