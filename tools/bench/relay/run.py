@@ -30,7 +30,8 @@ LARGE_EVENTS, LARGE_BYTES = 400, 250_000
 
 ENQUEUE = "select tailcar_enqueue_job((:to::text[])[1 + n % 3]) from generate_series(:first::integer, :last::integer) as n"
 PUBLISH = "select tailcar_publish('news', repeat('x', :bytes::integer)) from generate_series(1, :events::integer)"
-WAITS = "select percentile_cont('{0.5, 0.99}'::float8[]) within group (order by date_part('epoch', published_at - created_at)) from outbox_event"
+WAITS = """select percentile_cont('{0.5, 0.99}'::float8[]) within group (order by date_part('epoch', published_at - created_at))
+             from outbox_event"""
 
 
 def run() -> None:
