@@ -123,6 +123,8 @@ async fn plans_made_for_a_trimmed_outbox_hold_in_a_backlog(db: PgPool) {
     clean(&db).await;
     succeed(&db, 15_000).await;
     clean(&db).await;
+    // As small as if it had always been trimmed.
+    execute(&db, "vacuum full outbox_event").await;
     execute(&db, "vacuum analyze job, outbox_event").await;
     let bytes = whole(&db, "select pg_total_relation_size('job') / 15000").await;
     assert!(bytes <= 1_000, "a job keeps {bytes} bytes");
