@@ -17,7 +17,9 @@ pub struct Snapshot {
     pub jobs: i64,
 }
 
-/// When the janitor last left nothing to do. Before its first run, since when the reconciler has run without it.
+/// When the janitor last left nothing to do.
+///
+/// If it has never run, the time of the reconciler's oldest count stands in, but none before migration 0036.
 pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     let at = sqlx::query_scalar!(
         r#"

@@ -21,9 +21,11 @@ pub const RECENT: TimeDelta = TimeDelta::minutes(5);
 const LATE_SECONDS: u64 = 900;
 /// The janitor of an older template runs only once an hour.
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
-/// A backup or a report is over sooner, and the dead rows of fewer jobs slow nothing down.
-const SNAPSHOT_MAX: (TimeDelta, i64) = (TimeDelta::hours(1), 10_000);
-/// Jobs are counted for only a day, so this much is too old for any number.
+/// A backup or a report is over sooner.
+const SNAPSHOT_MAX: TimeDelta = TimeDelta::hours(1);
+/// The dead rows of fewer jobs slow nothing down.
+const QUIET_JOBS: i64 = 10_000;
+/// Jobs are counted for only a day, so a quiet outbox needs a limit of its own.
 const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
@@ -261,7 +263,8 @@ fn retention(behind: TimeDelta) -> Option<Finding> {
 
 fn old_snapshot(Snapshot { holder, since, jobs }: &Snapshot, now: DateTime<Utc>) -> Option<Finding> {
     let age = now - since;
-    (age > if *jobs < SNAPSHOT_MAX.1 { SNAPSHOT_MAX_IF_QUIET } else { SNAPSHOT_MAX.0 }).then(|| {
+    let age_max = if *jobs < QUIET_JOBS { SNAPSHOT_MAX_IF_QUIET } else { SNAPSHOT_MAX };
+    (age > age_max).then(|| {
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
             "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \

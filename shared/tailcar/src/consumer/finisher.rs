@@ -75,7 +75,7 @@ pub(super) async fn record(db: &PgPool, claim: &Claim, deadline: Deadline) -> Re
     }
 }
 
-/// The job that `slow` may have begun a transaction for has not waited.
+/// Waits for an overtaken job. If it has begun a transaction for the next job, that one has gone ahead without it.
 async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
     if let Some(mut unused) = slow.await
         && unused.roll_back().await.is_err()

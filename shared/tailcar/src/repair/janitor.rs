@@ -120,7 +120,7 @@ async fn trim_events(db: &PgPool, limit: i64) -> Result<Removed, Error> {
     Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
 }
 
-/// Lets the verdict tell a janitor that falls behind.
+/// Records when the janitor last caught up, so that the verdict can warn if it falls behind.
 async fn note_run(db: &PgPool, has_caught_up: bool) -> Result<(), Error> {
     sqlx::query!(
         r#"
