@@ -52,7 +52,7 @@ pub(super) struct Open {
 }
 
 impl Open {
-    /// Panics after [`Self::commit`] or [`Self::roll_back`].
+    /// Panics after [`Self::commit_last`] or [`Self::roll_back`].
     pub(super) fn tx(&mut self) -> &mut PgConnection {
         self.lent.with_dependent_mut(|_, tx| tx.as_deref_mut().expect("the transaction has not ended"))
     }
@@ -62,7 +62,8 @@ impl Open {
         if *left == self.settings { Ok(()) } else { self.settings.clone().restore(self.tx()).await }
     }
 
-    pub(super) async fn commit(&mut self) -> sqlx::Result<()> {
+    /// Commits, and begins no other transaction.
+    pub(super) async fn commit_last(&mut self) -> sqlx::Result<()> {
         let commit = self.lent.with_dependent_mut(|_, tx| tx.take().map(|tx| tx.commit().boxed()));
         commit.expect("the transaction has not ended").fault_point("transaction::commit").await
     }
