@@ -42,7 +42,7 @@ pub struct Found {
     pub news: News,
     pub passage: String,
     /// It is the headline's, or a model's. Rules cannot tell a text's event from its background.
-    pub is_main: bool,
+    pub is_foreground: bool,
 }
 
 struct Item {
@@ -91,7 +91,7 @@ impl Move<'_> {
 
     fn event(
         &self,
-        Found { news, passage, is_main }: Found,
+        Found { news, passage, is_foreground }: Found,
         headline: &Headline,
         is_about_company: bool,
     ) -> News {
@@ -109,7 +109,7 @@ impl Move<'_> {
         };
         let weight = news.confidence * strength(&news.event_kind, tone) * freshness;
         let is_old = headline.looks_back() || (self.period.is_eve(news.published_at) && headline.is_recap());
-        let is_event = is_main && is_about_company && !is_old && tone != Tone::Unclear;
+        let is_event = is_foreground && is_about_company && !is_old && tone != Tone::Unclear;
         self.judged(News { tone, ..news }, weight, is_event.then_some(Basis::Event))
     }
 

@@ -141,7 +141,7 @@ async fn findings(
             basis: None,
         },
         passage: row.passage,
-        is_main: row.is_main,
+        is_foreground: row.is_main,
     });
     Ok(found.collect())
 }

@@ -41,7 +41,7 @@ fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<
                 basis: None,
             },
             passage: title.to_owned(),
-            is_main: true,
+            is_foreground: true,
         }));
     }
     let news = most_telling(&of, found.clone());

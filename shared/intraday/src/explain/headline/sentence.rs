@@ -1,0 +1,165 @@
+//! Finds the subject, the move and the reason in one sentence of a headline.
+
+use std::ops::Range;
+
+use super::words::{Phrases, WORDS, borrowed, is_number, lower_case, words};
+use super::{Mover, Report};
+use crate::explain::trigger::Direction;
+
+/// The longest name of another company in a list such as "Acme, Ostermark Holdings and Lorne fall".
+const LISTED_WORDS_MAX: usize = 2;
+
+#[derive(Debug)]
+pub(super) struct Sentence {
+    /// In lower case and without a possessive ending. A comma is a word.
+    pub words: Vec<String>,
+    /// Where it names the company.
+    pub names: Vec<Range<usize>>,
+    is_question: bool,
+}
+
+impl Sentence {
+    pub fn new(text: &str, symbol: &str, names: &[Vec<String>]) -> Self {
+        let written = words(text);
+        let words = lower_case(&written);
+        // A Korean particle follows a name without a space.
+        let is_word = |found: &str, wanted: &str| {
+            found
+                .strip_prefix(wanted)
+                .is_some_and(|rest| rest.chars().count() <= 2 && !rest.contains(|c: char| c.is_ascii()))
+        };
+        let name_at = |at: usize| {
+            let fits = |name: &&Vec<String>| {
+                name.len() <= words.len() - at
+                    && name.iter().zip(&words[at..]).all(|(wanted, found)| is_word(found, wanted))
+            };
+            let length = names.iter().filter(fits).map(Vec::len).max().filter(|length| *length > 0);
+            Some(at..at + length.or(is_word(written[at], symbol).then_some(1))?)
+        };
+        Self {
+            names: (0..words.len()).filter_map(name_at).collect(),
+            is_question: text.ends_with('?'),
+            words,
+        }
+    }
+
+    pub fn is_name(&self, at: usize) -> bool {
+        self.names.iter().any(|name| name.contains(&at))
+    }
+
+    /// "Acme offers buyouts, Lorne stock sinks" has the tone of Lorne's news.
+    pub fn moves_other_shares(&self) -> bool {
+        let words = borrowed(&self.words);
+        let is_foreign = |shares: &Range<usize>| {
+            shares.start.checked_sub(1).is_some_and(|owner| {
+                !self.is_name(owner)
+                    && WORDS.own_shares.start(&words[owner..]).is_none()
+                    && words[owner] != ","
+            })
+        };
+        WORDS
+            .shares
+            .places(&words)
+            .iter()
+            .any(|shares| is_foreign(shares) && direction(&words[shares.end..]).is_some())
+    }
+
+    pub fn is_opinion(&self) -> bool {
+        self.is_question || WORDS.opinions.occur_in(&borrowed(&self.words))
+    }
+
+    pub fn reports(&self, mover: Mover) -> Vec<Report> {
+        let words = borrowed(&self.words);
+        // A reason may name a period: "Acme jumps after its best quarter in years".
+        let reason = WORDS.reasons.places(&words).first().map_or(words.len(), |reason| reason.start);
+        if self.is_question || WORDS.periods.occur_in(&words[..reason]) {
+            return Vec::new();
+        }
+        let market = || {
+            let first = WORDS.market_first.start(&words).map(|length| 0..length);
+            WORDS.market.places(&words).into_iter().chain(first).collect::<Vec<_>>()
+        };
+        let subjects = match mover {
+            Mover::Company => self.names.clone(),
+            Mover::Market => market(),
+            Mover::Sector => {
+                let nouns =
+                    WORDS.sector_nouns.places(&words).into_iter().map(|place| place.start..place.start + 1);
+                let market = market();
+                let sectors = WORDS.sector.places(&words).into_iter().chain(nouns);
+                sectors.filter(|sector| !market.iter().any(|place| place.contains(&sector.start))).collect()
+            }
+        };
+        subjects.iter().filter_map(|subject| self.report(&words, subject, mover)).collect()
+    }
+
+    fn report(&self, words: &[&str], subject: &Range<usize>, mover: Mover) -> Option<Report> {
+        // A sector's name and an article may stand between a verb and the subject that is its object.
+        let slack = if mover == Mover::Company { 0 } else { 2 };
+        let follows = |verbs: &Phrases| {
+            let verbs = verbs.places(&words[..subject.start]);
+            verbs.iter().any(|verb| verb.start > 0 && verb.end + slack >= subject.start)
+        };
+        let is_price = mover != Mover::Company || WORDS.shares.start(&words[subject.end..]).is_some();
+        for (verbs, direction) in [(&WORDS.lifts, Direction::Up), (&WORDS.sinks, Direction::Down)] {
+            if is_price
+                && follows(verbs)
+                && self.move_at(words, subject.end, true).is_none_or(|found| found.0 == direction)
+            {
+                return Some(Report { direction, has_reason: true });
+            }
+        }
+        let reasons_before = WORDS.reasons_before.places(words);
+        if let Some((direction, end)) = self.move_at(words, subject.end, is_price) {
+            let has_reason = follows(&WORDS.drives)
+                || gives_reason(&words[end..])
+                || reasons_before.iter().any(|reason| reason.end <= subject.start);
+            return Some(Report { direction, has_reason });
+        }
+        let mut between = reasons_before.iter().filter(|reason| reason.start >= subject.end);
+        let (direction, _) = between.find_map(|reason| self.move_at(words, reason.end, true))?;
+        Some(Report { direction, has_reason: true })
+    }
+
+    /// The move that follows a subject which ends before `at`, and where its words end.
+    fn move_at(&self, words: &[&str], mut at: usize, mut is_price: bool) -> Option<(Direction, usize)> {
+        let (mut is_list, mut unknown) = (false, 0);
+        while let Some(&word) = words.get(at) {
+            if let Some((direction, length)) = direction(&words[at..]) {
+                // In "Dow slides on Acme, Lorne soars" the verb is Lorne's alone.
+                let agrees = !(is_list && word.ends_with('s'));
+                return (agrees && (is_price || is_intransitive(&words[at + length..])))
+                    .then_some((direction, at + length));
+            }
+            is_price |= WORDS.shares.start(&[word]).is_some();
+            if [",", "and"].contains(&word) {
+                (is_list, unknown) = (true, LISTED_WORDS_MAX);
+            } else if !(self.is_name(at) || WORDS.fillers.start(&[word]).is_some() || is_number(word)) {
+                // Korean sets a comma after the subject, and what follows may be its profit.
+                unknown = unknown.checked_sub(1).filter(|_| word.is_ascii())?;
+            }
+            at += 1;
+        }
+        None
+    }
+}
+
+/// The move that `words` begin with, and how many words it has.
+pub(super) fn direction(words: &[&str]) -> Option<(Direction, usize)> {
+    let up = WORDS.up.start(words).map(|length| (Direction::Up, length));
+    up.or_else(|| Some((Direction::Down, WORDS.down.start(words)?)))
+}
+
+/// Whether a verb that `rest` follows has no object.
+pub(super) fn is_intransitive(rest: &[&str]) -> bool {
+    rest.first().is_none_or(|next| *next == "," || !next.is_ascii() || is_number(next))
+        || WORDS.after_move.start(rest).is_some()
+}
+
+fn gives_reason(words: &[&str]) -> bool {
+    WORDS.reasons.places(words).into_iter().any(|place| {
+        let is_size = |next: &&str| words[place.start] == "over" && is_number(next);
+        words.get(place.end).is_some_and(|next| !is_size(next))
+            && WORDS.not_reasons.start(&words[place.start..]).is_none()
+    })
+}
