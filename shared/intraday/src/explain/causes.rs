@@ -60,19 +60,21 @@ pub fn most_telling(of: &Move<'_>, findings: Vec<Found>) -> Vec<News> {
     let mut items: Vec<Item> = by_item.into_values().filter_map(|findings| of.item(findings)).collect();
     of.find_coverage(&mut items);
 
-    let mut news: Vec<News> = items.into_iter().map(|item| item.news).collect();
     // "Acme wins an order" is no cause of a bounce on a day of "Acme plunges after its results".
-    let contrary =
-        news.iter().filter(|one| one.role == Role::Contrary && !of.period.is_eve(one.published_at));
+    let news = items.iter().map(|item| &item.news);
+    let contrary = news.filter(|one| one.role == Role::Contrary && !of.period.is_eve(one.published_at));
     let contrary = contrary.map(|one| one.weight).max();
-    for one in news.iter_mut().filter(|one| one.role == Role::Cause && one.basis != Some(Basis::Report)) {
-        if Some(one.weight) < contrary {
-            (one.role, one.basis) = (Role::Mention, None);
+    for Item { news, .. } in &mut items {
+        if news.role == Role::Cause && news.basis != Some(Basis::Report) && Some(news.weight) < contrary {
+            (news.role, news.basis) = (Role::Mention, None);
         }
     }
-    news.sort_by_key(|one| (one.role, one.basis, Reverse(one.weight), (one.published_at - of.key.at).abs()));
-    news.truncate(NEWS_MAX);
-    news
+    items.sort_by_key(|Item { news, headline, .. }| {
+        // A sector need not be that of a company which only the item's text names.
+        let is_indirect = news.basis == Some(Basis::Report) && !headline.names_the_company();
+        (news.role, is_indirect, news.basis, Reverse(news.weight), (news.published_at - of.key.at).abs())
+    });
+    items.into_iter().take(NEWS_MAX).map(|item| item.news).collect()
 }
 
 impl Move<'_> {

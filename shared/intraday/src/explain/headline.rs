@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use unicode_segmentation::UnicodeSegmentation;
 
-use self::sentence::{Sentence, direction, is_intransitive};
+use self::sentence::{Sentence, direction, is_intransitive, names_a_period};
 use self::words::{WORDS, borrowed, lower_case, respelled, words};
 use super::tone::Tone;
 use super::trigger::Direction;
@@ -42,9 +42,15 @@ pub struct Headline {
 /// `title` without the " - Publisher" that aggregators append, and that publisher.
 pub fn split_publisher(title: &str) -> (&str, Option<&str>) {
     let is_name = |end: &str| {
-        let words = lower_case(&words(end));
+        let written = words(end);
+        // A domain is one word, and a name may have "of" or "the".
+        let is_prose =
+            written.iter().skip(1).any(|word| word.len() > 3 && word.chars().all(char::is_lowercase));
+        let words = lower_case(&written);
         let words = borrowed(&words);
         words.len() <= PUBLISHER_WORDS_MAX
+            && !is_prose
+            && !matches!(words.last(), Some(&("inc" | "corp")))
             && !end.contains(['$', '(', '?'])
             && Tone::of(end, "") == Tone::Unclear
             && !WORDS.shares.occur_in(&words)
@@ -70,7 +76,11 @@ impl Headline {
 
     /// The day's move of `mover` that it states, if any. One with a reason comes first.
     pub fn report(&self, mover: Mover) -> Option<Report> {
-        let reports = self.sentences.iter().enumerate().flat_map(|(at, sentence)| {
+        let is_caveat = |label: &Sentence| {
+            label.words.len() < STATEMENT_WORDS_MIN && WORDS.conditions.occur_in(&borrowed(&label.words))
+        };
+        let stated = self.sentences.iter().take_while(|sentence| !is_caveat(sentence));
+        let reports = stated.enumerate().flat_map(|(at, sentence)| {
             sentence.reports(mover).into_iter().map(move |report| Report {
                 has_reason: report.has_reason
                     || (mover == Mover::Company && self.explains_beside(at, report.direction)),
@@ -95,7 +105,7 @@ impl Headline {
     }
 
     pub fn looks_back(&self) -> bool {
-        self.any(|words| WORDS.periods.occur_in(words))
+        self.any(names_a_period)
     }
 
     /// Whether the company is only named beside another: "Acme rival cuts its forecast", "Lorne soars on deal with Acme".

@@ -24,6 +24,21 @@ const TRADES: [&str; 8] = [
     "therapeutics",
     "com",
 ];
+/// Alone, these would match news about anything else.
+const TOO_GENERAL: [&str; 12] = [
+    "american",
+    "applied",
+    "digital",
+    "first",
+    "general",
+    "international",
+    "national",
+    "new",
+    "s&p",
+    "standard",
+    "united",
+    "universal",
+];
 const LOOK_UP_TIME: Duration = Duration::from_secs(20);
 
 /// `config` with `symbols` in place of its instruments. Without one, US shares from Yahoo with the shipped triggers.
@@ -89,7 +104,8 @@ pub(super) async fn find_names(
 fn names(official: &str) -> Vec<String> {
     let usual = usual_names(official);
     let short = usual.first().and_then(|name| name.rsplit_once([' ', '.']));
-    let short = short.filter(|(_, last)| TRADES.contains(&last.to_lowercase().as_str()));
+    let is_in = |words: &[&str], word: &str| words.contains(&word.to_lowercase().as_str());
+    let short = short.filter(|(short, last)| is_in(&TRADES, last) && !is_in(&TOO_GENERAL, short));
     short.map(|(short, _)| short.to_owned()).into_iter().chain(usual.clone()).collect()
 }
 
@@ -114,9 +130,9 @@ mod tests {
     #[test]
     fn official_name_is_shortened_as_headlines_do() {
         assert_eq!(
-            ["Lorne Technologies, Inc.", "Lorne.com Inc", "Lorne Mills plc"]
+            ["Lorne Technologies, Inc.", "Lorne.com Inc", "Lorne Mills plc", "United Systems Corp."]
                 .map(|name| names(name).remove(0)),
-            ["Lorne", "Lorne", "Lorne Mills"]
+            ["Lorne", "Lorne", "Lorne Mills", "United Systems"]
         );
     }
 

@@ -25,7 +25,7 @@ pub(super) struct Quotes {
 
 impl Quotes {
     pub async fn read(db: &PgPool, session: &Session<'_>, symbols: &[&str]) -> Result<Self, sqlx::Error> {
-        let last = last_closes(db, session, symbols, session.span.clone()).await?;
+        let last = last_closes(db, session, symbols, session.span.clone(), None).await?;
         let traded: Vec<&str> = last.keys().map(String::as_str).collect();
         Ok(Self { previous: previous_closes(db, session, &traded).await?, last })
     }
@@ -64,7 +64,7 @@ pub(super) async fn previous_closes(
     symbols: &[&str],
 ) -> Result<HashMap<String, Decimal>, sqlx::Error> {
     let open = session.span.start;
-    let mut closes = last_closes(db, session, symbols, open - CLOSED_MAX..open).await?;
+    let mut closes = last_closes(db, session, symbols, open - CLOSED_MAX..open, Some(LEAD_IN.into())).await?;
     for (symbol, close) in &mut closes {
         let adjusted =
             session.dataset.triggers.split(symbol, session.date).and_then(|ratio| close.checked_div(ratio));
@@ -73,12 +73,13 @@ pub(super) async fn previous_closes(
     Ok(closes)
 }
 
-/// Looks only as far back from the end of `span` as the triggers do, so that a symbol without bars costs little.
+/// Looks only at the last `windows` of `span`, if given, since a symbol without bars costs a look-up for each.
 async fn last_closes(
     db: &PgPool,
     session: &Session<'_>,
     symbols: &[&str],
     span: Range<DateTime<Utc>>,
+    windows: Option<i64>,
 ) -> Result<HashMap<String, Decimal>, sqlx::Error> {
     let rows = sqlx::query!(
         r#"
@@ -107,7 +108,7 @@ async fn last_closes(
         symbols as &[&str],
         span.start,
         span.end,
-        i64::from(LEAD_IN),
+        windows,
     )
     .fetch_all(db)
     .fault_point("pages::quotes::last_closes")

@@ -300,6 +300,20 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
+    let pipeline = Pipeline::shipped(db);
+    for (minute, close) in [(-1_051, "100"), (0, "99")] {
+        pipeline.collect(minute, &[("AAPL", close), ("AMD", "10")]).await;
+    }
+    for minute in 1..=120 {
+        pipeline.collect(minute, &[("AMD", "10")]).await;
+    }
+
+    let (_, page) = get(&pipeline, "/").await;
+    assert!(page.contains("-1.00 %") && page.contains("99.00"), "{page}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;

@@ -13,7 +13,7 @@ use crate::news::extraction::rules::RulesExtractor;
 /// An hour after the previous close.
 const EVE: i64 = -990;
 
-/// The causes of a move from the previous close until 10:30, each with the index of its headline.
+/// The causes of a move from the previous close until 10:30, each with the index of its headline. A second line is its text.
 fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
     let config = Config::load(BUNDLED).unwrap();
     let rules = RulesExtractor::new(&config);
@@ -22,14 +22,15 @@ fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<
     let moving = period.published.start..key.at + TimeDelta::minutes(1);
     let of = Move { key: &key, names: &["Intel".to_owned()], period, moving };
     let mut found = Vec::new();
-    for (index, &(minute, title)) in headlines.iter().enumerate() {
-        let findings = rules.findings(&[title.to_owned()], &[]).into_iter();
+    for (index, &(minute, text)) in headlines.iter().enumerate() {
+        let segments: Vec<_> = text.lines().map(str::to_owned).collect();
+        let findings = rules.findings(&segments, &[]).into_iter();
         found.extend(findings.filter(|one| one.symbol == symbol).map(|one| Found {
             news: News {
                 item_id: index.to_string(),
                 revision: String::new(),
                 feed: String::new(),
-                title: title.to_owned(),
+                title: segments[0].clone(),
                 link: None,
                 published_at: at(minute),
                 event_kind: one.kind.as_str().to_owned(),
@@ -40,8 +41,8 @@ fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<
                 role: Role::Mention,
                 basis: None,
             },
-            passage: title.to_owned(),
-            is_foreground: true,
+            passage: segments[one.segment].clone(),
+            is_foreground: one.segment == 0,
         }));
     }
     let news = most_telling(&of, found.clone());
@@ -88,6 +89,7 @@ fn preview_opinion_question_unclear_tone_and_bystander_are_no_cause() {
         "Lorne soars after it wins an order from Intel",
         "Intel offers buyouts, Lorne stock sinks",
         "Intel's revenue grew in three years",
+        "Intel stock jumped this week on an earnings beat",
     ] {
         assert_eq!(
             [Up, Down].map(|direction| causes("INTC", direction, &[(55, title)])),
@@ -103,6 +105,17 @@ fn routine_news_explains_only_a_move_right_beside_it() {
         assert_eq!([55, EVE].map(|minute| causes("INTC", Up, &[(minute, title)]).len()), [1, 0], "{title}");
     }
     assert_eq!(causes("INTC", Up, &[(EVE, "Intel raises its guidance")]), [(0, Basis::Event)]);
+}
+
+#[test]
+fn forecast_and_record_may_name_a_period() {
+    for title in [
+        "Intel cuts its forecast for next quarter",
+        "Intel cuts its forecast for this year",
+        "Intel misses estimates for the first time since 2020",
+    ] {
+        assert_eq!(causes("INTC", Down, &[(55, title)]), [(0, Basis::Event)], "{title}");
+    }
 }
 
 #[test]
@@ -126,6 +139,15 @@ fn headline_about_a_sector_counts_for_the_companies_that_it_names() {
         (90, "Chip stocks slide on new tariffs"),
     ];
     assert_eq!(causes("INTC", Down, &headlines), [(0, Basis::Report)]);
+}
+
+#[test]
+fn sector_comes_after_a_companys_own_news_if_only_its_text_names_the_company() {
+    let headlines = [
+        (60, "Bank stocks slide on rate fears\nIntel is also in the index."),
+        (50, "Intel is downgraded to sell"),
+    ];
+    assert_eq!(causes("INTC", Down, &headlines), [(1, Basis::Event), (0, Basis::Report)]);
 }
 
 #[test]

@@ -72,7 +72,7 @@ impl Sentence {
         let words = borrowed(&self.words);
         // A reason may name a period: "Acme jumps after its best quarter in years".
         let reason = WORDS.reasons.places(&words).first().map_or(words.len(), |reason| reason.start);
-        if self.is_question || WORDS.periods.occur_in(&words[..reason]) {
+        if self.is_question || names_a_period(&words[..reason]) {
             return Vec::new();
         }
         let market = || {
@@ -90,7 +90,8 @@ impl Sentence {
                 sectors.filter(|sector| !market.iter().any(|place| place.contains(&sector.start))).collect()
             }
         };
-        subjects.iter().filter_map(|subject| self.report(&words, subject, mover)).collect()
+        let stated = subjects.iter().filter(|subject| !WORDS.conditions.occur_in(&words[..subject.start]));
+        stated.filter_map(|subject| self.report(&words, subject, mover)).collect()
     }
 
     fn report(&self, words: &[&str], subject: &Range<usize>, mover: Mover) -> Option<Report> {
@@ -98,7 +99,13 @@ impl Sentence {
         let slack = if mover == Mover::Company { 0 } else { 2 };
         let follows = |verbs: &Phrases| {
             let verbs = verbs.places(&words[..subject.start]);
-            verbs.iter().any(|verb| verb.start > 0 && verb.end + slack >= subject.start)
+            verbs.iter().any(|verb| {
+                let between = &words[verb.end..subject.start];
+                verb.start > 0
+                    && between.len() <= slack
+                    && !between.contains(&",")
+                    && !WORDS.after_move.occur_in(between)
+            })
         };
         let is_price = mover != Mover::Company || WORDS.shares.start(&words[subject.end..]).is_some();
         for (verbs, direction) in [(&WORDS.lifts, Direction::Up), (&WORDS.sinks, Direction::Down)] {
@@ -128,17 +135,21 @@ impl Sentence {
             if let Some((direction, length)) = direction(&words[at..]) {
                 // In "Dow slides on Acme, Lorne soars" the verb is Lorne's alone.
                 let agrees = !(is_list && word.ends_with('s'));
-                return (agrees && (is_price || is_intransitive(&words[at + length..])))
+                let rest = &words[at + length..];
+                let is_idiom = WORDS.idioms.start(&words[at - 1..]).is_some()
+                    && !rest.first().is_some_and(|next| is_number(next));
+                return (agrees && (is_price || (is_intransitive(rest) && !is_idiom)))
                     .then_some((direction, at + length));
             }
             is_price |= WORDS.shares.start(&[word]).is_some();
+            let filler = WORDS.fillers.start(&words[at..]);
             if [",", "and"].contains(&word) {
                 (is_list, unknown) = (true, LISTED_WORDS_MAX);
-            } else if !(self.is_name(at) || WORDS.fillers.start(&[word]).is_some() || is_number(word)) {
+            } else if !(self.is_name(at) || filler.is_some() || is_number(word)) {
                 // Korean sets a comma after the subject, and what follows may be its profit.
                 unknown = unknown.checked_sub(1).filter(|_| word.is_ascii())?;
             }
-            at += 1;
+            at += filler.unwrap_or(1);
         }
         None
     }
@@ -150,10 +161,22 @@ pub(super) fn direction(words: &[&str]) -> Option<(Direction, usize)> {
     up.or_else(|| Some((Direction::Down, WORDS.down.start(words)?)))
 }
 
-/// Whether a verb that `rest` follows has no object.
+/// Whether a verb that `rest` follows has no object. "sheds 5 % on" has none, but "sheds 5,000 jobs" has.
 pub(super) fn is_intransitive(rest: &[&str]) -> bool {
-    rest.first().is_none_or(|next| *next == "," || !next.is_ascii() || is_number(next))
-        || WORDS.after_move.start(rest).is_some()
+    let rest = &rest[rest.iter().take_while(|word| is_number(word)).count()..];
+    rest.first().is_none_or(|next| *next == "," || !next.is_ascii()) || WORDS.after_move.start(rest).is_some()
+}
+
+/// Whether `words` tell of more than a day.
+pub(super) fn names_a_period(words: &[&str]) -> bool {
+    let records = WORDS.records.places(words);
+    let is_past = |period: &Range<usize>| !records.iter().any(|record| record.contains(&period.start));
+    let follows_a_move = |period: &Range<usize>| {
+        let before = &words[..period.start];
+        WORDS.shares.occur_in(before) || (0..before.len()).any(|at| direction(&before[at..]).is_some())
+    };
+    WORDS.periods.places(words).iter().any(is_past)
+        || WORDS.present_periods.places(words).iter().any(follows_a_move)
 }
 
 fn gives_reason(words: &[&str]) -> bool {

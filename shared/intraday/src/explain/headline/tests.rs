@@ -21,6 +21,11 @@ fn move_with_a_reason_is_a_report_in_any_word_order() {
         ("Acme, Lorne and Ostermark Holdings rally amid hopes of a truce", Up),
         ("Acme beats estimates, but ACME stock slips on its chief's remarks", Down),
         ("Acme jumps after its best quarter in years", Up),
+        ("Acme plunges most since 2020 after a weak forecast", Down),
+        ("Acme falls most in five years on a weak forecast", Down),
+        ("Acme closes up 5% on a pact with Lorne", Up),
+        ("Acme continues to climb on robot demand", Up),
+        ("Acme jumps 8% Tuesday on robot demand", Up),
         ("Export rules sink Acme stock", Down),
         ("Harbour order sends Acme soaring", Up),
         ("Acme Stock Tumbles. Why Lorne Downgraded It.", Down),
@@ -46,6 +51,14 @@ fn move_without_a_reason_or_of_something_else_explains_nothing() {
         "Will Acme rally after its results?",
         "Acme is down 24% this year as rivals catch up",
         "Dow slides on Acme, Lorne soars after its results",
+        "Acme is down 24% since March as rivals catch up",
+        "Acme ends up in court over patents",
+        "Acme to shed 15% of its staff after a weak quarter",
+        "Acme sheds 5,000 jobs after a weak quarter",
+        "Acme turns down a $10 billion bid after a review",
+        "Acme turns down $10 billion bid after a review",
+        "What to do if Acme stock falls after earnings",
+        "Prediction: Acme stock soars after earnings",
         "Lorne lifts Acme price target",
         "한빛전자, 영업이익 28%↑",
     ] {
@@ -65,6 +78,8 @@ fn market_and_sector_are_told_apart() {
         ("Tariffs add to the robot stock rout", None, Some(Down)),
         ("Stocks fall after midday", None, None),
         ("Lorne stock soars on its results", None, None),
+        ("Lorne sinks as Wall Street doubts its turnaround", None, None),
+        ("Lorne boosts buyback, Wall Street cheers", None, None),
         ("Wall Street analyst rides a robot", None, None),
     ] {
         assert_eq!(
@@ -81,8 +96,13 @@ fn only_a_short_name_at_the_end_is_a_publisher() {
         split_publisher("Acme buys back shares - Lorne Finance"),
         ("Acme buys back shares", Some("Lorne Finance"))
     );
-    for title in ["Results are in - Acme beats estimates", "Breaking - Acme", "A bad day for robots - $ACME"]
-    {
+    for title in [
+        "Results are in - Acme beats estimates",
+        "Breaking - Acme",
+        "A bad day for robots - $ACME",
+        "Robot makers meet new tariffs - Acme hit hardest",
+        "Third quarter call transcript - Acme Inc.",
+    ] {
         assert_eq!(split_publisher(title), (title, None));
     }
 }

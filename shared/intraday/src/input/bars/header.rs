@@ -1,6 +1,6 @@
 //! The header of a bars file: which column holds what. Each column may have any of its usual names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::input::error::quoted;
 use crate::input::records::Names;
@@ -85,16 +85,37 @@ impl Header {
 
     /// One header for each symbol in `tickers`, the second header row that yfinance writes above or below `names`.
     pub(super) fn for_each(names: &[String], tickers: &[String]) -> Vec<Self> {
-        let symbols: BTreeSet<&String> = tickers.iter().skip(1).filter(|ticker| !ticker.is_empty()).collect();
-        let header = |symbol: &String| {
-            let is_own = |at: usize| {
-                at == 0 || tickers.get(at).is_none_or(|ticker| ticker.is_empty() || ticker == symbol)
-            };
-            let own =
-                names.iter().enumerate().map(|(at, name)| if is_own(at) { name.as_str() } else { "other" });
-            Self::find(&own.collect::<Vec<_>>(), || Ok(symbol.clone())).ok()
+        let mut own = BTreeMap::<&str, Vec<usize>>::new();
+        for at in 0..names.len() {
+            own.entry(tickers.get(at).filter(|_| at > 0).map_or("", String::as_str)).or_default().push(at);
+        }
+        let shared = own.remove("").unwrap_or_default();
+        let header = |(symbol, own): (&str, Vec<usize>)| {
+            let mut columns = [&shared[..], &own].concat();
+            columns.sort_unstable();
+            let own: Vec<&str> = columns.iter().map(|&at| names[at].as_str()).collect();
+            Some(Self::find(&own, || Ok(symbol.to_owned())).ok()?.among(&columns, names.len()))
         };
-        symbols.into_iter().filter_map(header).collect()
+        own.into_iter().filter_map(header).collect()
+    }
+
+    /// For a header that was found in only these `columns` of a row of `width`.
+    fn among(self, columns: &[usize], width: usize) -> Self {
+        let time = match self.time {
+            TimeColumns::One(at) => TimeColumns::One(columns[at]),
+            TimeColumns::Two(date, time) => TimeColumns::Two(columns[date], columns[time]),
+        };
+        let symbol = match self.symbol {
+            SymbolColumn::At(at) => SymbolColumn::At(columns[at]),
+            always @ SymbolColumn::Always(_) => always,
+        };
+        Self {
+            width,
+            time,
+            symbol,
+            prices: self.prices.map(|at| columns[at]),
+            volume: self.volume.map(|at| columns[at]),
+        }
     }
 }
 
