@@ -44,7 +44,7 @@ begin
         delete from outbox_event
          where event_id = any(array(select tailcar_event_id(job_type, job_id, generate_series(0, redrive_generation))
                                       from succeeded
-                                     -- The row of an event for others is what keeps its id taken.
+                                     -- The row of an integration event is what keeps its id taken.
                                      where job_type <> 'tailcar-event'))
            and status = 'PUBLISHED'
         returning true
@@ -135,7 +135,7 @@ as $$
      group by holder
 $$;
 comment on function tailcar_oldest_snapshot is
-    'What keeps vacuum from removing dead rows, since when at least, and how many jobs and events for others were done '
+    'What keeps vacuum from removing dead rows, since when at least, and how many jobs and integration events were done '
     'meanwhile. It looks back a day at most.';
 
 do $$

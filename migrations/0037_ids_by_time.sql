@@ -6,8 +6,10 @@ create function tailcar_random_id() returns text
     return lpad(to_hex(floor(date_part('epoch', clock_timestamp()) / 900)::bigint % 4096), 3, '0')
            || substr(encode(sha256(uuid_send(gen_random_uuid())), 'hex'), 4);
 comment on function tailcar_random_id is
-    'The id of a job without a key, or of an event for others. Only three digits count quarters of an hour, so that the '
+    'The id of a job without a key, or of an integration event. Only three digits count quarters of an hour, so that the '
     'first few still tell jobs apart.';
+comment on column job.job_id is
+    'SHA-256 of the canonical JSON of its identity: the same work has the same id everywhere. Without a key, tailcar_random_id.';
 
 create or replace function tailcar_try_enqueue_job(job_type text, payload jsonb default '{}', key text default null,
                                                    destination text default null, max_attempts integer default null,

@@ -1,4 +1,13 @@
-//! Pages and JSON for people: what the pipeline does, and what is wrong with it.
+//! The console and the HTTP API: what the pipeline does, and what is wrong with it.
+//!
+//! A [`Pipeline`](crate::Pipeline) and a [`Worker`](crate::Worker) serve them already. This serves them alone, on loopback:
+//!
+//! ```no_run
+//! # async fn example(db: sqlx::PgPool) -> std::io::Result<()> {
+//! let listener = tokio::net::TcpListener::bind("127.0.0.1:4781").await?;
+//! axum::serve(listener, tailcar::api::direct(db)).await
+//! # }
+//! ```
 //!
 //! In a stack, Lambda lets only signed requests in, and the database user may only read. Text from outside is
 //! escaped, and the browser runs no script that is not a file of ours.
@@ -69,7 +78,7 @@ fn stack_name(db: &PgPool) -> String {
     in_lambda.unwrap_or_else(|| options.get_database().unwrap_or(options.get_username()).to_owned())
 }
 
-/// The pipeline's pages and actions, for somebody who has the database's login: that user is recorded as the
+/// The console with its actions, for somebody who has the database's login: that user is recorded as the
 /// caller. It checks no credentials, so do not let others reach it.
 pub fn direct(db: PgPool) -> Router {
     let caller = Caller::of_pool(&db);

@@ -22,7 +22,7 @@ use crate::monitor::{failing, throughput};
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Pipeline {
-    /// For how long the oldest unfinished job, or unsent event for others, has waited.
+    /// For how long the oldest unfinished job, or unsent integration event, has waited.
     pub oldest_seconds: u64,
     pub destinations: Vec<Destination>,
     /// Dead jobs that wait for a person, by cause.

@@ -13,7 +13,7 @@ pub struct Snapshot {
     pub holder: String,
     /// It was taken before this.
     pub since: DateTime<Utc>,
-    /// How many have succeeded meanwhile, with the events for others that were sent.
+    /// How many have succeeded meanwhile, with the integration events that were sent.
     pub jobs: i64,
 }
 

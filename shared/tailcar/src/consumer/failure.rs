@@ -153,7 +153,7 @@ fn is_word(text: &str) -> bool {
 
 impl From<crate::Error> for Failure {
     /// Transient, except for a bad follow-up job: DEAD(`JOB_CONFLICT`) when it exists with other content,
-    /// DEAD(`BAD_PAYLOAD`) when its payload is invalid. A bad event for others makes it DEAD(`BAD_EVENT`).
+    /// DEAD(`BAD_PAYLOAD`) when its payload is invalid. A bad integration event makes it DEAD(`BAD_EVENT`).
     fn from(error: crate::Error) -> Self {
         match error {
             crate::Error::Conflict(_) => Self::permanent("JOB_CONFLICT", error),

@@ -1,6 +1,6 @@
-//! Database rights: a role for each component, created by the migrator, and users that log in with them.
+//! Database permissions: a role for each component, created by the migrator, and users that log in with them.
 //!
-//! Roles belong to the whole server, rights to one database. A login user is a member of one role and adds
+//! Roles belong to the whole server, permissions to one database. A login user is a member of one role and adds
 //! only session limits, so that they apply behind a pooler too. Existing users are not changed: somebody may
 //! have created them by hand, with a password.
 

@@ -1,4 +1,4 @@
-//! Jobs: their ids, their states, the messages that wake them, and how to enqueue them. Also events for others.
+//! Jobs: their ids, their states, the messages that wake them, and how to enqueue them. Also integration events.
 //!
 //! ```text
 //! PENDING ──claim──▶ CLAIMED ──complete──▶ SUCCEEDED

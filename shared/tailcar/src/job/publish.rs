@@ -1,4 +1,4 @@
-//! Publish: writes an event for others in the caller's transaction. Its content is the message.
+//! Publish: writes an integration event in the caller's transaction. Its content is the message.
 //!
 //! The SQL function `tailcar_publish` checks and writes it, here and for writers in other languages.
 

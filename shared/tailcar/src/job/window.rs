@@ -3,6 +3,19 @@
 //! A window is inserted once and corrected by compare-and-set on its generation, so only one of two
 //! collectors succeeds. A job of an older generation is stale; its transaction calls [`lock`] to
 //! check that.
+//!
+//! ```no_run
+//! use tailcar::Error;
+//! use tailcar::window::{self, Correction, NewWindow};
+//!
+//! /// Stores a minute's new content. Returns the generation for its jobs, or `None` if another collector was first.
+//! async fn replace(tx: &mut sqlx::PgConnection, minute: &NewWindow<'_>, seen: i32) -> Result<Option<i32>, Error> {
+//!     Ok(match window::correct(tx, minute, seen).await? {
+//!         Correction::Done { generation } => Some(generation),
+//!         Correction::Conflict => None,
+//!     })
+//! }
+//! ```
 
 use std::collections::HashMap;
 

@@ -1,4 +1,12 @@
 //! All that needs AWS: clients, logins, SQS, the Lambda runtime, and the functions of a stack.
+//!
+//! A [`Pipeline`](crate::Pipeline) needs none of it. A function that you assemble yourself can use the same clients:
+//!
+//! ```no_run
+//! # async fn example() {
+//! let sqs = aws_sdk_sqs::Client::new(&tailcar::lambda::aws::load().await);
+//! # }
+//! ```
 
 #[cfg(feature = "api")]
 pub(crate) mod api;

@@ -61,7 +61,7 @@ pub struct NewEvents {
     pub count: u64,
     /// How long ago the oldest was created.
     pub oldest: Duration,
-    /// The same for events for others: no job shows how long they wait.
+    /// The same for integration events: no job shows how long they wait.
     pub oldest_for_others: Duration,
 }
 

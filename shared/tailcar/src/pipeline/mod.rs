@@ -214,7 +214,7 @@ impl Pipeline {
     ///
     /// **Anywhere else**, also under `cargo lambda watch`,
     /// it runs relay, consumers and repair on the database of `DATABASE_URL`, with queues in
-    /// memory, and serves the pages on loopback. At Ctrl-C it finishes the running jobs and returns. This is for
+    /// memory, and serves the console on loopback. At Ctrl-C it finishes the running jobs and returns. This is for
     /// development, and refuses the outbox of a deployed stack or of workers.
     ///
     /// The future is not `Send`. Beside a server, run a [`Worker`].
@@ -227,7 +227,7 @@ impl Pipeline {
         run::anywhere(self)
     }
 
-    /// For tests: runs locally on the database of `db` until `stop` is ready, without pages or signals. Then it
+    /// For tests: runs locally on the database of `db` until `stop` is ready, without console or signals. Then it
     /// finishes the running jobs, and returns what `stop` returned.
     #[cfg(feature = "pipeline")]
     pub async fn run_until<T>(self, db: &sqlx::PgPool, stop: impl Future<Output = T>) -> Result<T, Failed> {

@@ -35,7 +35,7 @@ pub struct Burial {
 /// A job becomes DEAD if it has the event's generation and is not finished. While a consumer holds the job, both
 /// wait until its lease ends. Body, reason and error are kept for whoever redrives the job.
 ///
-/// The SQL function `tailcar_bury` does it with its owner's rights, so the relay's role needs no right on
+/// The SQL function `tailcar_bury` does it with its owner's permissions, so the relay's role needs none on
 /// jobs.
 ///
 /// # Errors

@@ -35,7 +35,7 @@ pub struct Event {
     pub key: EventKey,
     /// The message; `None` when it is longer than [`Bounds::body_bytes`].
     pub body: Option<String>,
-    /// Only an event for others has any: its own, `tailcar_event_id` and `tailcar_sequence`.
+    /// Only an integration event has any: its own, `tailcar_event_id` and `tailcar_sequence`.
     pub attributes: BTreeMap<String, String>,
     /// Becomes the message group.
     pub ordering_key: Option<String>,

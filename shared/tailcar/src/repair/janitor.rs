@@ -1,4 +1,4 @@
-//! Janitor: removes finished jobs with their events, sent events for others, and copies of quarantined messages, when
+//! Janitor: removes finished jobs with their events, sent integration events, and copies of quarantined messages, when
 //! they are old.
 //!
 //! It removes jobs that are SUCCEEDED, DEAD(`STALE`) or dismissed, when they are so old that no message about
@@ -136,7 +136,7 @@ async fn note_run(db: &PgPool, has_caught_up: bool) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes at most `limit` events for others that were sent longer than `age` ago.
+/// Removes at most `limit` integration events that were sent longer than `age` ago.
 pub async fn remove_published(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<u64, Error> {
     let removed = sqlx::query!(
         r#"

@@ -1,6 +1,6 @@
 //! All that the database knows about a job, for an operator.
 //!
-//! Reads only. Payloads are references, so nothing here is secret; the data itself is not shown. Only an event for others
+//! Reads only. Payloads are references, so nothing here is secret; the data itself is not shown. Only an integration event
 //! has content, and its beginning is shown.
 
 use serde::Deserialize;
