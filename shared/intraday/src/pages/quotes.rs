@@ -25,9 +25,13 @@ pub(super) struct Quotes {
 
 impl Quotes {
     pub async fn read(db: &PgPool, session: &Session<'_>, symbols: &[&str]) -> Result<Self, sqlx::Error> {
-        let last = last_closes(db, session, symbols, session.span.clone(), None).await?;
-        let traded: Vec<&str> = last.keys().map(String::as_str).collect();
-        Ok(Self { previous: previous_closes(db, session, &traded).await?, last })
+        let previous = previous_closes(db, session, symbols).await?;
+        // A share may have been halted hours ago. One without a previous close has probably no bars at all.
+        let (traded, others): (Vec<_>, Vec<_>) =
+            symbols.iter().partition(|&&symbol| previous.contains_key(symbol));
+        let mut last = last_closes(db, session, &traded, session.span.clone(), None).await?;
+        last.extend(last_closes(db, session, &others, session.span.clone(), Some(LEAD_IN.into())).await?);
+        Ok(Self { last, previous })
     }
 
     pub fn has(&self, symbol: &str) -> bool {
