@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The id of a job without a key, or of an event for others. Only three digits count quarters of an hour, so that the
+-- The id of a job without a key, or of an integration event. Only three digits count quarters of an hour, so that the
 -- first few still tell jobs apart.
 CREATE FUNCTION tailcar_random_id()
  RETURNS text

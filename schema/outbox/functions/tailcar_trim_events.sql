@@ -37,7 +37,7 @@ begin
         delete from outbox_event
          where event_id = any(array(select tailcar_event_id(job_type, job_id, generate_series(0, redrive_generation))
                                       from succeeded
-                                     -- The row of an event for others is what keeps its id taken.
+                                     -- The row of an integration event is what keeps its id taken.
                                      where job_type <> 'tailcar-event'))
            and status = 'PUBLISHED'
         returning true

@@ -2,7 +2,8 @@
 
 -- One piece of work, and the only place that says what state it is in.
 CREATE TABLE job (
-    -- SHA-256 of the canonical JSON of its identity: the same work has the same id everywhere.
+    -- SHA-256 of the canonical JSON of its identity: the same work has the same id everywhere. Without a key,
+    -- tailcar_random_id.
     job_id text COLLATE "C" NOT NULL,
     job_type text NOT NULL,
     destination text COLLATE "C" NOT NULL,

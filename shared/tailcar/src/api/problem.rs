@@ -29,6 +29,7 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Status 400. `detail` is shown to the caller, as text.
     pub fn bad_request(detail: impl Into<String>) -> Self {
         Self {
             status: StatusCode::BAD_REQUEST,
@@ -37,6 +38,7 @@ impl Problem {
         }
     }
 
+    /// Status 404. `detail` is shown to the caller, as text.
     pub fn not_found(detail: impl Into<String>) -> Self {
         Self { status: StatusCode::NOT_FOUND, title: "Not found", detail: detail.into() }
     }

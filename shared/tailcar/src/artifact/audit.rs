@@ -18,6 +18,7 @@ use crate::process::time_left::TimeLeft;
 /// Time that one page may take.
 const PAGE_TIME: Duration = Duration::from_secs(25);
 
+/// Where an audit begins, and whether it may change anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuditRequest {
@@ -27,6 +28,7 @@ pub struct AuditRequest {
     pub after: String,
 }
 
+/// What an audit has found so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditReport {
     pub objects: usize,

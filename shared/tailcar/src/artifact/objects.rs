@@ -23,6 +23,7 @@ pub const DELETE_MAX: usize = 1_000;
 /// An error from S3 or on the way to it.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
+/// The bucket that holds a stack's artifacts.
 #[derive(Clone, Debug)]
 pub struct Artifacts {
     s3: aws_sdk_s3::Client,
@@ -104,6 +105,7 @@ impl ObjectWriter for Artifacts {
 }
 
 impl Artifacts {
+    /// Makes no call, so a missing bucket shows only when it is used.
     pub fn new(s3: aws_sdk_s3::Client, bucket: &str) -> Self {
         Self { s3, bucket: bucket.to_owned() }
     }

@@ -38,6 +38,7 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// The job that is claimed.
     pub fn job_id(&self) -> &JobId {
         &self.job_id
     }

@@ -54,6 +54,7 @@ pub struct Engine<H, Q> {
 }
 
 impl<H: Dispatch, Q> Engine<H, Q> {
+    /// One for the life of the process, since it remembers completions that the database has yet to record.
     pub fn new(db: PgPool, queue: Q, handler: H, limits: Limits) -> Self {
         Self {
             db,
@@ -65,10 +66,12 @@ impl<H: Dispatch, Q> Engine<H, Q> {
         }
     }
 
+    /// The queue that it was made with.
     pub fn queue(&self) -> &Q {
         &self.queue
     }
 
+    /// The handler that it was made with.
     pub fn handler(&self) -> &H {
         &self.handler
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::Limits;
 use crate::process::settings::Reader;
 
+/// What a consumer reads from its environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerSettings {
     /// `ARTIFACT_BUCKET`, for jobs that have artifacts.
@@ -19,6 +20,7 @@ pub struct ConsumerSettings {
 }
 
 impl ConsumerSettings {
+    /// Also requires that a lease ends before its message is visible again.
     pub fn read(env: &mut Reader) -> Self {
         let function_timeout = env.timeout();
         let lease_margin = env.positive_seconds("LEASE_MARGIN_SECONDS");

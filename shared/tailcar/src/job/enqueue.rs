@@ -83,6 +83,7 @@ impl NewJob {
         }
     }
 
+    /// The id that it will have, which depends only on its identity.
     pub fn id(&self) -> JobId {
         self.identity.job_id()
     }

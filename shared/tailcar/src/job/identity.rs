@@ -24,6 +24,7 @@ pub struct JobId(String, Remark);
 pub struct NotAJobId;
 
 impl JobId {
+    /// Its 64 hexadecimal digits.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -102,10 +103,12 @@ impl Identity {
         Self(Map::new()).text("job_type", job_type)
     }
 
+    /// Adds a field that is a JSON string.
     pub fn text(self, name: &str, value: &str) -> Self {
         self.with(name, Value::from(value))
     }
 
+    /// Adds a field that is a JSON number, so 17 and "17" give different ids.
     pub fn integer(self, name: &str, value: i64) -> Self {
         self.with(name, Value::from(value))
     }
@@ -121,6 +124,7 @@ impl Identity {
         serde_json::to_string(&self.0).expect("texts and numbers can be written as JSON")
     }
 
+    /// The SHA-256 of [`Self::canonical_json`].
     pub fn job_id(&self) -> JobId {
         JobId(sha256_hex(self.canonical_json().as_bytes()), Remark::default())
     }

@@ -74,6 +74,7 @@ pub enum Opened {
     Exists,
 }
 
+/// What happened when a window was corrected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
     /// Its content was replaced.
@@ -233,6 +234,7 @@ pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Erro
     Ok(now)
 }
 
+/// How far a dataset has been collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewestWindow {
     pub dataset: String,

@@ -11,6 +11,7 @@ macro_rules! words {
             /// Every variant, in the order above.
             pub const ALL: [Self; [$($text),*].len()] = [$(Self::$variant),*];
 
+            /// Its text, which [`Self::parse`] reads.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)* }
             }

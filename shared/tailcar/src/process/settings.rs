@@ -45,6 +45,7 @@ impl Reader {
         if errors.is_empty() { Ok(settings) } else { Err(SettingsError(errors)) }
     }
 
+    /// `None` if the variable is missing or empty.
     pub fn optional(&self, name: &str) -> Option<String> {
         self.variables.get(name).filter(|value| !value.is_empty()).cloned()
     }
@@ -60,6 +61,7 @@ impl Reader {
         self.optional(name).map(|_| self.parsed(name, "a port", |text| text.parse().ok()))
     }
 
+    /// A variable that is required.
     pub fn text(&mut self, name: &str) -> String {
         self.parsed(name, "text", |text| Some(text.to_owned()))
     }

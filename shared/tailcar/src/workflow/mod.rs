@@ -62,6 +62,7 @@ pub struct Starter<W> {
 }
 
 impl<W: Workflows> Starter<W> {
+    /// Starts a workflow in `workflows` for each job of `job_type`.
     pub fn new(job_type: JobType, workflows: W) -> Self {
         Self { job_type, workflows, record: None }
     }

@@ -7,6 +7,7 @@ use crate::process::settings::Reader;
 /// PostgreSQL's default port.
 const PORT: u16 = 5432;
 
+/// How a function reaches its database, from the environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Database {
     pub access: Access,

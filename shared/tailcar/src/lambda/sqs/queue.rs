@@ -16,6 +16,7 @@ const DEPTHS: [QueueAttributeName; 3] = [
     QueueAttributeName::ApproximateNumberOfMessagesDelayed,
 ];
 
+/// The queue in SQS that a consumer's messages come from.
 #[derive(Clone, Debug)]
 pub struct SqsQueue {
     client: aws_sdk_sqs::Client,
@@ -23,6 +24,7 @@ pub struct SqsQueue {
 }
 
 impl SqsQueue {
+    /// Makes no call, so a missing queue shows only when it is used.
     pub fn new(client: aws_sdk_sqs::Client, queue_url: &str) -> Self {
         Self { client, queue_url: queue_url.to_owned() }
     }

@@ -16,6 +16,7 @@ const LONGEST_MS: u64 = 200_000_000;
 pub struct Distribution(BTreeMap<u64, u64>);
 
 impl Distribution {
+    /// Records one duration.
     pub fn add(&mut self, duration: Duration) {
         let milliseconds = u64::try_from(duration.as_millis()).unwrap_or(LONGEST_MS);
         *self.0.entry(bound(milliseconds)).or_insert(0) += 1;
@@ -28,6 +29,7 @@ impl Distribution {
         }
     }
 
+    /// Whether no duration was recorded.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

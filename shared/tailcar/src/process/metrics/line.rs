@@ -24,6 +24,7 @@ struct Metric {
 }
 
 impl Line {
+    /// A line whose only dimension is the stack.
     pub fn stack() -> Self {
         Self::of(&[])
     }
@@ -40,6 +41,7 @@ impl Line {
         self
     }
 
+    /// Adds a metric with the unit `Count`.
     pub fn count(self, name: &'static str, count: u64) -> Self {
         self.with(name, "Count", json!(count))
     }

@@ -17,6 +17,7 @@ pub use line::Line;
 
 use super::settings::environment;
 
+/// Where CloudWatch lists the metrics.
 pub const NAMESPACE: &str = "Tailcar";
 /// The dimension of every metric.
 pub const STACK: &str = "Stack";
