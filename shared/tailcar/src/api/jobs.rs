@@ -64,6 +64,8 @@ pub struct JobList {
 #[derive(Clone, Copy)]
 enum Source<'a> {
     State(JobState, &'a [&'a str]),
+    /// Dead jobs that are stale or dismissed. They need nobody, so only a search shows them.
+    Settled,
     KeyPrefix(&'a str),
     IdPrefix(&'a str),
     Ids(&'a [&'a str]),
@@ -83,6 +85,8 @@ impl JobList {
             let states =
                 BY_URGENCY.into_iter().filter(|state| filter.state.is_none_or(|only| only == *state));
             sources.extend(states.map(|state| Source::State(state, &destinations)));
+            let may_be_dead = filter.state.is_none_or(|only| only == JobState::Dead);
+            sources.extend((filter.contains.is_some() && may_be_dead).then_some(Source::Settled));
         }
         let (mut list, mut seen) = (Self::default(), HashSet::new());
         for source in sources {
@@ -109,15 +113,19 @@ impl JobList {
             Source::State(JobState::Scheduled, destinations) => ("scheduled", destinations, ""),
             Source::State(JobState::Dead, destinations) => ("dead", destinations, ""),
             Source::State(JobState::Succeeded, _) => ("retirable", once, ""),
-            Source::State(JobState::Cancelled, _) => ("settled", once, ""),
+            Source::State(JobState::Cancelled, _) | Source::Settled => ("settled", once, ""),
             Source::State(_, destinations) => ("due", destinations, ""),
             Source::KeyPrefix(prefix) => ("key", once, prefix),
             Source::IdPrefix(prefix) => ("id", once, prefix),
             Source::Ids(_) => ("ids", once, ""),
         };
         let ids = if let Source::Ids(ids) = source { ids } else { &[] };
-        let state = if let Source::State(state, _) = source { Some(state) } else { filter.state };
-        let part = filter.contains.as_deref().map(str::trim).filter(|_| matches!(source, Source::State(..)));
+        let part = filter.contains.as_deref().map(str::trim);
+        let (state, part) = match source {
+            Source::State(state, _) => (Some(state), part),
+            Source::Settled => (Some(JobState::Dead), part),
+            Source::KeyPrefix(_) | Source::IdPrefix(_) | Source::Ids(_) => (filter.state, None),
+        };
         let most = if part.is_some() && index == "retirable" { SEARCHED_MAX } else { SCAN_MAX };
         let rows = sqlx::query_file!(
             "src/api/jobs.sql",
@@ -155,7 +163,8 @@ impl JobList {
         });
         let mut jobs: Vec<_> = jobs.collect();
         match source {
-            Source::State(JobState::Dead | JobState::Succeeded | JobState::Cancelled, _) => {
+            Source::State(JobState::Dead | JobState::Succeeded | JobState::Cancelled, _)
+            | Source::Settled => {
                 jobs.sort_by_key(|job| Reverse(job.at));
             }
             Source::State(..) | Source::Ids(_) => jobs.sort_by_key(|job| job.at),

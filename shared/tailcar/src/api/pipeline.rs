@@ -66,7 +66,7 @@ pub struct Destination {
     pub recently_failed: u64,
 }
 
-/// Dead jobs whose errors differ only in numbers and ids.
+/// Dead jobs whose errors differ only in numbers, ids and mail addresses.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Cause {
     /// Stands for all of them in a redrive or dismissal.

@@ -17,6 +17,8 @@ use crate::monitor::failing::{self, FAILURES_MIN, FailedStart, FailingAttempts};
 
 /// How far back successes and failures count. The relay runs each minute, so work that waits this long is stuck.
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
+/// A job that fails more often within [`RECENT`] fires the alarm by itself.
+const RECENT_ATTEMPTS_MAX: u64 = 15;
 /// The default threshold of the alarm `OldestJob`.
 const LATE_SECONDS: u64 = 900;
 /// The janitor of an older template runs only once an hour.
@@ -163,7 +165,8 @@ fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>
         Some(now) => {
             (now.failed, now.succeeded, failing::SPAN, format!("{ADVICE} The latest error: {}", now.error))
         }
-        None if each.retrying == 0 => return None,
+        // Most failures were then those of jobs that wait no more.
+        None if each.recently_failed > each.retrying * RECENT_ATTEMPTS_MAX => return None,
         None => (
             each.recently_failed,
             each.recently_succeeded,

@@ -9,7 +9,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::monitor::gauges::COUNT_MAX;
 
-/// Retrying jobs whose errors differ only in numbers and ids.
+/// Retrying jobs whose errors differ only in numbers, ids and mail addresses.
 #[derive(Debug)]
 pub struct Retrying {
     pub cause: String,

@@ -87,9 +87,10 @@ async fn dead(db: &PgPool, error: &str) -> JobId {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn errors_that_differ_in_numbers_and_ids_are_one_cause(db: PgPool) {
-    dead(&db, "item 17 of 3f2a9c81-0001-4000-8000-000000000001 was refused").await;
-    let newest = dead(&db, "item 4 of 99999999-0002-4000-8000-000000000002 was refused").await;
+async fn errors_that_differ_in_numbers_ids_and_addresses_are_one_cause(db: PgPool) {
+    dead(&db, "item 17 of 3f2a9c81-0001-4000-8000-000000000001 was refused by <ada@example.com>").await;
+    let newest =
+        dead(&db, "item 4 of 99999999-0002-4000-8000-000000000002 was refused by <b.o+b@example.org>").await;
     dead(&db, "the price is missing").await;
     put_in_state(&db, &queued_job(&db).await, JobStatus::Retry).await;
 

@@ -46,6 +46,22 @@ async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: P
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
+    dead(&db, "no mailbox for ada").await;
+    execute(&db, "update job set dismissed_at = now()").await;
+
+    for (query, states) in [
+        ("ada", &["dead"][..]),
+        ("ada&state=dead", &["dead"]),
+        ("ada&state=cancelled", &[]),
+        ("bob", &[]),
+        ("", &[]),
+    ] {
+        assert_eq!(found(&db, query).await, states, "{query}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_beyond(db: PgPool) {
     fill(&db, "news", "history", 21_000, "{}").await.unwrap();
     let history = "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now();

@@ -81,6 +81,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     for statements in [
         &[RETRYING, FLOWING][..],
         &[FAILING],
+        &[RETRYING, FAILING, r#"update tailcar_throughput set failed = '{"news": 3000}'"#],
         &[FAILED, SUCCEEDED],
         &[FAILED, "update job set status = 'PENDING'"],
         &[FAILED, "delete from job_failure where attempt = 5"],

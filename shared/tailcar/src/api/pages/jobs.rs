@@ -118,7 +118,7 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
                 "The beginning of a key or id finds any job. Other parts of a key, an error or a payload of up to 2 kB were looked for in "
                 @if list.partial || list.more {
                     "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and " (number(SCAN_MAX.into())) " of each other list."
-                } @else { "all jobs but those that are stale or dismissed." }
+                } @else { "all jobs." }
             }
         } @else if list.partial {
             p.quiet { "Only the " (number(SCAN_MAX.into())) " " (candidates) " were examined. A whole key or id finds any job." }

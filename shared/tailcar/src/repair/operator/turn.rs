@@ -29,7 +29,7 @@ impl Turn {
             "quiet" => "its group to be quiet",
             "group_rate" => "the rate of its group",
             "destination_rate" => "the rate of its destination",
-            "admission" => "the relay or a worker to admit it",
+            "admission" => "the relay or a worker to admit it, unless its destination is paused",
             of_later_release => of_later_release,
         }
     }
