@@ -72,7 +72,7 @@ fn show_names(config: &Config) {
         config.datasets.iter().flat_map(|dataset| &dataset.instruments).filter(|one| !one.is_listed)
     {
         let names = match &instrument.names[..] {
-            [] => "no name was found, so only news with the ticker counts; a configuration can give one"
+            [] => "no name was found, so only news with the ticker counts; check the symbol, start again, or configure one"
                 .to_owned(),
             names => names.join("; "),
         };

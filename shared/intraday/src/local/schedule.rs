@@ -19,6 +19,8 @@ use crate::explain::relevance::CLOSED_MAX;
 const SESSIONS: usize = 2;
 /// So many minutes before those give the first its previous close.
 const LEAD_IN: usize = 30;
+/// The wait after a failed catch-up doubles up to this, since a mistyped symbol fails for ever.
+const RETRY_MAX: TimeDelta = TimeDelta::hours(1);
 const RUN_TIME: Duration = Duration::from_mins(5);
 /// Providers need a moment to close a minute's bar.
 const DELAY: TimeDelta = TimeDelta::seconds(5);
@@ -52,11 +54,20 @@ struct Schedule<'d> {
     /// The first minute of a pause in which news may have been missed. A range reaches only to its last minute, so
     /// the news of a night are collected once the next session has begun.
     paused_at: Option<DateTime<Utc>>,
+    retry: Option<Retry>,
+}
+
+/// A catch-up in which a source failed. Its minutes may exist all the same, with the bars of other symbols.
+#[derive(Clone, Copy)]
+struct Retry {
+    from: DateTime<Utc>,
+    at: DateTime<Utc>,
+    wait: TimeDelta,
 }
 
 impl<'d> Schedule<'d> {
     fn new(dataset: &'d Dataset) -> Self {
-        Self { dataset, last_run: None, paused_at: None }
+        Self { dataset, last_run: None, paused_at: None, retry: None }
     }
 
     async fn tick(&mut self, collector: &Collector<Folder>, now: DateTime<Utc>) -> Result<(), CollectError> {
@@ -72,16 +83,15 @@ impl<'d> Schedule<'d> {
             self.paused_at = self.paused_at.or(before.copied());
         }
         let is_open = self.dataset.session_date(floor(now) - WINDOW).is_some();
-        let unread = self
-            .paused_at
-            .filter(|_| has_woken || is_open)
-            .map(|at| wanted.first().map_or(at, |first| at.max(*first)));
+        let unread = self.paused_at.filter(|_| has_woken || is_open);
+        let failed = self.retry.filter(|retry| retry.at <= now).map(|retry| retry.from);
 
-        let mut from = missing.into_iter().chain(unread).min();
-        while let Some((start, &to)) = from.zip(wanted.last()) {
-            let request = CollectRequest::Range { dataset: name.clone(), from: start, to, backfill: false };
-            let report = collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
-            from = report.datasets.iter().find_map(|report| report.next).filter(|next| *next > start);
+        let from = [missing, unread, failed].into_iter().flatten().min();
+        if let (Some(from), Some(&first), Some(&last)) = (from, wanted.first(), wanted.last()) {
+            let from = self.retry.map_or(from, |retry| retry.from.min(from)).max(first);
+            let wait = self.retry.map_or(WINDOW, |retry| (retry.wait * 2).min(RETRY_MAX));
+            let has_failed = self.catch_up(collector, from, last).await?;
+            self.retry = has_failed.then_some(Retry { from, at: floor(now) + wait, wait });
         }
         if is_open {
             self.paused_at = None;
@@ -90,6 +100,24 @@ impl<'d> Schedule<'d> {
         collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
         self.last_run = Some(now);
         Ok(())
+    }
+
+    /// Returns whether a source has failed.
+    async fn catch_up(
+        &self,
+        collector: &Collector<Folder>,
+        from: DateTime<Utc>,
+        to: DateTime<Utc>,
+    ) -> Result<bool, CollectError> {
+        let (mut next, mut has_failed) = (Some(from), false);
+        while let Some(from) = next {
+            let request =
+                CollectRequest::Range { dataset: self.dataset.name.clone(), from, to, backfill: false };
+            let reports = collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?.datasets;
+            has_failed |= reports.iter().any(|report| report.bars_incomplete || report.news_incomplete);
+            next = reports.iter().find_map(|report| report.next).filter(|next| *next > from);
+        }
+        Ok(has_failed)
     }
 }
 
@@ -102,21 +130,51 @@ mod tests {
     use crate::fixture;
     use crate::local::Market;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
-    async fn minutes_that_it_slept_through_are_collected_with_their_jobs(db: sqlx::PgPool) {
+    /// With AAPL's first 200 minutes of a day that has no sessions before it, and the folder of its news.
+    async fn market(db: &sqlx::PgPool) -> (Market, fixture::Folder, fixture::Folder) {
         let row = |minute| format!("{},AAPL,1,1,1,1,1\n", at(minute).timestamp());
         let rows: String = (0..200).map(row).collect();
-        let files = fixture::Folder::with(&[("a.csv", &format!("t,symbol,o,h,l,c,v\n{rows}"))]);
-        let text = BUNDLED.replace("\"input/bars\"", &format!("{:?}", files.path())).replace(
-            "\"Mon\", \"Tue\", \"Wed\", \"Thu\", \"Fri\"]",
-            "\"Wed\"]\nholidays = ['2018-03-21', '2018-03-28']",
-        );
+        let bars = fixture::Folder::with(&[("a.csv", &format!("t,symbol,o,h,l,c,v\n{rows}"))]);
+        let news = fixture::Folder::with(&[]);
+        let text = BUNDLED
+            .replace("\"input/bars\"", &format!("{:?}", bars.path()))
+            .replace("\"input/news\"", &format!("{:?}", news.path()))
+            .replace(
+                "\"Mon\", \"Tue\", \"Wed\", \"Thu\", \"Fri\"]",
+                "\"Wed\"]\nholidays = ['2018-03-21', '2018-03-28']",
+            );
         let aws =
             aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
         let market =
-            Market::prepare(Config::load(&text).unwrap(), db.clone(), files.path().join("objects"), &aws)
-                .await
-                .unwrap();
+            Market::prepare(Config::load(&text).unwrap(), db.clone(), bars.path().join("objects"), &aws)
+                .await;
+        (market.unwrap(), bars, news)
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn catch_up_in_which_a_source_failed_is_repeated_after_a_minute(db: sqlx::PgPool) {
+        let (market, _bars, news) = market(&db).await;
+        let mut schedule = Schedule::new(&market.config().datasets[0]);
+        let item = format!(
+            "<item><guid>1</guid><title>Apple</title><pubDate>{}</pubDate></item>",
+            at(10).to_rfc2822()
+        );
+
+        for (minute, feed) in [
+            (190, "<html>Too many requests</html>".to_owned()),
+            (191, format!("<rss><channel>{item}</channel></rss>")),
+        ] {
+            news.write("a.xml", &feed);
+            schedule.tick(&market.collector, at(minute)).await.unwrap();
+        }
+
+        let jobs = "select count(*) from job where job_type = 'news'";
+        assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 1);
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn minutes_that_it_slept_through_are_collected_with_their_jobs(db: sqlx::PgPool) {
+        let (market, _bars, _news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
 
         for minute in [3, 100] {

@@ -14,11 +14,13 @@ use crate::input::records;
 use crate::input::sources::{Fetcher, FileKind, Wanted, WantedFiles};
 
 /// Headlines leave these words out at the end of a name.
-const TRADES: [&str; 8] = [
+const TRADES: [&str; 10] = [
     "technology",
     "technologies",
     "platforms",
     "systems",
+    "computer",
+    "networks",
     "global",
     "pharmaceuticals",
     "therapeutics",
