@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The same for all jobs that died of the same cause: their errors differ only in numbers and ids.
+-- The same for all jobs that died of the same cause: their errors differ only in numbers, ids and mail addresses.
 CREATE FUNCTION tailcar_cause(destination text, dead_reason text, error text)
  RETURNS text
  LANGUAGE sql
@@ -8,6 +8,9 @@ CREATE FUNCTION tailcar_cause(destination text, dead_reason text, error text)
 AS $function$
     select to_hex(hashtextextended(substr(
                coalesce(' ' || destination, '') || coalesce(' ' || dead_reason, '')
-               || coalesce(' ' || regexp_replace(left(error, 500), '[0-9A-Fa-f]{8,}(?:-[0-9A-Fa-f]{4,})*|[0-9]+', '#', 'g'), ''),
+               || coalesce(' ' || regexp_replace(left(error, 500),
+                                                 -- Looking for an address is slower, so only where there can be one.
+                                                 case when strpos(error, '@') > 0 then '[[:alnum:]._%+-]+@[[:alnum:].-]+|' else '' end
+                                                 || '[0-9A-Fa-f]{8,}(?:-[0-9A-Fa-f]{4,})*|[0-9]+', '#', 'g'), ''),
                2), 0))
 $function$;
