@@ -44,8 +44,10 @@ impl Subjects<'_> {
             }
             Case::Consumer => {
                 let behaviours = [
+                    // Ready at the same time, so that their transactions are chained.
+                    "quick",
+                    "quick",
                     "set-path",
-                    "succeed",
                     "fail-once",
                     "refuse",
                     "stale",
