@@ -72,7 +72,7 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     let mut finding = Finding::default();
     let mut passages = discover(&mut subjects, &mut functions).await?;
     // The jobs of other cases are ready together only by chance.
-    passages.retain(|passage| case == Case::Consumer || !passage.starts_with("transaction::chain."));
+    passages.retain(|passage| case == Case::ConsumerChaining || !passage.starts_with("transaction::chain."));
     finding.note("passages", i64::try_from(passages.len())?);
 
     let blows = blows(case, &passages, extent);

@@ -17,6 +17,8 @@ pub enum Case {
     RelayForOthers,
     RelayAdmitting,
     Consumer,
+    /// Two jobs that are ready at the same time, so that their own transactions are chained.
+    ConsumerChaining,
     ConsumerSharing,
     ConsumerFallingBack,
     ConsumerExternal,
@@ -47,7 +49,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -61,6 +63,7 @@ impl Case {
         Self::RelayForOthers,
         Self::RelayAdmitting,
         Self::Consumer,
+        Self::ConsumerChaining,
         Self::ConsumerSharing,
         Self::ConsumerFallingBack,
         Self::ConsumerExternal,
@@ -105,6 +108,7 @@ impl Case {
             Self::RelayForOthers => "points: relay, events for others",
             Self::RelayAdmitting => "points: relay, groups and a rate",
             Self::Consumer => "points: consumer",
+            Self::ConsumerChaining => "points: consumer, chained transactions",
             Self::ConsumerSharing => "points: consumer, shared transaction",
             Self::ConsumerFallingBack => "points: consumer, shared transaction failing",
             Self::ConsumerExternal => "points: consumer, no rows written",
@@ -145,6 +149,7 @@ impl Case {
             | Self::Rescheduler
             | Self::Scheduler => "subject",
             Self::Consumer
+            | Self::ConsumerChaining
             | Self::ConsumerSharing
             | Self::ConsumerFallingBack
             | Self::ConsumerExternal
@@ -177,6 +182,7 @@ impl Case {
     pub fn source(self) -> Source {
         match self {
             Self::Consumer
+            | Self::ConsumerChaining
             | Self::ConsumerSharing
             | Self::ConsumerFallingBack
             | Self::ConsumerExternal

@@ -44,10 +44,8 @@ impl Subjects<'_> {
             }
             Case::Consumer => {
                 let behaviours = [
-                    // Ready at the same time, so that their transactions are chained.
-                    "quick",
-                    "quick",
                     "set-path",
+                    "succeed",
                     "fail-once",
                     "refuse",
                     "stale",
@@ -58,7 +56,9 @@ impl Subjects<'_> {
                 ];
                 self.send(functions, &behaviours).await
             }
-            Case::ConsumerSharing | Case::ConsumerExternal => self.send(functions, &["quick"; 3]).await,
+            Case::ConsumerChaining | Case::ConsumerSharing | Case::ConsumerExternal => {
+                self.send(functions, &["quick"; 3]).await
+            }
             Case::ConsumerFallingBack => self.send(functions, &["apply-fails"; 2]).await,
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;
