@@ -152,24 +152,27 @@ mod tests {
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
-    async fn catch_up_in_which_a_source_failed_is_repeated_after_a_minute(db: sqlx::PgPool) {
+    async fn catch_up_in_which_a_source_failed_is_repeated_ever_later_until_it_works(db: sqlx::PgPool) {
         let (market, _bars, news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
         let item = format!(
             "<item><guid>1</guid><title>Apple</title><pubDate>{}</pubDate></item>",
-            at(10).to_rfc2822()
+            at(189).to_rfc2822()
         );
+        let (bad, good) =
+            ("<html>Too many requests</html>", &*format!("<rss><channel>{item}</channel></rss>"));
 
-        for (minute, feed) in [
-            (190, "<html>Too many requests</html>".to_owned()),
-            (191, format!("<rss><channel>{item}</channel></rss>")),
-        ] {
-            news.write("a.xml", &feed);
+        for (minute, feed, next) in
+            [(190, bad, Some(191)), (191, bad, Some(193)), (192, good, Some(193)), (193, good, None)]
+        {
+            news.write("a.xml", feed);
             schedule.tick(&market.collector, at(minute)).await.unwrap();
+            assert_eq!(
+                schedule.retry.map(|retry| (retry.from, retry.at)),
+                next.map(|next| (at(0), at(next))),
+                "{minute}"
+            );
         }
-
-        let jobs = "select count(*) from job where job_type = 'news'";
-        assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 1);
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
