@@ -8,6 +8,10 @@ use tailcar::{JobRequest, NewEvent, enqueue_all, publish};
 use super::super::case::Case;
 use super::Subjects;
 
+/// One job for each way in which an attempt can end.
+const BEHAVIOURS: [&str; 9] =
+    ["set-path", "succeed", "fail-once", "refuse", "stale", "panic", "later-once", "busy-once", "follow-up"];
+
 impl Subjects<'_> {
     /// Prepares everything the component needs.
     pub async fn arrange(&mut self, functions: &mut Functions<'_>) -> Result<()> {
@@ -42,20 +46,7 @@ impl Subjects<'_> {
                 self.commit_in_group("group-busy-once").await?;
                 functions.relay().await.map(drop)
             }
-            Case::Consumer => {
-                let behaviours = [
-                    "set-path",
-                    "succeed",
-                    "fail-once",
-                    "refuse",
-                    "stale",
-                    "panic",
-                    "later-once",
-                    "busy-once",
-                    "follow-up",
-                ];
-                self.send(functions, &behaviours).await
-            }
+            Case::Consumer => self.send(functions, &BEHAVIOURS).await,
             Case::ConsumerChaining | Case::ConsumerSharing | Case::ConsumerExternal => {
                 self.send(functions, &["quick"; 3]).await
             }
