@@ -62,15 +62,19 @@ smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your
 ##@ Develop
 
 # Parts of the names of tests that try many cases, fill tables, wait for timeouts or start servers of their own.
-LONG_TESTS := _ends_in_the_ every_bar_arrives ten_times_the_symbols endless_ pages_cost:: whatever_the_interleaving \
-	slow_jobs:: guest:: restore:: shared_layout:: index_builds::
+LONG_TESTS := _ends_in_the_ every_bar_arrives each_key_arrives whatever_the_interleaving no_order_of_steps batches_of_1_10_and_100 \
+	interval_doubles five_consumers_read rivals:: silence:: short_cuts:: \
+	cost:: backlog_ history_costs ten_times_the_symbols endless_ trimming:: overview_of_8000 passes_the_limit_of_lambda \
+	slow_jobs:: idle:: waits_too_long \
+	guest:: restore:: shared_layout:: index_builds::
+SKIP_LONG := $(addprefix --skip ,$(LONG_TESTS))
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test: export RUST_TEST_THREADS ?= 4
+test test-own-schema: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
-	$(TOOL) run -- cargo test -- $(addprefix --skip ,$(LONG_TESTS))
+	$(TOOL) run -- cargo test -- $(SKIP_LONG)
 
 .PHONY: check
 check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, builds without AWS, and the compiler's advice
@@ -112,8 +116,12 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
 
 .PHONY: test-own-schema
-test-own-schema: ## Run the store's tests on an outbox in its own schema; `make test` uses the market's layout
-	python3 -m tools.database own-schema
+test-own-schema: ## Run the store's short tests on an outbox in its own schema; `make test` uses the market's layout
+	python3 -m tools.database own-schema $(SKIP_LONG)
+
+.PHONY: proofs-own-schema
+proofs-own-schema: ## Run its long tests there
+	python3 -m tools.database own-schema $(LONG_TESTS)
 
 .PHONY: database-tls
 database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
@@ -165,8 +173,8 @@ bench-short: ## Measure only what the speed goals compare, in about two minutes 
 
 ##@ Release
 
-ALL_TESTS := test-adoption test-python-adoption test-postgres database-pooler experiment test-extending watch-test test-aws-tools compat rehearse \
-	test-model test-oldest-rust test-newest-crates fuzz-short bench-build
+ALL_TESTS := proofs-own-schema test-adoption test-python-adoption test-postgres database-pooler experiment test-extending \
+	watch-test test-aws-tools compat rehearse test-model test-oldest-rust test-newest-crates fuzz-short bench-build
 
 .PHONY: test-all
 test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of compat, other versions of everything, fuzzing
