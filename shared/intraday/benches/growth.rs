@@ -104,6 +104,8 @@ async fn pages(db: &PgPool) {
         "/pipeline/jobs?search=user:12",
         "/pipeline/jobs?search=abcd",
         "/pipeline/jobs?contains=nowhere",
+        "/pipeline/jobs?group=customer+10000",
+        "/pipeline/jobs?group=nobody",
         "/pipeline/types",
         "/pipeline/groups",
         "/pipeline?minutes=15",

@@ -91,7 +91,7 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
     lines.push(cause.filter(|cause| cause.len() <= CAUSE_BYTES_MAX).unwrap_or_else(|| judgement(evidence)));
     let mut ending = vec![what_others_did(evidence, news.len() + 2)];
     ending.extend(prices.after.last().map(|last| {
-        format!("Afterwards it closed at {} at {} [1].", rounded(last.close), clock(last.at, zone))
+        format!("Afterwards, at {}, it stood at {} [1].", clock(last.at, zone), rounded(last.close))
     }));
 
     let mut bytes: usize = lines.iter().chain(&ending).map(|line| line.len() + 1).sum();

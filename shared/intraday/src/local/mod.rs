@@ -63,12 +63,12 @@ impl Market {
     /// Collects, runs the jobs and serves the pages until `stop` is ready.
     pub async fn run_until(&self, pages: TcpListener, stop: impl Future) -> Result<(), Failed> {
         let Collector { config, db, artifacts, .. } = &self.collector;
-        let routes = api::routes().merge(pages::routes(config.clone()));
-        let router = api::router(routes, db.clone()).layer(from_fn(refuse_other_sites));
+        let market = api::router(pages::routes(config.clone()), db.clone());
         let (config, objects) = (config.clone(), artifacts.clone());
         // The jobs of a session's prices wait for each other's lock.
         let worker =
             Worker::new(db.clone(), move || pipeline(config, objects)).concurrency(PRICE.destination, 1);
+        let router = market.merge(worker.router()).layer(from_fn(refuse_other_sites));
         tokio::select! {
             ended = worker.run_until(stop) => Ok(ended?),
             ended = axum::serve(pages, router) => Ok(ended?),

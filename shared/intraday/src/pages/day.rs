@@ -23,7 +23,7 @@ use super::story::{Story, title};
 use super::text::{coloured_percent, grouped, price};
 use super::triggers::{self, Trigger, TriggerFilter};
 use crate::config::Config;
-use crate::explain::relevance::Period;
+use crate::explain::relevance::{CLOSED_MAX, Period};
 use crate::explain::trigger::{MARKET, change};
 
 /// What happened to a symbol on one trading day.
@@ -33,7 +33,7 @@ pub struct Day<'s> {
     pub bars: Vec<Bars>,
     /// Its own and those of the whole market.
     pub triggers: Vec<Trigger>,
-    /// From the previous close until the session's end.
+    /// From the previous close until the session's end. The newest day also has those since, which have no page yet.
     pub news: Vec<NewsItem>,
     previous_close: Option<Decimal>,
     session: &'s Session<'s>,
@@ -50,8 +50,9 @@ pub async fn show(
     let session = Session::read(&db, dataset(&config, &name)?, date).await?;
     let symbol = session.dataset.symbol(&symbol).unwrap_or(&symbol);
     let status = session.status(&db, Some(symbol)).await?;
+    let warnings = session.warnings(&db).await?;
     let content = Day::read(&db, &session, symbol).await?.fitted_content();
-    Ok(session.page(title(symbol), Some(symbol), &status, &content))
+    Ok(session.page(title(symbol), Some(symbol), &status, &html! { (warnings) (content) }))
 }
 
 impl<'s> Day<'s> {
@@ -63,7 +64,8 @@ impl<'s> Day<'s> {
         }
         triggers.sort_by_key(|trigger| trigger.window_start);
         let after = Position::before(Period::around(session.dataset, session.span.start).published.start);
-        let about = Wanted { after, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
+        let to = if session.is_newest() { session.span.end + CLOSED_MAX } else { session.span.end };
+        let about = Wanted { after, to, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
         let (bars, news) = (session.bars(db, symbol).await?, news::read(db, &about).await?);
         let previous_close = previous_closes(db, session, &[symbol]).await?.remove(symbol);
         Ok(Self { symbol: symbol.to_owned(), bars, triggers, news, previous_close, session })
@@ -148,7 +150,8 @@ impl<'s> Day<'s> {
     }
 
     fn chart(&self) -> Chart<'_> {
-        let headlines = self.news.iter().map(|item| Mark {
+        let until_close = self.news.iter().filter(|item| item.published_at < self.session.span.end);
+        let headlines = until_close.map(|item| Mark {
             kind: MarkKind::Headline,
             at: item.published_at,
             symbol: None,
@@ -166,6 +169,9 @@ impl<'s> Day<'s> {
 
     fn headlines(&self) -> Markup {
         html! {
+            @if self.session.name(&self.symbol).is_empty() {
+                p.quiet { "No company's name is known for " (self.symbol) ", so only news with the ticker is found." }
+            }
             @if self.news.is_empty() {
                 p.empty { "No headline mentions " (self.symbol) "." }
             } @else {

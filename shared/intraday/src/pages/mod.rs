@@ -26,6 +26,7 @@ mod overview;
 mod quotes;
 mod search;
 pub mod session;
+mod sources;
 mod story;
 pub mod text;
 mod triggers;

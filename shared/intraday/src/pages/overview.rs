@@ -16,6 +16,7 @@ use super::answer::dataset;
 use super::chart::{Chart, Kind, Line};
 use super::quotes::{Quotes, previous_closes};
 use super::session::{Session, address};
+use super::sources;
 use super::story::Story;
 use super::text::counted;
 use super::triggers::Trigger;
@@ -34,8 +35,13 @@ pub async fn newest(
 ) -> Result<Markup, Problem> {
     let days = newest_days(&db, &config).await?;
     let Some((dataset, date)) = days.last() else {
+        let mut warnings = Vec::new();
+        for dataset in &config.datasets {
+            warnings.push(sources::warnings(&db, dataset).await?);
+        }
         let body = html! {
             h1 { "Market" }
+            @for warning in warnings { (warning) }
             p.empty {
                 "Nothing has been collected yet. Prices appear here after the first minute of a session." br;
                 "If one is open, " code { "make try-config" } " shows what the sources return."
@@ -90,7 +96,9 @@ async fn overview(
         (one.symbol != MARKET, Reverse(quotes.change(&one.symbol).unwrap_or(one.change).abs()))
     });
     let chart = chart(db, session, &moves, &quotes).await?;
+    let warnings = session.warnings(db).await?;
     let body = html! {
+        (warnings)
         @if days.len() > 1 {
             nav aria-label="Datasets" {
                 @for (dataset, date) in days.iter().rev() {
@@ -151,8 +159,12 @@ async fn chart(
         Story::new(session, trigger, &trigger.symbol).mark(&session.address(Some(&trigger.symbol)))
     });
     let (zone, minutes) = (session.dataset.zone, &session.minutes);
+    let (shown, all) = (lines.len(), session.dataset.instruments.len());
     let chart = Chart { kind: Kind::Changes, zone, minutes, lines, marks: marks.collect() };
-    Ok(html! { h2 { (chart.title()) } (chart.figure()) })
+    Ok(html! {
+        h2 { (chart.title()) @if shown < all { " " small { (shown) " of " (counted(all, "symbol")) } } }
+        (chart.figure())
+    })
 }
 
 /// The largest trigger of each symbol, without its text: the market's, then the others by size.

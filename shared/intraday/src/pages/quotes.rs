@@ -48,8 +48,11 @@ impl Quotes {
             [
                 html! { a href=(session.address(Some(symbol))) { (symbol) } },
                 self.change(symbol).map_or_else(|| html! { "–" }, coloured_percent),
-                html! { (self.last.get(symbol).map_or_else(|| "–".to_owned(), |last| price(*last))) },
-                html! { span.text { (session.name(symbol)) } },
+                html! { (self.last.get(symbol).map_or_else(|| "no prices".to_owned(), |last| price(*last))) },
+                match session.name(symbol) {
+                    "" => html! { span.text.quiet { "no name: only news with the ticker is found" } },
+                    name => html! { span.text { (name) } },
+                },
             ]
         });
         table(["Symbol", "Since the previous close", "Last", "Company"], rows)

@@ -13,6 +13,7 @@ use url::form_urlencoded::byte_serialize;
 use super::answer::{Finality, Needs};
 use super::asked::{Position, Wanted};
 use super::bars::{self, BarFilter, Bars, Bucket};
+use super::sources;
 use super::text::counted;
 use crate::config::Dataset;
 use crate::config::calendar::{WINDOW, covers};
@@ -92,6 +93,15 @@ impl<'d> Session<'d> {
             }
             @if open_jobs > 0 { a href="/pipeline" { (counted(open_jobs, "open job")) } }
         })
+    }
+
+    pub(super) fn is_newest(&self) -> bool {
+        self.after.is_none()
+    }
+
+    /// The sources that fail now, which says nothing about earlier days.
+    pub(super) async fn warnings(&self, db: &PgPool) -> Result<Markup, sqlx::Error> {
+        if self.is_newest() { sources::warnings(db, self.dataset).await } else { Ok(html! {}) }
     }
 
     /// The company behind `symbol`, or nothing.

@@ -87,6 +87,12 @@ async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         assert_eq!(client.get(&address).header("host", "example.org").send().await.unwrap().status(), 403);
+        for (origin, status) in [("http://example.org", 403), (address.trim_end_matches('/'), 200)] {
+            let form = client.post(format!("{address}pipeline/actions")).header("origin", origin);
+            let form = form.header("content-type", "application/x-www-form-urlencoded");
+            let answer = form.body("action=pause&destination=news&why=test").send().await.unwrap();
+            assert_eq!(answer.status(), status, "{origin}");
+        }
     };
     tokio::time::timeout(Duration::from_mins(1), market.run_until(pages, read)).await.unwrap().unwrap();
 

@@ -323,3 +323,55 @@ async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) 
         assert_eq!(json(&pipeline, &format!("/v1/triggers?{SPAN}")).await["complete"], complete, "{minute}");
     }
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newest_day(db: PgPool) {
+    let pipeline = Pipeline::new(db);
+    let dataset = &pipeline.config.datasets[0];
+    let statuses = "insert into source_status (dataset, source, asked_at, newest_at, failure, next_batch)
+                    select 'us8', source, $3, $3, failure, 0
+                      from (values ($1, '<b>429</b>'), ($2, null), ('removed', 'gone')) as status (source, failure)";
+    let statuses = sqlx::query(statuses).bind(&dataset.news[0].name).bind(&dataset.bars[0].name).bind(at(1));
+    statuses.execute(&pipeline.db).await.unwrap();
+    let warns = async |address| {
+        let (_, page) = get(&pipeline, address).await;
+        assert!(!page.contains("Prices may be missing") && !page.contains("gone"), "{page}");
+        page.contains("News may be missing") && page.contains("4 Apr at 09:31: &lt;b&gt;429")
+    };
+
+    assert!(warns("/").await);
+    for minute in [-1_051, 0] {
+        pipeline.collect(minute, &[("AAPL", "100")]).await;
+    }
+    assert!(warns("/").await && warns("/day/us8/2018-04-04/AAPL").await);
+    assert!(!warns("/day/us8/2018-04-03").await);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page(db: PgPool) {
+    let pipeline = morning(db).await;
+    pipeline.publish("2", "Apple sues a supplier in the evening", at(600)).await;
+    work(&pipeline).await;
+    let mentions = async |address| get(&pipeline, address).await.1.matches("in the evening").count();
+
+    assert_eq!(mentions("/day/us8/2018-04-04/AAPL").await, 1, "in the list, but not on the chart");
+
+    pipeline.collect(1_440, &[("AAPL", "98")]).await;
+    assert_eq!(mentions("/day/us8/2018-04-04/AAPL").await, 0);
+    assert!(mentions("/day/us8/2018-04-05/AAPL").await > 0);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn pages_say_which_symbols_lack_prices_or_a_name(db: PgPool) {
+    let mut pipeline = morning(db).await;
+    let instruments = &mut pipeline.config.datasets[0].instruments;
+    instruments.iter_mut().find(|one| one.symbol == "AMD").unwrap().names.clear();
+
+    let (_, page) = get(&pipeline, "/").await;
+    let counts = ["no name", "no prices", "2 of 8 symbols"].map(|text| page.matches(text).count());
+    assert_eq!(counts, [1, 6, 1], "{page}");
+    for (symbol, is_nameless) in [("AMD", true), ("AAPL", false)] {
+        let (_, page) = get(&pipeline, &format!("/day/us8/2018-04-04/{symbol}")).await;
+        assert_eq!(page.contains("only news with the ticker"), is_nameless, "{symbol}");
+    }
+}

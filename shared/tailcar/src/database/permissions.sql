@@ -87,7 +87,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('inbox', '{select, insert}', '{news_revision}', null),
     ('collector', '{select, insert, delete}', '{price_bar}', null),
     ('collector', '{select, insert, update}', '{bar_coverage, source_status}', null),
-    ('api', '{select}', '{bar_coverage}', null),
+    ('api', '{select}', '{bar_coverage, source_status}', null),
     ('consumer', '{select}', '{price_bar, news_revision}', null),
     ('consumer', '{select, insert}', '{trading_session}', null),
     ('consumer', '{update}', '{trading_session}', '{session_date}'),

@@ -77,7 +77,7 @@ fn news_is_cited_by_number_title_time_and_link() {
          News about AAPL may explain it:\n\
          [2] guidance event: \"Apple cuts its full-year guidance\" (wire, 2018-04-04 10:00 EDT, https://wire.example/1)\n\
          The market's part is -0.6 %, its own -3.4 %. 6 of 7 other symbols fell by at least 0.5 %, led by AMD -5 % [3].\n\
-         Afterwards it closed at 191.8 at 10:06 EDT [1]."
+         Afterwards, at 10:06 EDT, it stood at 191.8 [1]."
     );
 }
 
