@@ -116,8 +116,8 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
-      a minute, and fits into a new AWS account.
+      How many invocations of each consumer run at once. Each has up to four connections, besides those that handlers open.
+      2 should do for a thousand short jobs a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
     MinValue: 2
@@ -463,7 +463,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: ed4f876fe61f6b96
+      SchemaHash: 237daa0ccc0b361e
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
@@ -1672,4 +1672,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: cbe346d2ee4f5c41
+# Digest: 05a9dd88c97d0bd0

@@ -119,8 +119,8 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
-      a minute, and fits into a new AWS account.
+      How many invocations of each consumer run at once. Each has up to four connections, besides those that handlers open.
+      2 should do for a thousand short jobs a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
     MinValue: 2
@@ -1220,4 +1220,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":45}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: 88221c95e6cf1cc2
+# Digest: 54662c14b7bcf01d

@@ -102,8 +102,8 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
-      a minute, and fits into a new AWS account.
+      How many invocations of each consumer run at once. Each has up to four connections, besides those that handlers open.
+      2 should do for a thousand short jobs a minute, and fits into a new AWS account.
     Type: Number
     Default: 2
     MinValue: 2
@@ -1219,4 +1219,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 413baa34f1e3fd20
+# Digest: f09c324095d14d71

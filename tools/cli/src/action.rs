@@ -20,6 +20,8 @@ pub enum Action {
     /// Keep jobs from running: waiting ones, or any that you name.
     Cancel(WaitingJobs),
     /// Run waiting jobs now. Scheduled ones only if you name them or their state.
+    ///
+    /// A job still waits for the end of a pause, and for its turn in a group. `tailcar show` says what it waits for.
     RunNow(WaitingJobs),
     /// Start no job of a destination for a time. Running ones finish.
     Pause {
@@ -65,8 +67,8 @@ pub struct DeadJobs {
     reason: Option<String>,
     #[command(flatten)]
     scope: Scope,
-    /// Only for redrive: how many jobs a second.
-    #[arg(long)]
+    /// Only for redrive: how many jobs a second, from 0.01 to 1000.
+    #[arg(long, value_parser = rate)]
     rate: Option<f64>,
     #[command(flatten)]
     consent: Consent,
@@ -91,6 +93,11 @@ impl DeadJobs {
         }
         Ok(Order { selection, consent: self.consent, rate: self.rate })
     }
+}
+
+fn rate(text: &str) -> Result<f64, &'static str> {
+    let rate = text.parse().ok().filter(|rate| (0.01..=1_000.0).contains(rate));
+    rate.ok_or("give jobs a second from 0.01 to 1000, or leave it out to redrive all at once")
 }
 
 /// A cause is a hash of 64 bits in hex, without leading zeros. One in 65,536 is as short as the ids in our tables.

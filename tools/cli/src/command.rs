@@ -54,6 +54,8 @@ enum Command {
         print: bool,
     },
     /// Run a Python pipeline on the database of DATABASE_URL, for development, until you press Ctrl-C.
+    ///
+    /// Its console is at http://127.0.0.1:4781/, or on TAILCAR_PORT. RUST_LOG=warn leaves only problems in its log.
     Run {
         /// Its module, such as shop.jobs. Add :NAME unless it is called pipeline there.
         pipeline: App,
@@ -163,7 +165,7 @@ async fn operate(target: Target, operation: Operation, format: Format) -> Result
             format.print(&causes, table::causes)?;
             return Ok(causes == json!([]));
         }
-        Operation::Jobs(search) => format.print(&search.run(&target).await?, table::jobs)?,
+        Operation::Jobs(search) => search.print(&target, format).await?,
         Operation::Show { job } => jobs::show(&target, &job, format).await?,
         Operation::Quarantine => {
             format.print(&target.read("/v1/pipeline/quarantine").await?, table::quarantine)?;

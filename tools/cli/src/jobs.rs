@@ -32,13 +32,26 @@ pub struct Search {
     /// Only jobs of this type.
     #[arg(long = "type")]
     job_type: Option<String>,
+    /// Only jobs of this group.
+    #[arg(long)]
+    group: Option<String>,
     /// The most jobs to list.
     #[arg(long)]
     limit: Option<u32>,
 }
 
 impl Search {
-    pub async fn run(self, target: &Target) -> Result<Value, Error> {
+    pub async fn print(self, target: &Target, format: Format) -> Result<(), Error> {
+        let if_none = match self.search {
+            Some(_) => {
+                "No such job has a key or id that begins so. --contains looks inside keys, errors and payloads."
+            }
+            None => "No such jobs.",
+        };
+        Ok(format.print(&self.run(target).await?, |found| table::jobs(found, if_none))?)
+    }
+
+    async fn run(self, target: &Target) -> Result<Value, Error> {
         target.read(&self.path()).await
     }
 
@@ -50,6 +63,7 @@ impl Search {
             ("state", self.state),
             ("destination", self.destination),
             ("job_type", self.job_type),
+            ("group", self.group),
             ("limit", limit),
         ];
         let given = pairs.into_iter().filter_map(|(name, value)| Some((name, value?)));

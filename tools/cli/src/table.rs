@@ -13,7 +13,7 @@ pub const ID_SHOWN: usize = 12;
 /// No column is squeezed below this, so that reasons and times stay whole and sentences readable.
 const COLUMN_MIN: u16 = 24;
 const PADDING: u16 = 2;
-const JOB_COLUMNS: [&str; 6] = ["job_id", "job_type", "key", "state", "at", "error"];
+const JOB_COLUMNS: [&str; 7] = ["job_id", "job_type", "key", "group", "state", "at", "error"];
 
 /// Text from outside without the control characters that a terminal would obey.
 pub fn plain(text: &str) -> String {
@@ -44,8 +44,8 @@ pub fn causes(causes: &Value) -> String {
     table(causes, &["cause", "destination", "reason", "jobs", "last", "error", "advice"], "No dead jobs.")
 }
 
-pub fn jobs(found: &Value) -> String {
-    let jobs = table(&found["jobs"], &JOB_COLUMNS, "No such jobs.");
+pub fn jobs(found: &Value, if_none: &str) -> String {
+    let jobs = table(&found["jobs"], &JOB_COLUMNS, if_none);
     if found["more"] == true || found["partial"] == true {
         format!("{jobs}\nThere may be more: narrow the search, or raise --limit.")
     } else {
@@ -108,9 +108,10 @@ pub fn left_alone(report: &Report) -> String {
     let lines = report.left_alone().flat_map(|(outcome, entries)| {
         entries.iter().map(move |entry| {
             let state = match entry {
-                Entry::InState { state, .. } | Entry::InStatus { status: state, .. } => {
-                    format!(" ({})", plain(state))
-                }
+                Entry::InState { state, .. } => format!(" ({})", plain(state)),
+                Entry::InStatus { status, .. } if status == "SUCCEEDED" => " (succeeded)".to_owned(),
+                // A status does not tell which of the unfinished states it is.
+                Entry::InStatus { .. } => " (unfinished)".to_owned(),
                 _ => String::new(),
             };
             format!(

@@ -83,8 +83,8 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     ConstraintDescription: must be empty or one mail address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run at once, with up to four connections each. 2 should do for a thousand short jobs
-      a minute, and fits into a new AWS account.
+      How many invocations of each consumer run at once. Each has up to four connections, besides those that handlers open.
+      2 should do for a thousand short jobs a minute, and fits into a new AWS account.
     Type: Number
     Default: {{ 5 if kind == "binaries" else 2 }}
     MinValue: 2

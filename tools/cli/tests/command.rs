@@ -88,6 +88,8 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
         ("jobs --state queued", 0, "a&b#10"),
         ("jobs both --type fax", 0, r#""job_type": "fax""#),
         ("jobs a&b --type fax", 0, r#""jobs": []"#),
+        ("jobs --group nobody", 0, r#""jobs": []"#),
+        ("redrive a&b#1 --why wanted --rate 0 --yes", 2, "from 0.01 to 1000, or leave it out"),
         ("redrive a&b#1 --why wanted --yes", 0, "redriven"),
         ("show a&b#1", 0, "scheduled"),
         ("pause male --why outage", 2, "no relay knows"),

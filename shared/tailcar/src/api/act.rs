@@ -127,6 +127,7 @@ impl Fields {
                 cause: self.text("cause"),
                 destination: self.text("destination"),
                 job_type: self.text("job_type"),
+                group: self.text("group"),
                 // The filter of an action on dead jobs has no state.
                 state: self.text("state").filter(|state| !(action.is_about_dead_jobs() && state == "dead")),
                 ..RequestFilter::default()

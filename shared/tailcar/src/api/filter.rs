@@ -25,6 +25,9 @@ pub struct Filter {
     pub destination: Option<String>,
     #[serde(deserialize_with = "unless_blank")]
     pub job_type: Option<String>,
+    /// The whole name of a group.
+    #[serde(deserialize_with = "unless_blank")]
+    pub group: Option<String>,
     /// The beginning of a key, or at least four characters of the beginning of an id.
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
@@ -56,6 +59,7 @@ impl Filter {
             .extend_pairs(self.state.map(|state| ("state", state.as_str())))
             .extend_pairs(self.destination.iter().map(|name| ("destination", name)))
             .extend_pairs(self.job_type.iter().map(|name| ("job_type", name)))
+            .extend_pairs(self.group.iter().map(|name| ("group", name)))
             .extend_pairs(self.search.iter().map(|text| ("search", text)))
             .extend_pairs(self.contains.iter().map(|text| ("contains", text)))
             .extend_pairs(self.limit.map(|limit| ("limit", limit.to_string())))
@@ -76,10 +80,15 @@ impl<S: Sync> FromRequestParts<S> for Filter {
         if filter.search.is_some() && filter.contains.is_some() {
             return Err(Problem::bad_request("give search or contains, not both"));
         }
-        let texts = [filter.text(), filter.destination.as_deref(), filter.job_type.as_deref()];
+        let texts = [
+            filter.text(),
+            filter.destination.as_deref(),
+            filter.job_type.as_deref(),
+            filter.group.as_deref(),
+        ];
         if texts.into_iter().flatten().any(|text| text.contains('\0')) {
             return Err(Problem::bad_request(
-                "search, contains, destination and job_type cannot contain a NUL character",
+                "search, contains, destination, job_type and group cannot contain a NUL character",
             ));
         }
         Ok(filter)

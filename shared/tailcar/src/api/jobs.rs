@@ -64,6 +64,8 @@ pub struct JobList {
 #[derive(Clone, Copy)]
 enum Source<'a> {
     State(JobState, &'a [&'a str]),
+    /// The queued jobs of the filter's group that wait for their turn, however many of other groups are older.
+    Parked(&'a [&'a str]),
     /// Dead jobs that are stale or dismissed. They need nobody, so only a search shows them.
     Settled,
     KeyPrefix(&'a str),
@@ -84,7 +86,11 @@ impl JobList {
         if filter.search.is_none() {
             let states =
                 BY_URGENCY.into_iter().filter(|state| filter.state.is_none_or(|only| only == *state));
-            sources.extend(states.map(|state| Source::State(state, &destinations)));
+            for state in states {
+                let has_parked = state == JobState::Queued && filter.group.is_some();
+                sources.extend(has_parked.then_some(Source::Parked(&destinations)));
+                sources.push(Source::State(state, &destinations));
+            }
             let may_be_dead = filter.state.is_none_or(|only| only == JobState::Dead);
             sources.extend((filter.contains.is_some() && may_be_dead).then_some(Source::Settled));
         }
@@ -115,6 +121,7 @@ impl JobList {
             Source::State(JobState::Succeeded, _) => ("retirable", once, ""),
             Source::State(JobState::Cancelled, _) | Source::Settled => ("settled", once, ""),
             Source::State(_, destinations) => ("due", destinations, ""),
+            Source::Parked(destinations) => ("parked", destinations, ""),
             Source::KeyPrefix(prefix) => ("key", once, prefix),
             Source::IdPrefix(prefix) => ("id", once, prefix),
             Source::Ids(_) => ("ids", once, ""),
@@ -123,6 +130,7 @@ impl JobList {
         let part = filter.contains.as_deref().map(str::trim);
         let (state, part) = match source {
             Source::State(state, _) => (Some(state), part),
+            Source::Parked(_) => (Some(JobState::Queued), part),
             Source::Settled => (Some(JobState::Dead), part),
             Source::KeyPrefix(_) | Source::IdPrefix(_) | Source::Ids(_) => (filter.state, None),
         };
@@ -140,6 +148,7 @@ impl JobList {
             i64::from(filter.limit()) + 1,
             filter.job_type,
             part,
+            filter.group,
         )
         .fetch_all(db)
         .fault_point("pipeline::jobs")
@@ -168,7 +177,7 @@ impl JobList {
                 jobs.sort_by_key(|job| Reverse(job.at));
             }
             Source::State(..) | Source::Ids(_) => jobs.sort_by_key(|job| job.at),
-            Source::KeyPrefix(_) | Source::IdPrefix(_) => {}
+            Source::Parked(_) | Source::KeyPrefix(_) | Source::IdPrefix(_) => {}
         }
         Ok(Self { jobs, more: false, partial })
     }

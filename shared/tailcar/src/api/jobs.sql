@@ -1,7 +1,8 @@
 -- pipeline::jobs
 --
 -- $1 the index to read, once for each destination in $2; $3 $4 the range of keys or ids, or $5 the ids;
--- $6 $7 $10 the state, destination and type to keep, and $11 a text that a job must have; $8 the most rows to read, and $9 to return.
+-- $6 $7 $10 $12 the state, destination, type and group to keep, and $11 a text that a job must have;
+-- $8 the most rows to read, and $9 to return.
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- `(select $8)` hides that limit from the planner, which would sort a table rather than read so much of an index.
@@ -11,7 +12,7 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
        coalesce(finished_at, case state when 'retrying' then coalesce(ready_at, next_attempt_at) end, enqueued_at) as "at!",
        case when state <> 'succeeded' then left(last_error, 500) end as error,
        dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
-  from unnest($2::text[]) as place
+  from unnest($2::text[]) as list (place)
  cross join lateral (
     select *
       from (select *, row_number() over (rows unbounded preceding) = $8::bigint as is_last,
@@ -23,6 +24,13 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
                     (select * from tailcar_outbox.job
                       where $1 = 'due' and finished_at is null and destination = place and enqueued_at <= now()
                       order by enqueued_at limit (select $8::bigint))
+                    union all
+                    (select job.*
+                       from (select job_id from tailcar_outbox.tailcar_turn as turn
+                              where $1 = 'parked' and (destination, state, group_name) = (list.place, 'waiting', $12::text)
+                              order by turn.place limit (select $8::bigint)) as parked
+                      -- "offset 0" makes the planner look up each job.
+                      cross join lateral (select * from tailcar_outbox.job where job_id = parked.job_id offset 0) as job)
                     union all
                     (select * from tailcar_outbox.job
                       where $1 = 'dead' and dead_reason <> 'STALE' and dismissed_at is null and destination = place
@@ -47,7 +55,7 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
                     union all
                     select * from tailcar_outbox.job where $1 = 'ids' and job_id = any($5)) as job) as scanned,
            lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
-                           and job_type = coalesce($10, job_type)
+                           and job_type = coalesce($10, job_type) and ($12::text is null or group_name = $12)
                            and ($11::text is null
                                 -- A larger payload is compressed or in another table, and reading thousands would take seconds.
                                 or strpos(lower(concat_ws(e'\n', job_key collate "default", group_name, last_error,

@@ -69,6 +69,14 @@ impl TryFrom<String> for JobId {
     }
 }
 
+impl std::str::FromStr for JobId {
+    type Err = NotAJobId;
+
+    fn from_str(text: &str) -> Result<Self, NotAJobId> {
+        text.to_owned().try_into()
+    }
+}
+
 impl From<JobId> for String {
     fn from(id: JobId) -> Self {
         id.0

@@ -148,3 +148,34 @@ async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: P
         assert!(page.contains("&lt;b&gt;blocked") && !page.contains("<b>blocked"), "{page}");
     }
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &["b1"]).await;
+    outbox.enqueue((0..5_100).map(|number| job(&format!("a{number}")))).await;
+    for key in ["b2", "bb1", "b3"] {
+        outbox.add(&[key]).await;
+    }
+    outbox.send().await;
+    outbox.kill("b1").await;
+
+    let list: Value = serde_json::from_str(&get(&outbox, "/v1/pipeline/jobs?group=b").await).unwrap();
+
+    let keys: Vec<_> = list["jobs"].as_array().unwrap().iter().map(|job| &job["key"]).collect();
+    assert_eq!(keys, ["b1", "b2", "b3"]);
+    assert!(get(&outbox, "/pipeline/groups").await.contains("&amp;group=b\""));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn action_on_the_list_of_a_group_leaves_other_groups_alone(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1"]).await;
+    let list = get(&outbox, "/pipeline/jobs?state=queued&group=a").await;
+    assert!(list.contains(r#"type="hidden" name="group" value="a""#), "{list}");
+
+    let form = Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
+    let form = form.body(Body::from("action=cancel&state=queued&group=a")).unwrap();
+    let preview = tailcar::api::direct(outbox.db.clone()).oneshot(form).await.unwrap();
+
+    let preview = to_bytes(preview.into_body(), usize::MAX).await.unwrap();
+    assert!(String::from_utf8_lossy(&preview).contains("Cancel 2 jobs?"));
+}

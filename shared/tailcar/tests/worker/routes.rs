@@ -88,7 +88,7 @@ async fn action_is_recorded_with_the_services_user_and_refused_from_another_site
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn health_tells_that_no_connection_is_to_be_had_although_the_worker_is_full(db: PgPool) {
+async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_worker_is_full(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (service, pool) = (Service::silent(), pool(&db, 3));
     let worker = Running::spawn(Worker::new(pool.clone(), service.pipeline()).concurrency("calls", 1));
@@ -96,6 +96,8 @@ async fn health_tells_that_no_connection_is_to_be_had_although_the_worker_is_ful
 
     let all = futures::future::try_join_all([(); 3].map(|()| pool.acquire())).await.unwrap();
     worker.until_health("503 cannot reach the database").await;
+    let page = get(&worker.router, "/pipeline").await;
+    assert!(page.starts_with("503 ") && page.contains("the pool has no free connection"), "{page}");
     drop(all);
     worker.until_health("200 running").await;
 

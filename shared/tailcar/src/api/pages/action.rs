@@ -31,7 +31,9 @@ fn effect(action: Action) -> &'static str {
         Action::Redrive => "A redriven job runs again, with all its attempts.",
         Action::Dismiss => "A dismissed job stays dead and fires no alarm.",
         Action::Cancel => "A cancelled job does not start, and a running one commits nothing.",
-        Action::RunNow => "A job that is woken runs without waiting for its time.",
+        Action::RunNow => {
+            "A job that is woken no longer waits for its time, but still for a pause or for its turn in a group."
+        }
         Action::Inspect | Action::Pause | Action::Resume => "",
     }
 }

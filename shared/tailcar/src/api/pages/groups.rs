@@ -37,12 +37,15 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
 
 fn cells(group: &Group, now: DateTime<Utc>) -> [Markup; 6] {
     let (turn, waiting) = (&group.turn, group.waiting.unsigned_abs());
+    let of_destination = Filter::of(&group.destination, None);
+    let of_group = Filter { group: Some(group.name.clone()), ..of_destination.clone() };
     [
         html! {
-            @if group.name.is_empty() { span.quiet { "jobs without a group" } } @else { code.clamp { (group.name) } }
+            @if group.name.is_empty() { span.quiet { "jobs without a group" } }
+            @else { a href=(address(&of_group.link())) { code.clamp { (group.name) } } }
             @if turn.is_held_by_dead_job() { " " span.badge.bad { "blocked" } }
         },
-        html! { a href=(address(&Filter::of(&group.destination, None).link())) { (group.destination) } },
+        html! { a href=(address(&of_destination.link())) { (group.destination) } },
         html! { (at_least(waiting, is_capped(waiting))) },
         html! { (job_link(&group.next)) br; small { "due " (relative(group.since, now)) } },
         html! { (turn.waits_for()) @if let Some(until) = turn.until { br; small { (relative(until, now)) } } },

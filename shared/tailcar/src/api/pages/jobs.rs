@@ -35,7 +35,7 @@ pub async fn show(State(db): State<PgPool>, filter: Filter) -> Result<Markup, Pr
 }
 
 fn tabs(filter: &Filter, counts: &Counts) -> Markup {
-    let is_counted = filter.text().is_none() && filter.job_type.is_none();
+    let is_counted = filter.text().is_none() && filter.job_type.is_none() && filter.group.is_none();
     html! {
         nav aria-label="States" {
             @for state in [None].into_iter().chain(BY_URGENCY.map(Some)) {
@@ -58,6 +58,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
             @if let Some(state) = filter.state { input type="hidden" name="state" value=(state.as_str()); }
             input type="search" name="contains" value=[filter.text()] aria-label="Key, id or text" placeholder="Key, id or text";
             input name="job_type" value=[&filter.job_type] aria-label="Type" placeholder="Type";
+            @if let Some(group) = &filter.group { input name="group" value=(group) aria-label="Group" placeholder="Group"; }
             select name="destination" aria-label="Destination" {
                 option value="" { "All destinations" }
                 @for name in destinations {
@@ -78,12 +79,10 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
         let scope = if list.more { "Only the listed jobs, though more match:" } else { "The listed jobs:" };
         (scope, list.jobs.iter().map(|job| ("job_id", job.job_id.as_str())).collect())
     } else {
-        let destination = filter.destination.as_deref().map(|name| ("destination", name));
-        let job_type = filter.job_type.as_deref().map(|name| ("job_type", name));
-        (
-            "All that match:",
-            destination.into_iter().chain(job_type).chain([("state", state.as_str())]).collect(),
-        )
+        let names =
+            [("destination", &filter.destination), ("job_type", &filter.job_type), ("group", &filter.group)];
+        let given = names.into_iter().filter_map(|(field, name)| Some((field, name.as_deref()?)));
+        ("All that match:", given.chain([("state", state.as_str())]).collect())
     };
     html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
 }
@@ -93,6 +92,7 @@ fn nothing_found(filter: &Filter) -> Markup {
         p.empty {
             "Found no " @if let Some(state) = filter.state { (state.as_str()) " " } "jobs"
             @if let Some(name) = &filter.job_type { " of the type " (name) }
+            @if let Some(name) = &filter.group { " of the group " (name) }
             @if let Some(name) = &filter.destination { " in " (name) }
             @if let Some(text) = &filter.search { " whose key or id begins with " code { (text) } }
             @if let Some(text) = &filter.contains { " with " code { (text) } }

@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::metrics::Metrics;
 use super::status::Status;
-use crate::api::{self, Caller};
+use crate::api::{self, Caller, Problem};
 use crate::monitor::Gauges;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
@@ -24,9 +24,11 @@ use crate::process::telemetry::Chain;
 /// Half of what Prometheus gives a scrape by default.
 const READ_TIME: Duration = Duration::from_secs(5);
 const PING_TIME: Duration = Duration::from_secs(2);
+const NO_CONNECTION: &str = "cannot reach the database: it is away, or the pool has no free connection";
 
 pub(super) fn console(db: &PgPool) -> Router {
-    let pages = api::framed(api::routes().merge(api::actions()).into(), db.clone());
+    let routes = Router::from(api::routes().merge(api::actions()));
+    let pages = api::framed(routes.route_layer(from_fn_with_state(db.clone(), needs_database)), db.clone());
     // The layers would otherwise also answer the service's own unknown paths.
     pages.layer(from_fn_with_state(Caller::of_pool(db), admit)).reset_fallback()
 }
@@ -45,9 +47,7 @@ async fn health(State((db, status)): State<(PgPool, Arc<Status>)>) -> (StatusCod
         match timeout(PING_TIME, async { db.acquire().await?.ping().await }).await {
             Ok(Ok(())) => Ok(line),
             Ok(Err(error)) => Err(format!("cannot reach the database: {}", Chain(&error))),
-            Err(_) => {
-                Err("cannot reach the database: it is away, or the pool has no free connection".to_owned())
-            }
+            Err(_) => Err(NO_CONNECTION.to_owned()),
         }
     };
     health.await.map_or_else(|why| (StatusCode::SERVICE_UNAVAILABLE, why), |line| (StatusCode::OK, line))
@@ -62,6 +62,16 @@ async fn metrics(State((db, status)): State<(PgPool, Arc<Status>)>) -> impl Into
         .inspect_err(|error: &Failed| warn!(error = %Chain(&**error), "the outbox's metrics were not read"));
     let metrics = Metrics { is_healthy: status.health().is_ok(), activities, outbox: outbox.ok() };
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.to_string())
+}
+
+/// The service's pool may wait half a minute for a connection, which somebody who looks into an outage will not.
+async fn needs_database(State(db): State<PgPool>, request: Request, next: Next) -> Result<Response, Problem> {
+    let Ok(connection) = timeout(READ_TIME, db.acquire()).await else {
+        let problem = Problem::unavailable(&NO_CONNECTION);
+        return Err(Problem { detail: format!("The console {NO_CONNECTION}."), ..problem });
+    };
+    drop(connection?);
+    Ok(next.run(request).await)
 }
 
 /// Refuses the forms of other sites, which a browser would send with the cookie of the service's login.
