@@ -32,7 +32,7 @@ pub struct Filter {
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
     /// In place of `search`, and finds what that does. It also finds any part of a key, an error or a payload of up to
-    /// 2 kB, in either case, among the newest 20,000 finished jobs and 5,000 of each other list.
+    /// 2 kB, in either case, among the newest 20,000 finished jobs and up to 5,000 of each other list.
     #[serde(deserialize_with = "unless_blank")]
     pub contains: Option<String>,
     /// 1 to 1,000; 50 by default.
@@ -47,6 +47,11 @@ impl Filter {
     /// What somebody looks for, in either way.
     pub fn text(&self) -> Option<&str> {
         self.contains.as_deref().or(self.search.as_deref())
+    }
+
+    /// Whether it looks for a few jobs among many.
+    pub fn is_selective(&self) -> bool {
+        self.contains.is_some() || self.group.is_some()
     }
 
     pub fn limit(&self) -> u16 {

@@ -55,7 +55,7 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
                     union all
                     select * from tailcar_outbox.job where $1 = 'ids' and job_id = any($5)) as job) as scanned,
            lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
-                           and job_type = coalesce($10, job_type) and ($12::text is null or group_name = $12)
+                           and job_type = coalesce($10, job_type) and group_name is not distinct from coalesce($12, group_name)
                            and ($11::text is null
                                 -- A larger payload is compressed or in another table, and reading thousands would take seconds.
                                 or strpos(lower(concat_ws(e'\n', job_key collate "default", group_name, last_error,

@@ -24,6 +24,7 @@ mod pipeline;
 mod problem;
 mod quarantine;
 mod retention;
+mod scan;
 mod state;
 mod verdict;
 mod waiting;

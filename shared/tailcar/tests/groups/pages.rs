@@ -158,6 +158,9 @@ async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: P
     }
     outbox.send().await;
     outbox.kill("b1").await;
+    let without_group = "insert into job (job_id, job_type, destination, max_attempts, payload)
+                         select encode(sha256(n::text::bytea), 'hex'), 'mail', 'mail', 8, '{}' from generate_series(1, 5000) as n";
+    outbox.execute(without_group).await;
 
     let list: Value = serde_json::from_str(&get(&outbox, "/v1/pipeline/jobs?group=b").await).unwrap();
 

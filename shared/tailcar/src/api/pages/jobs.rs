@@ -9,8 +9,9 @@ use sqlx::PgPool;
 use super::parts::{action_buttons, actions_for, job_table, live};
 use crate::api::filter::{Filter, LIMIT_MAX};
 use crate::api::format::{at_least, label, number};
-use crate::api::jobs::{JobList, SCAN_MAX, SEARCHED_MAX};
+use crate::api::jobs::JobList;
 use crate::api::page::address;
+use crate::api::scan::{SCAN_MAX, SEARCHED_MAX};
 use crate::api::state::{BY_URGENCY, Counts, is_history};
 use crate::api::{Problem, pipeline};
 use crate::job::JobState;
@@ -117,9 +118,11 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
             p.quiet {
                 "The beginning of a key or id finds any job. Other parts of a key, an error or a payload of up to 2 kB were looked for in "
                 @if list.partial || list.more {
-                    "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and " (number(SCAN_MAX.into())) " of each other list."
+                    "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and up to " (number(SCAN_MAX.into())) " of each other list."
                 } @else { "all jobs." }
             }
+        } @else if list.partial && filter.group.is_some() {
+            p.quiet { "Those that wait for their turn are found in any backlog. Of other long lists, only the beginning was examined." }
         } @else if list.partial {
             p.quiet { "Only the " (number(SCAN_MAX.into())) " " (candidates) " were examined. A whole key or id finds any job." }
         }

@@ -1,0 +1,140 @@
+//! Which indexes a list of jobs reads, and how far.
+//!
+//! An index on the status would make every claim write to all indexes. So a list reads at most [`SCAN_MAX`] rows from
+//! one end of an index that exists anyway, and says if that was not enough. Running and retrying jobs are
+//! among the oldest that are due, since work is sent oldest first.
+
+use super::filter::Filter;
+use super::state::{BY_URGENCY, Counts, is_history};
+use crate::job::JobState;
+
+pub const SCAN_MAX: u32 = 5_000;
+/// Somebody who asks whether a mail went out needs more of the history than a list shows.
+pub const SEARCHED_MAX: u32 = 20_000;
+/// The destinations with long lists share this, so that a search is as quick with twenty of them as with two.
+const SHARED_MAX: u32 = 2 * SCAN_MAX;
+/// A shorter text begins too many ids by chance.
+const ID_PREFIX_MIN: usize = 4;
+/// The characters of a key that the column `job_key` keeps.
+const KEY_MAX: usize = 256;
+
+/// A branch of `jobs.sql`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Index {
+    Dead,
+    Due,
+    /// The jobs of the filter's group that wait for their turn, however many of other groups are older.
+    Parked,
+    Scheduled,
+    Retirable,
+    /// Jobs that are cancelled, stale or dismissed.
+    Settled,
+    Key,
+    Id,
+    Ids,
+}
+
+impl Index {
+    fn of(state: JobState) -> Self {
+        match state {
+            JobState::Dead => Self::Dead,
+            JobState::Retrying | JobState::Running | JobState::Queued => Self::Due,
+            JobState::Scheduled => Self::Scheduled,
+            JobState::Succeeded => Self::Retirable,
+            JobState::Cancelled => Self::Settled,
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Dead => "dead",
+            Self::Due => "due",
+            Self::Parked => "parked",
+            Self::Scheduled => "scheduled",
+            Self::Retirable => "retirable",
+            Self::Settled => "settled",
+            Self::Key => "key",
+            Self::Id => "id",
+            Self::Ids => "ids",
+        }
+    }
+}
+
+/// One read of an index.
+pub struct Scan<'a> {
+    pub index: Index,
+    /// It is read once for each: the destinations, or an empty name if the index has none.
+    pub places: Vec<&'a str>,
+    pub prefix: String,
+    pub ids: &'a [&'a str],
+    /// The state to keep.
+    pub state: Option<JobState>,
+    /// A text that a job must have.
+    pub part: Option<&'a str>,
+    /// The most rows to read at each place.
+    pub most: u32,
+}
+
+impl<'a> Scan<'a> {
+    /// In the order of the list.
+    pub fn plan(filter: &'a Filter, counts: &'a Counts) -> Vec<Self> {
+        let mut scans = Vec::new();
+        if let Some(text) = filter.text() {
+            let key: String = text.chars().take(KEY_MAX).collect();
+            let id = key.trim().to_ascii_lowercase();
+            scans.push(Self { prefix: key, ..Self::new(Index::Key, filter.state) });
+            if id.len() >= ID_PREFIX_MIN {
+                scans.push(Self { prefix: id, ..Self::new(Index::Id, filter.state) });
+            }
+        }
+        if filter.search.is_some() {
+            return scans;
+        }
+        let is_wanted = |state: JobState| filter.state.is_none_or(|only| only == state);
+        for state in BY_URGENCY.into_iter().filter(|state| is_wanted(*state)) {
+            scans.push(Self::of_state(state, filter, counts));
+            if state == JobState::Queued && filter.group.is_some() {
+                scans.push(Self {
+                    index: Index::Parked,
+                    state: Some(state),
+                    ..Self::of_state(state, filter, counts)
+                });
+            }
+        }
+        if filter.is_selective() && filter.state == Some(JobState::Dead) {
+            // Stale and dismissed jobs need nobody, so only a search shows them.
+            scans.push(Self::of_state(JobState::Cancelled, filter, counts));
+        }
+        scans.dedup_by_key(|scan| (scan.index, scan.state));
+        scans
+    }
+
+    pub fn of_ids(ids: &'a [&'a str]) -> Self {
+        Self { ids, ..Self::new(Index::Ids, None) }
+    }
+
+    fn of_state(state: JobState, filter: &'a Filter, counts: &'a Counts) -> Self {
+        let mut scan = Self::new(Index::of(state), Some(state));
+        if !is_history(state) {
+            scan.places = filter
+                .destination
+                .as_deref()
+                .map_or_else(|| Vec::from_iter(counts.destinations()), |name| vec![name]);
+        }
+        if !filter.is_selective() {
+            return scan;
+        }
+        scan.part = filter.contains.as_deref().map(str::trim);
+        if scan.index == Index::Retirable {
+            return Self { most: SEARCHED_MAX, ..scan };
+        }
+        let long = scan.places.iter().filter(|name| counts.of(state, Some(name)).1).count();
+        let share = SHARED_MAX / u32::try_from(long.max(1)).unwrap_or(SHARED_MAX);
+        // Few jobs match, so one scan serves all the states of its index.
+        Self { state: filter.state, most: share.clamp(1, SCAN_MAX), ..scan }
+    }
+
+    fn new(index: Index, state: Option<JobState>) -> Self {
+        Self { index, places: vec![""], prefix: String::new(), ids: &[], state, part: None, most: SCAN_MAX }
+    }
+}
