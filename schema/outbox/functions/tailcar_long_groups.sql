@@ -9,20 +9,22 @@ CREATE FUNCTION tailcar_long_groups(most integer)
 AS $function$
     -- A sample of 2,000 pages has the long ones. The index has the short ones, even if the table is mostly empty space.
     select destination, group_name
-      from (select job_id, destination, group_name
+      from (select destination, group_name, count(*) as jobs
               from tailcar_turn
                    tablesample system (least(2000 * 8192.0 / (pg_relation_size('tailcar_turn') + 1), 1) * 100) repeatable (0)
              where state = 'waiting'
-             union
-            select job_id, tailcar_limit.destination, group_name
+             group by destination, group_name
+             union all
+            select tailcar_limit.destination, group_name, count(*)
               from tailcar_limit
-             cross join lateral (select job_id, group_name
+             cross join lateral (select group_name
                                    from tailcar_turn
                                   where destination = tailcar_limit.destination and state = 'waiting'
                                   order by group_name, place
                                   limit 100) as first
-             where is_limited) as seen
+             where is_limited
+             group by tailcar_limit.destination, group_name) as seen
      group by destination, group_name
-     order by count(*) desc, destination, group_name
+     order by max(jobs) desc, destination, group_name
      limit most
 $function$;

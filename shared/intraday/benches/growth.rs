@@ -73,7 +73,8 @@ async fn main() {
 /// Every page, and the JSON of the pipeline and the market: the median of five requests.
 async fn pages(db: &PgPool) {
     let routes = api::routes().merge(pages::routes(Config::load(BUNDLED).unwrap()));
-    let router = api::router(routes, db.clone());
+    // With PostgreSQL's default, as on the pool that a service gives its worker.
+    let router = api::router(routes, pool::lazy((*db.connect_options()).clone().options([("jit", "on")]), 4));
     let get = |address: &str| {
         let answer = router.clone().oneshot(Request::get(address).body(Body::empty()).unwrap());
         async {

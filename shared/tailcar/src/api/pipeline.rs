@@ -100,8 +100,12 @@ impl Cause {
 impl Pipeline {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
         let counts = async {
-            let (unfinished, new) = (gauges::unfinished(db).await?, gauges::new_events(db).await?);
-            Ok((unfinished, new, gauges::lanes(db).await?, gauges::scheduled(db).await?))
+            let mut tx = gauges::begin(db).await?;
+            let (unfinished, new) =
+                (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
+            let scheduled = gauges::scheduled(&mut *tx).await?;
+            gauges::end(tx).await?;
+            Ok((unfinished, new, gauges::lanes(db).await?, scheduled))
         };
         // On a second connection: with thousands of dead jobs the causes take longer than all the rest.
         let (causes, (unfinished, new, lanes, scheduled)) = try_join(causes(db), counts).await?;

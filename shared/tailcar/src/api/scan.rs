@@ -11,8 +11,6 @@ use crate::job::JobState;
 pub const SCAN_MAX: u32 = 5_000;
 /// Somebody who asks whether a mail went out needs more of the history than a list shows.
 pub const SEARCHED_MAX: u32 = 20_000;
-/// The destinations with long lists share this, so that a search is as quick with twenty of them as with two.
-const SHARED_MAX: u32 = 2 * SCAN_MAX;
 /// A shorter text begins too many ids by chance.
 const ID_PREFIX_MIN: usize = 4;
 /// The characters of a key that the column `job_key` keeps.
@@ -128,10 +126,11 @@ impl<'a> Scan<'a> {
         if scan.index == Index::Retirable {
             return Self { most: SEARCHED_MAX, ..scan };
         }
+        // Destinations with long lists share the bound, so that a search is as quick with twenty of them as with one.
         let long = scan.places.iter().filter(|name| counts.of(state, Some(name)).1).count();
-        let share = SHARED_MAX / u32::try_from(long.max(1)).unwrap_or(SHARED_MAX);
+        let most = SCAN_MAX.div_ceil(long.max(1).try_into().unwrap_or(SCAN_MAX));
         // Few jobs match, so one scan serves all the states of its index.
-        Self { state: filter.state, most: share.clamp(1, SCAN_MAX), ..scan }
+        Self { state: filter.state, most, ..scan }
     }
 
     fn new(index: Index, state: Option<JobState>) -> Self {

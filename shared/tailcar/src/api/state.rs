@@ -34,7 +34,10 @@ pub struct Counts(Vec<(String, JobState, u64)>);
 
 impl Counts {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
-        let due = gauges::unfinished(db).await?.into_iter().map(|jobs| {
+        let mut tx = gauges::begin(db).await?;
+        let (due, scheduled) = (gauges::unfinished(&mut *tx).await?, gauges::scheduled(&mut *tx).await?);
+        gauges::end(tx).await?;
+        let due = due.into_iter().map(|jobs| {
             let state = match jobs.status.as_str() {
                 "CLAIMED" => JobState::Running,
                 "RETRY" => JobState::Retrying,
@@ -45,8 +48,7 @@ impl Counts {
         let mut counts: Vec<_> = due.collect();
         let dead = gauges::dead(db).await?.into_iter().filter(Dead::needs_somebody);
         counts.extend(dead.map(|jobs| (jobs.destination, JobState::Dead, jobs.count)));
-        let scheduled = gauges::scheduled(db).await?.into_iter();
-        counts.extend(scheduled.map(|(name, count)| (name, JobState::Scheduled, count)));
+        counts.extend(scheduled.into_iter().map(|(name, count)| (name, JobState::Scheduled, count)));
         Ok(Self(counts))
     }
 

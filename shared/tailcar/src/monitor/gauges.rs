@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use sqlx::PgExecutor;
+use sqlx::{PgExecutor, PgPool, Postgres, Transaction};
 
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -22,6 +22,21 @@ use crate::job::values::{milliseconds, unsigned};
 
 /// Rows counted for each destination, so that a backlog of millions costs no more than this.
 pub const COUNT_MAX: i64 = 2_000;
+
+/// A transaction for [`unfinished`], [`scheduled`] and [`new_events`]. The planner cannot see their limits, and in a backlog
+/// would spend a second on compiling each. Functions turn that off for their sessions, but a worker's pool is not ours.
+pub(crate) async fn begin(db: &PgPool) -> Result<Transaction<'static, Postgres>, Error> {
+    let mut tx = db.begin().await?;
+    sqlx::query!("-- gauges::begin\nset local jit = off")
+        .execute(&mut *tx)
+        .fault_point("gauges::begin")
+        .await?;
+    Ok(tx)
+}
+
+pub(crate) async fn end(tx: Transaction<'_, Postgres>) -> Result<(), Error> {
+    Ok(tx.commit().fault_point("gauges::end").await?)
+}
 
 /// Unfinished jobs with the same destination, type and status.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -43,13 +43,17 @@ impl Gauges {
     ) -> Result<Self, crate::Error> {
         let attempts = failing::attempts(db).await?.into_iter().map(|each| each.destination);
         let starts = failing::starts(db).await?.into_iter().map(|each| each.destination);
+        let mut tx = gauges::begin(db).await?;
+        let (unfinished, new_events) =
+            (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
+        gauges::end(tx).await?;
         Ok(Self {
             destinations,
             failing: attempts.chain(starts).collect(),
-            unfinished: gauges::unfinished(db).await?,
+            unfinished,
             dead: gauges::dead(db).await?,
             succeeded: gauges::estimated_succeeded(db).await?,
-            new_events: gauges::new_events(db).await?,
+            new_events,
             dead_events: gauges::dead_events(db).await?,
             lanes: gauges::lanes(db).await?,
             quarantined: gauges::quarantined(db).await?,

@@ -71,7 +71,8 @@ async fn rows_read(db: &PgPool, work: impl AsyncFnOnce(&PgPool)) -> i64 {
                  where coalesce(indrelid, oid) in ('job'::regclass, 'job_failure'::regclass)";
     let one =
         PgPoolOptions::new().max_connections(1).connect_with((*db.connect_options()).clone()).await.unwrap();
-    execute(&one, "begin").await;
+    // The counters are exact only within a transaction. Begun by sqlx, it turns those of `work` into savepoints.
+    std::mem::forget(sqlx::Connection::begin(&mut *one.acquire().await.unwrap()).await.unwrap());
     let before: i64 = sqlx::query_scalar(read).fetch_one(&one).await.unwrap();
     work(&one).await;
     let after: i64 = sqlx::query_scalar(read).fetch_one(&one).await.unwrap();

@@ -1,0 +1,32 @@
+-- Counting each part by itself is several times as quick as removing the jobs that are in both.
+
+create or replace function tailcar_long_groups(most integer) returns table (destination text, group_name text)
+    language sql stable
+as $$
+    -- A sample of 2,000 pages has the long ones. The index has the short ones, even if the table is mostly empty space.
+    select destination, group_name
+      from (select destination, group_name, count(*) as jobs
+              from tailcar_turn
+                   tablesample system (least(2000 * 8192.0 / (pg_relation_size('tailcar_turn') + 1), 1) * 100) repeatable (0)
+             where state = 'waiting'
+             group by destination, group_name
+             union all
+            select tailcar_limit.destination, group_name, count(*)
+              from tailcar_limit
+             cross join lateral (select group_name
+                                   from tailcar_turn
+                                  where destination = tailcar_limit.destination and state = 'waiting'
+                                  order by group_name, place
+                                  limit 100) as first
+             where is_limited
+             group by tailcar_limit.destination, group_name) as seen
+     group by destination, group_name
+     order by max(jobs) desc, destination, group_name
+     limit most
+$$;
+
+do $$
+begin
+    execute format('alter function tailcar_long_groups set search_path = pg_catalog, %I, pg_temp', current_schema());
+end
+$$;
