@@ -1,4 +1,4 @@
-//! The last scheduled fetch of each source: whether the next one is due, and whether the source fails or is stale.
+//! The last fetch of each source for the present: whether the next one is due, and whether the source fails or is stale.
 
 use std::collections::HashMap;
 

@@ -50,9 +50,8 @@ pub async fn show(
     let session = Session::read(&db, dataset(&config, &name)?, date).await?;
     let symbol = session.dataset.symbol(&symbol).unwrap_or(&symbol);
     let status = session.status(&db, Some(symbol)).await?;
-    let warnings = session.warnings(&db).await?;
     let content = Day::read(&db, &session, symbol).await?.fitted_content();
-    Ok(session.page(title(symbol), Some(symbol), &status, &html! { (warnings) (content) }))
+    Ok(session.page(title(symbol), Some(symbol), &status, &content))
 }
 
 impl<'s> Day<'s> {

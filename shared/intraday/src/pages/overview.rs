@@ -37,7 +37,7 @@ pub async fn newest(
     let Some((dataset, date)) = days.last() else {
         let mut warnings = Vec::new();
         for dataset in &config.datasets {
-            warnings.push(sources::warnings(&db, dataset).await?);
+            warnings.push(sources::warnings(&db, dataset, None).await?);
         }
         let body = html! {
             h1 { "Market" }
@@ -96,9 +96,7 @@ async fn overview(
         (one.symbol != MARKET, Reverse(quotes.change(&one.symbol).unwrap_or(one.change).abs()))
     });
     let chart = chart(db, session, &moves, &quotes).await?;
-    let warnings = session.warnings(db).await?;
     let body = html! {
-        (warnings)
         @if days.len() > 1 {
             nav aria-label="Datasets" {
                 @for (dataset, date) in days.iter().rev() {

@@ -13,7 +13,7 @@ use tailcar::api::Problem;
 
 use super::answer::dataset;
 use super::quotes::Quotes;
-use super::session::Session;
+use super::session::{Session, Status};
 use super::text::counted;
 use crate::config::{Config, Instrument};
 use crate::input::error::quoted;
@@ -54,7 +54,7 @@ pub async fn show(
             (quotes.table(&session, &shown))
         }
     };
-    Ok(session.page("Search", None, &html! {}, &body).into_response())
+    Ok(session.page("Search", None, &Status::default(), &body).into_response())
 }
 
 /// Case and punctuation do not count, so `brk-b` finds `BRK.B`. The earlier and the closer a match, the better.

@@ -23,6 +23,13 @@ const ENTRIES_MAX: i64 = 1_500;
 /// The newest minutes of a running session have gaps until it is known that nothing was traded.
 const LIVE_GAPS_MAX: i64 = 6;
 
+/// What a day's page says about its own data.
+#[derive(Default)]
+pub(super) struct Status {
+    badge: Markup,
+    warnings: Markup,
+}
+
 #[derive(Debug)]
 pub struct Session<'d> {
     pub dataset: &'d Dataset,
@@ -79,29 +86,32 @@ impl<'d> Session<'d> {
     }
 
     /// Says whether the day of `symbol`, or of all, can still change. Call it before reading what it is about.
-    pub(super) async fn status(&self, db: &PgPool, symbol: Option<&str>) -> Result<Markup, sqlx::Error> {
+    pub(super) async fn status(&self, db: &PgPool, symbol: Option<&str>) -> Result<Status, sqlx::Error> {
         let Finality { complete, open_jobs, missing_minutes, as_of } =
             Finality::read(db, self.dataset, self.span.start, self.span.end, Needs::Bars(symbol)).await?;
         let usual_gaps = if as_of < self.span.end { LIVE_GAPS_MAX } else { 0 };
-        Ok(html! {
+        let has_gaps = missing_minutes > usual_gaps;
+        let badge = html! {
             @if complete {
                 span.badge.good title="Only a correction can change this day." { "Complete" }
-            } @else if missing_minutes > usual_gaps {
+            } @else if has_gaps {
                 span.badge.warn { "Incomplete: " (counted(missing_minutes, "minute")) " with gaps" }
             } @else {
                 span.badge.info { "In progress" }
             }
             @if open_jobs > 0 { a href="/pipeline" { (counted(open_jobs, "open job")) } }
-        })
+        };
+        // That a source fails now says nothing about earlier days.
+        let warnings = if self.is_newest() {
+            sources::warnings(db, self.dataset, (!has_gaps).then_some(self.span.end)).await?
+        } else {
+            html! {}
+        };
+        Ok(Status { badge, warnings })
     }
 
     pub(super) fn is_newest(&self) -> bool {
         self.after.is_none()
-    }
-
-    /// The sources that fail now, which says nothing about earlier days.
-    pub(super) async fn warnings(&self, db: &PgPool) -> Result<Markup, sqlx::Error> {
-        if self.is_newest() { sources::warnings(db, self.dataset).await } else { Ok(html! {}) }
     }
 
     /// The company behind `symbol`, or nothing.
@@ -115,7 +125,7 @@ impl<'d> Session<'d> {
     }
 
     /// A page of this day, with the search and the way to other days of `symbol`, or of the market.
-    pub(super) fn page(&self, title: &str, symbol: Option<&str>, status: &Markup, body: &Markup) -> Markup {
+    pub(super) fn page(&self, title: &str, symbol: Option<&str>, status: &Status, body: &Markup) -> Markup {
         let Dataset { name, zone, .. } = self.dataset;
         let framed = html! {
             div.row.spread {
@@ -130,14 +140,14 @@ impl<'d> Session<'d> {
             div.row.spread {
                 p.row.quiet {
                     span { a href=(self.address(None)) { (name) ", " (self.date.format("%a %-d %b %Y")) } " · " (zone) }
-                    (status)
+                    (status.badge)
                 }
                 p.row {
                     @if let Some(date) = self.before { a.button rel="prev" href=(address(name, date, symbol)) { "← " (date.format("%-d %b")) } }
                     @if let Some(date) = self.after { a.button rel="next" href=(address(name, date, symbol)) { (date.format("%-d %b")) " →" } }
                 }
             }
-            (body)
+            (status.warnings) (body)
             script type="module" src="/chart.js" {}
         };
         page(&format!("{title} on {}", self.date), &framed)

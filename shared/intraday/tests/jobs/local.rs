@@ -1,6 +1,7 @@
 //! A watch list in one process, against a provider on loopback that answers like Yahoo.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::extract::{Path, Query};
@@ -63,13 +64,37 @@ fn config(provider: &str, open: DateTime<Utc>) -> Config {
     configuration(Some(Config::load(&text).unwrap()), &["acme".to_owned(), "LORN".to_owned()]).unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool) {
-    let (open, folder) = (open(), std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4())));
+async fn market(db: &PgPool, config: Config) -> (Market, PathBuf) {
+    let folder = std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4()));
     let aws =
         aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
-    let market =
-        Market::prepare(config(&provider(open).await, open), db.clone(), folder.clone(), &aws).await.unwrap();
+    (Market::prepare(config, db.clone(), folder.clone(), &aws).await.unwrap(), folder)
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn source_of_bars_that_fails_while_the_market_is_closed_is_recorded_until_it_works(db: PgPool) {
+    let (open, provider) = (open(), provider(open()).await);
+    let failure = "select coalesce(failure, 'none') from source_status where source = 'bars'";
+
+    for (address, expected) in [(format!("{provider}/gone"), "ACME: returned status 404"), (provider, "none")]
+    {
+        let (market, folder) = market(&db, config(&address, open)).await;
+        let recorded = async {
+            let read = async || sqlx::query_scalar::<_, String>(failure).fetch_optional(&db).await.unwrap();
+            while !read().await.is_some_and(|failure| failure.contains(expected)) {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let run = market.run_until(TcpListener::bind("127.0.0.1:0").await.unwrap(), recorded);
+        tokio::time::timeout(Duration::from_secs(30), run).await.expect(expected).unwrap();
+        let _ = std::fs::remove_dir_all(folder);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool) {
+    let open = open();
+    let (market, folder) = market(&db, config(&provider(open).await, open)).await;
     let names: Vec<_> =
         market.config().datasets[0].instruments.iter().map(|one| one.names.first().cloned()).collect();
     assert_eq!(names, [Some("Ostermark Robotics".to_owned()), None]);

@@ -348,6 +348,26 @@ async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newe
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_has_begun(db: PgPool) {
+    let pipeline = Pipeline::new(db);
+    pipeline.collect(0, &[("AAPL", "100")]).await;
+    let warns = async |minute| {
+        let failed = "insert into source_status values ('us8', $1, $2, $2, 'returned status 404', 0)
+                      on conflict (dataset, source) do update set asked_at = $2";
+        let failed = sqlx::query(failed).bind(&pipeline.config.datasets[0].bars[0].name).bind(at(minute));
+        failed.execute(&pipeline.db).await.unwrap();
+        get(&pipeline, "/day/us8/2018-04-04/AAPL").await.1.contains("Prices may be missing")
+    };
+    assert!(warns(600).await);
+
+    for minute in 1..=390 {
+        pipeline.collect(minute, &[("AAPL", "100")]).await;
+    }
+
+    assert_eq!([warns(1_440).await, warns(1_441).await], [false, true]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "Apple sues a supplier in the evening", at(600)).await;

@@ -9,7 +9,7 @@ use crate::collect::coverage::ledger::Ledger;
 use crate::collect::coverage::{requests, within};
 use crate::collect::plan::{LOOK_BACK, Purpose};
 use crate::collect::run::{CollectError, Run, SourceGaps};
-use crate::collect::status::{Status, failure};
+use crate::collect::status::{Status, Statuses, failure};
 use crate::config::InputSource;
 use crate::config::calendar::WINDOW;
 use crate::input::error::{InputError, InputErrors, Severity};
@@ -32,7 +32,8 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
         let fetched = join_all(fetches.collect::<Vec<_>>()).await;
         let lacks_files =
             self.plan.purpose == Purpose::Replay && fetched.iter().all(|one| one.documents.is_empty());
-        let mut all = Vec::new();
+        let has_failure = fetched.iter().any(|one| one.incomplete);
+        let (mut all, mut statuses) = (Vec::new(), Vec::new());
         for (source, mut fetched) in dataset.bars.iter().zip(fetched) {
             let was_asked = fetched.incomplete || !fetched.replies.is_empty();
             if lacks_files {
@@ -45,22 +46,43 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
             heard.has_failed |= lacks_files;
             self.report.bars_incomplete |= heard.has_failed;
             self.report.errors.append(errors);
-            if ledger.is_scheduled && was_asked {
-                let newest = self.statuses.newest(source, heard.newest_bar().map(|start| now.min(start)));
-                let newest_at = newest.unwrap_or(span.start);
-                let status =
-                    Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 };
-                self.statuses.write(&self.collector.db, &dataset.name, status).await?;
+            if was_asked {
+                statuses.push((source, heard.newest_bar().map(|start| now.min(start)), failure));
             }
             all.push(heard);
         }
-        if lacks_files {
+        self.record_bar_sources(ledger, statuses).await?;
+        if lacks_files && !has_failure {
             self.report_incomplete(
                 &dataset.name,
                 "no file of bars was found, so existing bars are kept".to_owned(),
             );
         }
         Ok(all)
+    }
+
+    /// Stores the newest bar and the failure of each source that was `asked` for the newest minute. While the market is
+    /// closed the schedule asks for nothing, so a replay may be the only one to learn that a source fails or works again.
+    async fn record_bar_sources(
+        &mut self,
+        ledger: &Ledger<'_>,
+        asked: Vec<(&InputSource, Option<DateTime<Utc>>, Option<String>)>,
+    ) -> Result<(), CollectError> {
+        let (db, dataset, now) = (&self.collector.db, self.dataset, self.plan.now);
+        let (first, last) = (ledger.minutes[0], ledger.minutes[ledger.minutes.len() - 1]);
+        let is_newest = dataset.windows_between(last + WINDOW, now - WINDOW).next().is_none();
+        let statuses = match self.plan.purpose {
+            Purpose::Schedule if ledger.is_scheduled => &mut self.statuses,
+            Purpose::Replay if is_newest => &mut Statuses::read(db, &dataset.name).await?,
+            _ => return Ok(()),
+        };
+        for (source, newest, failure) in asked {
+            let newest_at = statuses.newest(source, newest).unwrap_or(first);
+            let status =
+                Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 };
+            statuses.write(db, &dataset.name, status).await?;
+        }
+        Ok(())
     }
 
     fn asks(&self, ledger: &Ledger<'_>, rank: usize) -> Vec<Ask> {

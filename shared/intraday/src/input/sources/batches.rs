@@ -70,7 +70,8 @@ impl Sent {
 
 fn gather(source: &InputSource, done: Vec<Sent>, suspects_symbols: bool) -> Fetched {
     let (mut fetched, mut ended_by) = (Fetched::default(), None);
-    let (is_only_one, mut failures) = (done.len() == 1, Vec::new());
+    // A request for symbols is named even if it is the only one: the others may have had nothing to ask.
+    let (is_whole_source, mut failures) = (done.len() == 1 && source.batch_size().is_none(), Vec::new());
     for sent in done {
         let outcome = match &sent.error {
             None => Some(Outcome::Answered),
@@ -80,7 +81,7 @@ fn gather(source: &InputSource, done: Vec<Sent>, suspects_symbols: bool) -> Fetc
             Some(_) => Some(Outcome::Failed),
         };
         match sent.error {
-            Some(error) if is_only_one || error.ends_run() => ended_by = ended_by.or(Some(error)),
+            Some(error) if is_whole_source || error.ends_run() => ended_by = ended_by.or(Some(error)),
             Some(error) => failures.push((sent.ask.instruments.len(), sent.name, error)),
             None => {}
         }
