@@ -123,7 +123,7 @@ def test_pipeline_that_only_publishes_needs_no_handler(outbox, start, tmp_path):
 @pytest.mark.parametrize(
     ("name", "variables", "cause"),
     [
-        ("missing", {}, "No module named 'missing'"),
+        ("missing", {}, "tailcar: No module named 'missing'"),
         ("app:work", {}, "no tailcar.Pipeline called work"),
         ("app.py", {}, "as an import would"),
         ("app", {"SCHEDULE": "0 25 * * *"}, 'app, line 15: the schedule "0 25 * * *" is wrong'),

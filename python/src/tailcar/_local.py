@@ -25,9 +25,19 @@ def main(task: str, app: str) -> None:
     os.dup2(2, 1)
     sys.stdout = sys.stderr
     if task == "describe":
-        print(json.dumps(_app.load(app)._describe()), file=responses)
+        print(json.dumps(_describe(app)), file=responses)
     else:
         _consume(app, responses)
+
+
+def _describe(app: str) -> object:
+    try:
+        return _app.load(app)._describe()
+    except ModuleNotFoundError as error:
+        # For an import inside the module, the traceback says where.
+        if not f"{app.partition(':')[0]}.".startswith(f"{error.name}."):
+            raise
+        raise Error(f"{error}: name it as an import in the current folder would") from None
 
 
 def _consume(app: str, responses: TextIO) -> None:

@@ -2,6 +2,7 @@
 
 mod order;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use tailcar::JobId;
 use tailcar::repair::operator::wire::{self, Entry, Outcome, Request, RequestFilter};
@@ -124,6 +125,9 @@ impl WaitingJobs {
     async fn order(self, action: wire::Action, target: &Target) -> Result<Order, Error> {
         let mut selection = Request::new(action);
         match &self.jobs[..] {
+            [] if action == wire::Action::Cancel && self.state.is_none() => {
+                return Err("cancel needs a state: add --state with scheduled, queued or retrying".into());
+            }
             [] => selection.filter = Some(RequestFilter { state: self.state, ..self.scope.into() }),
             names => selection.job_ids = Some(by_name(target, names).await?),
         }
@@ -140,7 +144,7 @@ struct Scope {
     #[arg(long = "type", group = "filter")]
     job_type: Option<String>,
     /// The jobs of this group.
-    #[arg(long, group = "filter")]
+    #[arg(long, group = "filter", value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
 }
 
@@ -175,7 +179,7 @@ impl Lane {
             .await?;
         if !report.with(Outcome::Missing).is_empty() {
             return Err(format!(
-                "no relay knows the destination {destination:?}; `tailcar status` lists them"
+                "no relay or worker knows the destination {destination:?}; `tailcar status` lists them"
             )
             .into());
         }

@@ -1,7 +1,7 @@
 //! Finds jobs by state, by key, or by the start of their id.
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 use reqwest::StatusCode;
 use serde_json::Value;
 use tailcar::repair::operator::inspect;
@@ -33,7 +33,7 @@ pub struct Search {
     #[arg(long = "type")]
     job_type: Option<String>,
     /// Only jobs of this group.
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
     /// The most jobs to list.
     #[arg(long)]
@@ -44,7 +44,7 @@ impl Search {
     pub async fn print(self, target: &Target, format: Format) -> Result<(), Error> {
         let if_none = match self.search {
             Some(_) => {
-                "No such job has a key or id that begins so. --contains looks inside keys, errors and payloads."
+                "No such job has a key or id that begins so. --contains looks inside keys, errors and payloads, and --group lists a group."
             }
             None => "No such jobs.",
         };

@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle, Width};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tailcar::monitor::gauges::COUNT_MAX;
 use tailcar::repair::operator::turn::Turn;
 use tailcar::repair::operator::wire::{Entry, Report};
 use terminal_size::terminal_size;
@@ -36,8 +37,21 @@ pub fn status(now: &Value) -> String {
     } else if parts.is_empty() {
         parts.push("Healthy".to_owned());
     }
-    parts.push(table(&now["destinations"], &columns, "No destination has been used yet."));
+    let destinations = items(&now["destinations"]).iter().map(with_caps).collect();
+    parts.push(table(&destinations, &columns, "No destination has been used yet."));
     parts.join("\n\n")
+}
+
+/// Marks the counts that mean "this many or more".
+fn with_caps(destination: &Value) -> Value {
+    let mut marked = destination.clone();
+    for count in ["scheduled", "unfinished", "running", "retrying", "parked", "dead"] {
+        let examined = if matches!(count, "running" | "retrying" | "parked") { "unfinished" } else { count };
+        if destination[examined].as_i64() >= Some(COUNT_MAX) {
+            marked[count] = format!("{}+", destination[count]).into();
+        }
+    }
+    marked
 }
 
 pub fn causes(causes: &Value) -> String {
@@ -198,6 +212,16 @@ mod tests {
         let shown = preview(&report);
 
         assert!(["user:17", "and 2 more", "3 cancelled"].iter().all(|part| shown.contains(part)), "{shown}");
+    }
+
+    #[test]
+    fn counts_that_stopped_at_their_limit_have_a_plus() {
+        let mail = json!({ "destination": "mail", "scheduled": 1999, "unfinished": 2000, "running": 4, "retrying": 0, "dead": 7 });
+
+        let marked = with_caps(&mail);
+
+        let counts = ["scheduled", "unfinished", "running", "dead"].map(|count| cell(count, &marked[count]));
+        assert_eq!(counts, ["1999", "2000+", "4+", "7"]);
     }
 
     #[test]

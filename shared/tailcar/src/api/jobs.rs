@@ -115,7 +115,7 @@ impl JobList {
         match index {
             Index::Dead | Index::Retirable | Index::Settled => jobs.sort_by_key(|job| Reverse(job.at)),
             Index::Due => {
-                jobs.sort_by_key(|job| (BY_URGENCY.iter().position(|state| *state == job.state), job.at))
+                jobs.sort_by_key(|job| (BY_URGENCY.iter().position(|state| *state == job.state), job.at));
             }
             Index::Scheduled | Index::Ids => jobs.sort_by_key(|job| job.at),
             Index::Parked | Index::Key | Index::Id => {}

@@ -67,8 +67,8 @@ pub struct LaneReport {
 
 impl LaneReport {
     pub(super) fn log(&self, destination: &str) {
-        // A local run has a report each second.
-        if !is_lambda() && self.batches + self.dead == 0 && self.last_error.is_none() {
+        // A local run has a report each second, and its consumers log each job.
+        if !is_lambda() && self.dead == 0 && self.last_error.is_none() {
             return;
         }
         info!(

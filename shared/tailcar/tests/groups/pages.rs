@@ -174,6 +174,7 @@ async fn action_on_the_list_of_a_group_leaves_other_groups_alone(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1"]).await;
     let list = get(&outbox, "/pipeline/jobs?state=queued&group=a").await;
     assert!(list.contains(r#"type="hidden" name="group" value="a""#), "{list}");
+    assert_eq!(get(&outbox, "/pipeline/jobs").await.matches(">group a<").count(), 2);
 
     let form = Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
     let form = form.body(Body::from("action=cancel&state=queued&group=a")).unwrap();

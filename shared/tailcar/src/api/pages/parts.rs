@@ -73,7 +73,7 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
         let cells = [
             name,
             badge(job),
-            html! { (job.destination) },
+            html! { (job.destination) @if let Some(group) = &job.group { small.clamp { "group " (group) } } },
             html! { span.nowrap { (job.attempts) " of " (job.max_attempts) } },
             html! { span.nowrap { small { (event) } " " (relative(job.at, now)) } },
             html! { @if let Some(error) = job.error.as_ref().or(reason) { code.clamp { (error) } } },
