@@ -21,6 +21,13 @@ const NAMED_MAX: usize = 20;
 /// How long a gap is normal. Longer than it takes to learn that nothing was traded.
 const OVERDUE: TimeDelta = TimeDelta::minutes(10);
 
+/// What a fetch has shown about its source.
+struct Asked<'r> {
+    source: &'r InputSource,
+    newest: Option<DateTime<Utc>>,
+    failure: Option<String>,
+}
+
 impl<'r, A: ObjectWriter> Run<'r, A> {
     /// What each source returned, in their order.
     pub(super) async fn fetch_bars(&mut self, ledger: &Ledger<'_>) -> Result<Vec<Heard<'r>>, CollectError> {
@@ -33,7 +40,7 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
         let lacks_files =
             self.plan.purpose == Purpose::Replay && fetched.iter().all(|one| one.documents.is_empty());
         let has_failure = fetched.iter().any(|one| one.incomplete);
-        let (mut all, mut statuses) = (Vec::new(), Vec::new());
+        let (mut all, mut asked) = (Vec::new(), Vec::new());
         for (source, mut fetched) in dataset.bars.iter().zip(fetched) {
             let was_asked = fetched.incomplete || !fetched.replies.is_empty();
             if lacks_files {
@@ -47,11 +54,11 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
             self.report.bars_incomplete |= heard.has_failed;
             self.report.errors.append(errors);
             if was_asked {
-                statuses.push((source, heard.newest_bar().map(|start| now.min(start)), failure));
+                asked.push(Asked { source, newest: heard.newest_bar().map(|start| now.min(start)), failure });
             }
             all.push(heard);
         }
-        self.record_bar_sources(ledger, statuses).await?;
+        self.record_bar_sources(ledger, asked).await?;
         if lacks_files && !has_failure {
             self.report_incomplete(
                 &dataset.name,
@@ -61,12 +68,12 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
         Ok(all)
     }
 
-    /// Stores the newest bar and the failure of each source that was `asked` for the newest minute. While the market is
+    /// Stores the status of each source that was `asked` for the newest minute. While the market is
     /// closed the schedule asks for nothing, so a replay may be the only one to learn that a source fails or works again.
     async fn record_bar_sources(
         &mut self,
         ledger: &Ledger<'_>,
-        asked: Vec<(&InputSource, Option<DateTime<Utc>>, Option<String>)>,
+        asked: Vec<Asked<'_>>,
     ) -> Result<(), CollectError> {
         let (db, dataset, now) = (&self.collector.db, self.dataset, self.plan.now);
         let (first, last) = (ledger.minutes[0], ledger.minutes[ledger.minutes.len() - 1]);
@@ -76,7 +83,7 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
             Purpose::Replay if is_newest => &mut Statuses::read(db, &dataset.name).await?,
             _ => return Ok(()),
         };
-        for (source, newest, failure) in asked {
+        for Asked { source, newest, failure } in asked {
             let newest_at = statuses.newest(source, newest).unwrap_or(first);
             let status =
                 Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 };
