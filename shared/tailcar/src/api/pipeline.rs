@@ -138,7 +138,7 @@ impl Pipeline {
                     Some(lane) => trouble(lane),
                     // A relay declares all its lanes at once.
                     None => ((unsent.is_some() || parked > 0) && !lanes.is_empty())
-                        .then(|| "no relay knows this destination, nor any worker".to_owned()),
+                        .then(|| UNKNOWN_DESTINATION.to_owned()),
                 },
                 scheduled: scheduled.get(name).copied().unwrap_or(0),
                 paused_until: lane.and_then(|lane| lane.paused_until),
@@ -181,6 +181,9 @@ pub async fn now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Error> {
     let now = sqlx::query_scalar!("-- pipeline::now\nselect now() as \"now!\"");
     Ok(now.fetch_one(db).fault_point("pipeline::now").await?)
 }
+
+/// The trouble of a destination that has work but no lane.
+pub(super) const UNKNOWN_DESTINATION: &str = "no relay knows this destination, nor any worker";
 
 fn trouble(lane: &LaneHealth) -> Option<String> {
     if lane.failures > 0 {

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use super::filter::Filter;
 use super::format::{at_least, caller, duration, number, plural};
 use super::groups::Blocked;
-use super::pipeline::{Cause, Destination, Pipeline};
+use super::pipeline::{Cause, Destination, Pipeline, UNKNOWN_DESTINATION};
 use super::retention::Snapshot;
 use super::state::is_capped;
 use crate::job::JobState;
@@ -142,9 +142,11 @@ fn blocked(each: &Destination) -> Option<Finding> {
     // A relay that dies after it sent the last event leaves the failures of a queue that works again.
     let trouble = each.trouble.as_ref().filter(|_| each.unsent + each.parked > 0)?;
     let name = &each.destination;
-    let advice = format!(
-        "Check that writers mean this destination, and that the relay may send to its queue: {trouble}"
-    );
+    let advice = if trouble == UNKNOWN_DESTINATION {
+        format!("Check its spelling in the writers, or deploy its handler: {trouble}")
+    } else {
+        format!("Check that its queue exists, and that the relay may send to it: {trouble}")
+    };
     let summary = format!("Nothing can be sent to {name}");
     Some(Finding::new(Severity::Error, "blocked", summary, &advice).about(name, JobState::Queued))
 }
@@ -199,7 +201,7 @@ fn late(each: &Destination) -> Option<Finding> {
     } else if each.unsent * 2 > each.unfinished - each.parked || each.unfinished == each.parked {
         (
             JobState::Queued,
-            "Its messages have not been sent. Check the relay's schedule and log, or that enough workers run.",
+            "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log.",
         )
     } else if is_idle {
         (
@@ -250,7 +252,8 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
     (silence > RECENT * 2).then(|| {
         let summary =
             format!("The reconciler has not reported for {}", duration(silence.num_seconds().unsigned_abs()));
-        let advice = "It replaces lost messages and fills the charts. Check its schedule and log.";
+        let advice = "It replaces lost messages and fills the charts. Check that a worker runs, or in a stack \
+                      the reconciler's schedule and log.";
         Finding::new(Severity::Warning, "reconciler", summary, advice)
     })
 }
@@ -258,8 +261,8 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
 fn retention(behind: TimeDelta) -> Option<Finding> {
     (behind > JANITOR_LATE).then(|| {
         let summary = format!("The janitor has not caught up for {}", duration(behind.num_seconds().unsigned_abs()));
-        let advice = "Old jobs stay, and the database grows. Check the janitor's schedule and log. If it is removing rows, \
-                      have it run more often.";
+        let advice = "Old jobs stay, and the database grows. Check the workers' log, or in a stack the janitor's \
+                      schedule and log. If that janitor is removing rows, have it run more often.";
         Finding::new(Severity::Warning, "retention", summary, advice)
     })
 }
@@ -271,7 +274,7 @@ fn old_snapshot(Snapshot { holder, since, jobs }: &Snapshot, now: DateTime<Utc>)
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
             "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \
-             the relay gets slower. Find out what it does, and end it if nobody needs it."
+             finding new ones gets slower. Find out what it does, and end it if nobody needs it."
         );
         Finding::new(Severity::Warning, "old_snapshot", summary, &advice)
     })

@@ -187,7 +187,7 @@ impl Worker {
             _ = &mut work => {}
             () = give_up => {
                 if timeout(GIVE_BACK_TIME, work).await.is_err() {
-                    warn!("some jobs could not be given back; they run again when their leases end");
+                    warn!("some jobs could not be released; they run again when their leases end");
                 }
             }
         }

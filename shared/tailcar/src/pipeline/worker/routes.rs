@@ -24,7 +24,8 @@ use crate::process::telemetry::Chain;
 /// Half of what Prometheus gives a scrape by default.
 const READ_TIME: Duration = Duration::from_secs(5);
 const PING_TIME: Duration = Duration::from_secs(2);
-const NO_CONNECTION: &str = "cannot reach the database: it is away, or the pool has no free connection";
+const NO_CONNECTION: &str =
+    "cannot reach the database: it is unavailable, or the pool has no free connection";
 
 pub(super) fn console(db: &PgPool) -> Router {
     let routes = Router::from(api::routes().merge(api::actions()));
