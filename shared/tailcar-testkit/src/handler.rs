@@ -45,6 +45,7 @@ const INVOCATION: Duration = Duration::from_mins(1);
 /// A handler, its database, and the engine of a consumer.
 #[derive(Debug)]
 pub struct HandlerKit<H> {
+    /// The test's database, which has the outbox.
     pub db: PgPool,
     engine: Engine<H, Inbox>,
     /// In a pipeline, the destination's other jobs have handlers of their own.
@@ -71,6 +72,7 @@ impl<H: Handler> HandlerKit<H> {
         Self { db, engine, only_type: None }
     }
 
+    /// The handler under test, to look at what its mocks have recorded.
     pub fn handler(&self) -> &H {
         self.engine.handler()
     }

@@ -1,4 +1,9 @@
 //! A consumer's queue in memory, and the Lambda events of its messages.
+//!
+//! ```
+//! let response = serde_json::json!({ "batchItemFailures": [{ "itemIdentifier": "second" }] });
+//! assert_eq!(tailcar_testkit::inbox::kept(&response), ["second"]);
+//! ```
 
 use std::collections::HashMap;
 use std::error::Error;

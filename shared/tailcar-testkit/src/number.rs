@@ -1,4 +1,10 @@
 //! Reads a number from the database, whatever integer type the query returns.
+//!
+//! ```
+//! # async fn example(db: sqlx::PgPool) -> Result<(), tailcar::Failed> {
+//! assert_eq!(tailcar_testkit::number::whole(&db, "select count(*) from receipt").await, 1);
+//! # Ok(()) }
+//! ```
 
 use sqlx::postgres::PgRow;
 use sqlx::{Column, PgPool, Row, TypeInfo};

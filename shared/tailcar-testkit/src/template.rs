@@ -1,4 +1,10 @@
 //! Compares a SAM template with the job types that the code declares.
+//!
+//! ```
+//! # async fn example(pipeline: tailcar::Pipeline) -> Result<(), tailcar::Failed> {
+//! tailcar_testkit::template::assert_pipeline(&std::fs::read_to_string("template.yaml")?, &pipeline);
+//! # Ok(()) }
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,34 @@
 //! A service commits a job together with its own rows, and the job runs. Whichever process dies at whichever
 //! line, the job is neither lost nor applied twice.
 //!
+//! ```
+//! use tailcar::{Failed, Job, JobType, Payload, Pipeline, Worker};
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Welcome {
+//!     user_id: i64,
+//! }
+//!
+//! impl Payload for Welcome {
+//!     const TYPE: JobType = JobType::new("welcome");
+//! }
+//!
+//! async fn greet(job: Job<Welcome>) -> Result<(), Failed> {
+//!     println!("Welcome, user {}!", job.payload.user_id);
+//!     Ok(())
+//! }
+//!
+//! # async fn example(db: sqlx::PgPool, shutdown: impl Future) -> Result<(), Failed> {
+//! tailcar::migrate(&db).await?;
+//!
+//! let mut tx = db.begin().await?;
+//! Welcome { user_id: 17 }.enqueue(&mut tx).await?;
+//! tx.commit().await?;
+//!
+//! Worker::new(db, || Pipeline::new().external(greet)).run_until(shutdown).await?;
+//! # Ok(()) }
+//! ```
+//!
 //! | to | use |
 //! |---|---|
 //! | install the outbox | [`migrate`], or [`migration_sql`] for another tool |
@@ -17,10 +45,10 @@
 //! | work both outside and in the database | [`Handler`] |
 //! | run it in your own process | [`Worker`] |
 //! | run it in Lambda, and on your machine | [`Pipeline::run`] |
-//! | tell others what happened | [`NewEvent`], [`publish()`] |
+//! | publish an integration event | [`NewEvent`], [`publish()`] |
 //! | assemble jobs and functions yourself | [`NewJob`], [`enqueue()`], [`serve`] |
 //! | start workflows | [`workflow`], with the feature `step-functions` or `temporal` |
-//! | show people what happens | [`api`] |
+//! | serve the console and the HTTP API | [`api`] |
 //! | store what is too large for a row | [`artifact`] |
 //! | tie jobs to a time window that may be corrected | [`window`] |
 //!

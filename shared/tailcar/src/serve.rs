@@ -3,6 +3,16 @@
 //! Each starts logging, reads and checks its settings, and then handles events until its sandbox ends. Before
 //! each event it checks the database: while that is unreachable or its schema is too old, the invocation fails
 //! with that error. A pipeline passes in its own job types and handlers.
+//!
+//! [`Pipeline::run`](crate::Pipeline::run) is all of them in one binary. This is the `main` of a separate relay:
+//!
+//! ```
+//! # async fn example() -> Result<(), tailcar::Failed> {
+//! const RECEIPT: tailcar::JobType = tailcar::JobType::new("receipt");
+//!
+//! tailcar::serve::relay(&[RECEIPT]).await?;
+//! # Ok(()) }
+//! ```
 
 use std::error::Error;
 

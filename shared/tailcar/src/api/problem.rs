@@ -19,7 +19,7 @@ use crate::process::telemetry::Chain;
 /// The longest text of one of axum's own errors.
 const DETAIL_MAX: usize = 4_096;
 
-/// Why there is no answer. Handlers return it as their error.
+/// Why a request has failed. Handlers return it as their error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub status: StatusCode,
@@ -43,7 +43,7 @@ impl Problem {
         Self { status: StatusCode::NOT_FOUND, title: "Not found", detail: detail.into() }
     }
 
-    /// The database is away. The reason goes to the log.
+    /// The database is unavailable. The reason goes to the log.
     pub fn unavailable(error: &dyn Display) -> Self {
         tracing::error!(%error, "the request was not answered");
         let detail =

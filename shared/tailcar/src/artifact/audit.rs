@@ -3,6 +3,14 @@
 //! Use it after restoring a database from a backup, or when in doubt. It changes nothing unless asked to
 //! reclaim: then it inserts the missing rows of objects, and the sweeper deletes those objects after its
 //! grace period.
+//!
+//! ```
+//! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts, time: tailcar::lambda::time_left::TimeLeft) -> Result<(), tailcar::Failed> {
+//! use tailcar::artifact::audit::{self, AuditRequest};
+//!
+//! let report = audit::run(&db, &bucket, AuditRequest::default(), time).await?;
+//! # Ok(()) }
+//! ```
 
 use std::collections::BTreeMap;
 use std::time::Duration;

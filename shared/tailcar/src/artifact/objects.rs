@@ -2,6 +2,13 @@
 //!
 //! The row comes first ([`crate::artifact::rows`]), so every object has one. Only this module calls S3 for
 //! artifacts.
+//!
+//! ```
+//! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts) -> Result<(), tailcar::Failed> {
+//! let key = tailcar::artifact::objects::write(&db, &bucket, "imports", "customers", b"[17]".to_vec()).await?;
+//! let bytes = bucket.get(&tailcar::Part { key, offset: 0, length: 4 }).await?;
+//! # Ok(()) }
+//! ```
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::operation::get_object::GetObjectError;

@@ -3,6 +3,15 @@
 //! A key is PENDING until a transaction refers to it. If that takes too long, the key becomes RECLAIMED and
 //! its object is deleted. A key leaves PENDING only once, and rows can refer only to REFERENCED keys. So
 //! objects that are needed stay, and all others are deleted.
+//!
+//! ```
+//! # async fn example(db: sqlx::PgPool, key: &str) -> Result<(), tailcar::Failed> {
+//! let mut tx = db.begin().await?;
+//! tailcar::artifact::rows::refer(&mut *tx, key).await?;
+//! sqlx::query("insert into upload (object_key) values ($1)").bind(key).execute(&mut *tx).await?;
+//! tx.commit().await?;
+//! # Ok(()) }
+//! ```
 
 use std::time::Duration;
 

@@ -2,6 +2,13 @@
 //!
 //! It finds them by their rows and never lists the bucket. Several may run at once, since deleting an object
 //! twice does no harm.
+//!
+//! ```
+//! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts, time: tailcar::lambda::time_left::TimeLeft) -> Result<(), tailcar::Failed> {
+//! let grace = std::time::Duration::from_hours(24);
+//! let report = tailcar::artifact::sweeper::run(&db, &bucket, grace, time).await?;
+//! # Ok(()) }
+//! ```
 
 use std::time::Duration;
 

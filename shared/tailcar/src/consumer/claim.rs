@@ -53,7 +53,7 @@ impl Claim {
         self.attempt_count
     }
 
-    /// Claims in a row, before this one, that were given back for too little time, a lock or a connection.
+    /// Claims in a row, before this one, that were released for too little time, a lock or a connection.
     pub fn blocked_count(&self) -> u32 {
         u32::try_from(self.blocked_count).unwrap_or(0)
     }

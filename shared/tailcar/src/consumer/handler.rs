@@ -95,7 +95,7 @@ pub trait Handler: Send + Sync {
         FinishMode::own_transaction()
     }
 
-    /// Whether `prepare` does anything. If not, a job that was blocked is given back rather than applied again.
+    /// Whether `prepare` does anything. If not, a job that was blocked is released rather than applied again.
     #[doc(hidden)]
     fn prepares(&self) -> bool {
         true

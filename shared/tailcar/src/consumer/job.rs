@@ -11,6 +11,7 @@ use crate::job::{JobId, JobType, Part, WindowRef, payload};
 /// The claim stays with the engine, so a handler can neither complete a job nor lose it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job<P> {
+    /// The arguments that it was enqueued with.
     pub payload: P,
     claimed: ClaimedJob,
 }

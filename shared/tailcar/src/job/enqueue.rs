@@ -20,8 +20,11 @@ pub const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 /// A part of an [artifact](crate::artifact).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Part {
+    /// The object's key in the bucket.
     pub key: String,
+    /// Where the part begins, in bytes from the start of the object.
     pub offset: i64,
+    /// Its size in bytes.
     pub length: i64,
 }
 

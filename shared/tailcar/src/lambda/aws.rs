@@ -1,5 +1,13 @@
 //! AWS clients with short timeouts, so that a missing route shows up as an error and not as the function's
 //! timeout.
+//!
+//! ```
+//! # async fn example() -> Result<(), tailcar::Failed> {
+//! use tailcar::lambda::aws;
+//!
+//! let s3 = aws::s3(&aws::load().await);
+//! # Ok(()) }
+//! ```
 
 use std::time::Duration;
 

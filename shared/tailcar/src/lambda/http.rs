@@ -1,5 +1,11 @@
 //! The HTTP clients of this process. All of them use ring for TLS, so that only one crypto library is
 //! compiled and shipped.
+//!
+//! ```
+//! # async fn example() -> Result<(), tailcar::Failed> {
+//! let client = tailcar::lambda::http::client().timeout(std::time::Duration::from_secs(10)).build()?;
+//! # Ok(()) }
+//! ```
 
 use aws_sdk_sqs::config::SharedHttpClient;
 use aws_smithy_http_client::Builder;

@@ -1,6 +1,12 @@
 //! Settings from the environment, checked before the first invocation.
 //!
 //! All errors are reported at once, by variable name and never with a value.
+//!
+//! ```
+//! # async fn example() -> Result<(), tailcar::Failed> {
+//! let (queue, timeout) = tailcar::lambda::settings::read(|reader| (reader.text("QUEUE_URL"), reader.timeout()))?;
+//! # Ok(()) }
+//! ```
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,6 +3,15 @@
 //!
 //! `lambda_runtime` opens that span, with the request id and the trace. Log the ids of jobs and messages,
 //! never a payload or a secret.
+//!
+//! ```
+//! # async fn example(error: std::io::Error) -> Result<(), tailcar::Failed> {
+//! use tailcar::lambda::telemetry::{self, Chain};
+//!
+//! telemetry::init();
+//! tracing::warn!(error = %Chain(&error), "the export failed");
+//! # Ok(()) }
+//! ```
 
 use std::any::Any;
 use std::error::Error;

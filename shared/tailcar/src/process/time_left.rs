@@ -2,6 +2,14 @@
 //!
 //! It only decides when to stop taking work, and how long a lease to ask for. Whether a lease has ended is
 //! decided by the database's clock.
+//!
+//! ```
+//! use std::time::Duration;
+//! use tailcar::lambda::time_left::TimeLeft;
+//!
+//! let time = TimeLeft::lasting(Duration::from_secs(45));
+//! assert!(!time.allows(Duration::from_mins(1)));
+//! ```
 
 use std::time::{Duration, Instant};
 

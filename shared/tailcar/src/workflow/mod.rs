@@ -7,6 +7,15 @@
 //! The workflow gets the job's payload as its input, and the id `<job id>-<generation>`. A process that dies
 //! between two steps repeats them, and the service returns the run that is there. So does a redrive: the
 //! generation rises only after a conflict or a refusal.
+//!
+//! ```
+//! use tailcar::workflow::{Starter, Workflows};
+//! use tailcar::{JobType, Pipeline};
+//!
+//! fn pipeline(service: impl Workflows + 'static) -> Pipeline {
+//!     Pipeline::new().handler(Starter::new(JobType::new("review"), service))
+//! }
+//! ```
 
 #[cfg(feature = "temporal")]
 mod protobuf;

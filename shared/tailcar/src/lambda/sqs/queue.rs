@@ -29,6 +29,7 @@ impl SqsQueue {
         Self { client, queue_url: queue_url.to_owned() }
     }
 
+    /// A queue for each destination's URL.
     pub fn of_each(client: &aws_sdk_sqs::Client, urls: BTreeMap<String, String>) -> BTreeMap<String, Self> {
         urls.into_iter().map(|(name, url)| (name, Self::new(client.clone(), &url))).collect()
     }

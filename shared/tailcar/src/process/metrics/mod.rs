@@ -5,6 +5,15 @@
 //! silent. A metric that cannot be written is only logged.
 //!
 //! Each metric has exactly one set of dimensions, `Stack` first: an alarm on another set would see nothing.
+//!
+//! ```
+//! # async fn example() -> Result<(), tailcar::Failed> {
+//! use tailcar::lambda::metrics;
+//!
+//! metrics::init();
+//! metrics::heartbeat("exporter");
+//! # Ok(()) }
+//! ```
 
 mod distribution;
 mod line;
