@@ -4,6 +4,8 @@
 
 #[path = "command/bulk.rs"]
 mod bulk;
+#[path = "command/manual.rs"]
+mod manual;
 #[path = "command/target.rs"]
 mod target;
 
@@ -251,4 +253,19 @@ fn init_keeps_batches_and_times_that_fit_and_names_those_that_do_not() {
     ] {
         assert_says(init(&[(from, to)]), 2, words);
     }
+}
+
+#[test]
+fn init_has_git_ignore_the_builds_of_sam_once() {
+    // Outside this repository, which ignores them already.
+    let folder = std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4()));
+    fs::create_dir(&folder).unwrap();
+    fs::copy("../../template.yaml", folder.join("template.yaml")).unwrap();
+    fs::write(folder.join(".gitignore"), "/target").unwrap();
+
+    assert_says(tailcar_in(&folder, "", "init"), 0, "now ignores");
+    assert_says(tailcar_in(&folder, "", "init"), 0, "up to date");
+
+    assert_eq!(fs::read_to_string(folder.join(".gitignore")).unwrap(), "/target\n.aws-sam/\n");
+    fs::remove_dir_all(folder).unwrap();
 }
