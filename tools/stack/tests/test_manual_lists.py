@@ -1,4 +1,4 @@
-"""The metrics and outputs in docs/reference.md, and the handler in docs/jobs.md, are those of the code."""
+"""The metrics and outputs in docs/reference.md are those of the code."""
 
 import re
 import unittest
@@ -32,9 +32,3 @@ class ManualLists(unittest.TestCase):
     def test_metrics_of_a_worker_are_those_that_it_serves(self):
         served = re.findall(r'"(tailcar_\w+)"', code(f"{BASE}/pipeline/worker/metrics.rs"))
         self.assertEqual(re.findall(r"(?m)^\| `(tailcar_\w+)`", (PROJECT / "docs/workers.md").read_text()), served)
-
-    def test_whole_handler_is_quoted_from_the_orders_example(self):
-        blocks = re.findall(r"(?ms)^```rust\n(.*?)^```", (PROJECT / "docs/jobs.md").read_text())
-        (handler,) = (block for block in blocks if "type Prepared" in block)
-        for paragraph in handler.split("\n\n"):
-            self.assertIn(paragraph, (PROJECT / "examples/orders/src/receipt.rs").read_text())

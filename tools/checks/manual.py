@@ -1,0 +1,61 @@
+"""Compiles the manual's fragments of Rust, beside stand-ins for the reader's own code.
+
+A block that names its file is a whole program, which tools/adoption runs.
+"""
+
+from pathlib import Path
+
+from tools.stack.paths import PROJECT
+from tools.stack.say import Failed, step
+from tools.stack.walk import BLOCK
+
+from . import features, mistakes
+from .outside import service
+
+DEPENDENCIES = f'{mistakes.DEPENDENCIES}anyhow = "1"\nchrono = {{ version = "0.4", default-features = false }}\n{features.TESTKIT}'
+QUOTED = {
+    "type Prepared": "examples/orders/src/receipt.rs",
+    "Recorder::new": "examples/orders/src/lib.rs",
+    "objects::write": "shared/tailcar/src/artifact/mod.rs",
+}
+"""A block with these words is an excerpt of that file, which the workspace compiles."""
+
+UNCHECKED = ("StepFunctions::new", '.queue("video"')
+"""These need the AWS SDK, of which another build takes minutes."""
+
+VARIABLES = """
+let [account_id, cents, document_id, id, user_id]: [i64; 5] = any();
+let (customer, user_ids, mailer, users, export, response) = ("acme", [17], Mailer, Users, Response, Response);
+let (tomorrow, next_week, retry_after): (SystemTime, SystemTime, Option<Duration>) = any();
+let (app, db, job, worker): (axum::Router, PgPool, Job<Receipt>, Worker) = any();
+"""
+
+
+def check() -> None:
+    source = Path(__file__).with_suffix(".rs").read_text()
+    for page in sorted((PROJECT / "docs").glob("*.md")):
+        for number, (file, language, text) in enumerate(BLOCK.findall(page.read_text())):
+            if language != "rust" or file or any(words in text for words in UNCHECKED):
+                continue
+            if origin := next((origin for words, origin in QUOTED.items() if words in text), None):
+                _require_quoted(text, origin)
+            else:
+                source += _as_item(f"{page.stem.replace('-', '_')}_{number}", text)
+    with step("Compiling the manual's examples"), service(["worker"], DEPENDENCIES) as outside:
+        outside.require_accepted(source)
+
+
+def _require_quoted(text: str, origin: str) -> None:
+    lines = (line.removeprefix("//!").strip() for line in (PROJECT / origin).read_text().splitlines())
+    for line in text.splitlines():
+        # The search uses up the lines before the match, so their order counts.
+        if line.strip() not in lines:
+            raise Failed(f"the manual quotes a line that {origin} does not have there: {line}")
+
+
+def _as_item(name: str, text: str) -> str:
+    if "(&self" in text:
+        return f"trait {name} {{\n{text}}}\n"
+    receiver = "Pipeline::new()" if text.startswith(".") else ""
+    error, tx = ("Failure", "&mut PgConnection") if "return Err(Failure" in text else ("Failed", "sqlx::PgTransaction<'_>")
+    return f"async fn {name}(mut tx: {tx}) -> Result<(), {error}> {{\n{VARIABLES}{receiver}{text};\nOk(())\n}}\n"

@@ -1,0 +1,63 @@
+//! What the manual's examples leave to the reader. `manual.py` appends them.
+
+#![allow(unused, non_camel_case_types)]
+
+use std::{io, time::Duration, time::SystemTime};
+
+use serde::{Deserialize, Serialize};
+use tailcar::axum::{extract::Request, http::StatusCode, middleware::Next};
+use tailcar::sqlx::{PgConnection, PgPool};
+use tailcar::*;
+
+macro_rules! jobs {
+    ($($name:ident $fields:tt $($handler:ident)*,)*) => {$(
+        #[derive(Clone, Serialize, Deserialize)]
+        struct $name $fields
+        impl Payload for $name {
+            const TYPE: JobType = JobType::new("any");
+        }
+        $(async fn $handler(_: Job<$name>) -> io::Result<()> { any() })*
+    )*};
+}
+
+jobs! {
+    Bonus { user_id: i64 },
+    Booking { id: i64, cents: i64 } send_booking,
+    CleanUp {},
+    Index { document_id: i64 } index,
+    Receipt { order_id: i64 },
+    Reminder { user_id: i64 },
+    Report { day: chrono::NaiveDate } report,
+    Sync { account_id: i64 } sync,
+    Video {} render_video,
+    Welcome { user_id: i64 } mail send_mail,
+}
+
+fn any<T>() -> T { unimplemented!() }
+async fn clean_up(_: &mut PgConnection, _: Job<CleanUp>) -> io::Result<()> { any() }
+async fn credit(_: &mut PgConnection, _: i64, _: i64) -> io::Result<()> { any() }
+async fn welcome(_: &Mailer, _: Job<Welcome>) -> anyhow::Result<()> { any() }
+async fn require_admin(_: Request, _: Next) {}
+
+#[derive(Clone)]
+struct Mailer;
+impl Mailer {
+    fn new(_: &str) -> Self { any() }
+    async fn send(&self, _: impl Send, _: &JobId) -> io::Result<()> { any() }
+    async fn post(&self, _: i64, _: &JobId) -> io::Result<Response> { any() }
+}
+
+struct Response;
+impl Response {
+    fn status(&self) -> StatusCode { any() }
+    fn error_for_status(self) -> io::Result<Self> { any() }
+    fn is_ready(&self) -> bool { any() }
+}
+
+struct User { address: String }
+
+#[derive(Clone)]
+struct Users;
+impl Users {
+    async fn find(&self, _: i64) -> io::Result<User> { any() }
+}
