@@ -9,6 +9,9 @@ use super::closes::Close;
 use super::relevance::{Basis, Role};
 use super::tone::Tone;
 
+/// How [`News::matched`] begins if it rests on a provider's ticker, and not on the text.
+pub(crate) const TAGGED: &str = "tagged ";
+
 /// With fewer other symbols, nothing is said about the market.
 const OBSERVED_MIN: usize = 3;
 

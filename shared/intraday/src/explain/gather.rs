@@ -54,6 +54,7 @@ pub async fn evidence(
         names,
         period: Period::around(dataset, key.at),
         moving: values.reference_at..key.at + WINDOW,
+        follows_market: market.accounts_for(prices.change, threshold),
     };
     Ok(TriggerEvidence {
         subject: subject.clone(),

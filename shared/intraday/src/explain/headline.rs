@@ -19,6 +19,8 @@ const SENTENCE_ENDS: [&str; 11] = [". ", "! ", ": ", "; ", " - ", " -- ", " – 
 const PUBLISHER_WORDS_MAX: usize = 4;
 /// Fewer words are a label such as "Markets Wrap", and state nothing.
 const STATEMENT_WORDS_MIN: usize = 3;
+/// As in "bid" and "oil".
+const KEYWORD_BYTES_MIN: usize = 3;
 
 /// Whose move a headline may tell of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +89,8 @@ impl Headline {
                 ..report
             })
         });
-        reports.min_by_key(|report| !report.has_reason)
+        let reaction = (mover == Mover::Company).then(|| self.reaction()).flatten();
+        reports.chain(reaction).min_by_key(|report| !report.has_reason)
     }
 
     pub fn names_the_company(&self) -> bool {
@@ -117,27 +120,25 @@ impl Headline {
         let is_move = |at: usize| {
             direction(&words[at..]).is_some_and(|(_, length)| is_intransitive(&words[at + length..]))
         };
+        // "Stocks rise; Acme reports" has no tone of Acme's.
+        let is_aside = Tone::of(&words.join(" "), "") == Tone::Unclear
+            && self.sentences.iter().any(|other| other.moves_other_shares() || other.moves_the_market());
         WORDS.relations.start(&words[name.end..]).is_some()
             || (1..name.start).any(is_move)
             || sentence.moves_other_shares()
+            || is_aside
     }
 
     /// Its text without the words for what large companies do on most days.
     pub fn without_routine(&self) -> String {
-        let rest = self.sentences.iter().map(|sentence| {
-            let mut words = borrowed(&sentence.words);
-            for place in WORDS.routine.places(&words) {
-                words[place].fill("");
-            }
-            words.join(" ")
-        });
+        let rest = self.sentences.iter().map(|sentence| WORDS.routine.removed_from(&sentence.words));
         rest.collect::<Vec<_>>().join(". ")
     }
 
     /// The words that tell its subject from others, without a plural ending.
     pub fn keywords(&self) -> BTreeSet<String> {
         let is_keyword = |word: &str| {
-            word.len() > 3
+            word.len() >= KEYWORD_BYTES_MIN
                 && !word.starts_with(|c: char| c.is_ascii_digit())
                 && [&WORDS.common, &WORDS.up, &WORDS.down].iter().all(|list| list.start(&[word]).is_none())
         };
@@ -154,13 +155,34 @@ impl Headline {
 
     /// "Acme stock tumbles. Lorne downgrades it": a sentence other than that at `own` states news of the same tone.
     fn explains_beside(&self, own: usize, direction: Direction) -> bool {
+        let reasons = match direction {
+            Direction::Up => &WORDS.reasons_to_rise,
+            Direction::Down => &WORDS.reasons_to_fall,
+        };
         let mut others = self.sentences.iter().enumerate().filter(|(at, _)| *at != own);
         others.any(|(_, other)| {
-            other.words.len() >= STATEMENT_WORDS_MIN
-                && !other.is_opinion()
-                && other.reports(Mover::Market).is_empty()
-                && Tone::of(&other.words.join(" "), "") == Tone::from(direction)
+            let fits = match Tone::of(&WORDS.price_talk.removed_from(&other.words), "") {
+                Tone::Unclear => reasons.occur_in(&borrowed(&other.words)),
+                tone => tone == Tone::from(direction) && other.words.len() >= STATEMENT_WORDS_MIN,
+            };
+            fits && !other.is_opinion() && !other.moves_the_market()
         })
+    }
+
+    /// "Acme names a new chief, shares jump": news that begins with the company's name, and then what its shares did.
+    fn reaction(&self) -> Option<Report> {
+        let at = self.sentences.iter().position(|sentence| sentence.is_name(0))?;
+        let first = &self.sentences[at];
+        let (report, news) = match first.report_without_name() {
+            Some((report, clause)) => (report, &first.words[..clause]),
+            None => (self.sentences.get(at + 1)?.report_without_name()?.0, &first.words[..]),
+        };
+        let is_reason = news.len() >= STATEMENT_WORDS_MIN
+            && first.reports(Mover::Company).is_empty()
+            && !Tone::of(&news.join(" "), "").opposes(report.direction);
+        let is_stated = !self.sentences[..=at].iter().any(Sentence::is_opinion);
+        (is_stated && !self.is_about_another())
+            .then_some(Report { has_reason: report.has_reason || is_reason, ..report })
     }
 }
 

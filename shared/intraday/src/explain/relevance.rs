@@ -26,6 +26,8 @@ const HALF_WEIGHT_DELAY: i64 = 480;
 const HALF_WEIGHT_DISTANCE: i64 = 30;
 /// News from before the open belongs to the session's own morning if it is younger than this.
 const MORNING: TimeDelta = TimeDelta::hours(6);
+/// A move after the close is reported within this time.
+const NIGHT: TimeDelta = TimeDelta::hours(12);
 /// Lighter news explains nothing. A name without an event, or a product without a sign, never reaches it.
 pub(super) const WEIGHT_MIN: Decimal = tenths(3);
 
@@ -107,6 +109,11 @@ impl Period {
     /// Whether news is of the evening or the weekend before the session.
     pub fn is_eve(&self, published_at: DateTime<Utc>) -> bool {
         published_at < self.open - MORNING
+    }
+
+    /// Whether news is of a weekend or a holiday, when no price moves.
+    pub(super) fn is_day_off(&self, published_at: DateTime<Utc>) -> bool {
+        self.is_eve(published_at) && published_at > self.published.start + NIGHT
     }
 }
 

@@ -64,6 +64,10 @@ impl Tone {
             Ordering::Equal => Self::Unclear,
         }
     }
+
+    pub(super) fn opposes(self, direction: Direction) -> bool {
+        self != Self::Unclear && self != direction.into()
+    }
 }
 
 fn score(clause: &str, name: &str) -> i32 {

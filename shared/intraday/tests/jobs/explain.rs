@@ -135,7 +135,8 @@ async fn news_of_the_evening_before_is_not_crowded_out_by_chatter(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("cause", "Apple earnings beat estimates", at(-1_040)).await;
     for minute in 20..30 {
-        pipeline.publish(&minute.to_string(), "Stocks to watch: $AAPL and others", at(minute)).await;
+        let title = format!("Stocks to watch: $AAPL and {minute} others");
+        pipeline.publish(&minute.to_string(), &title, at(minute)).await;
     }
     trigger(&pipeline, FLAT).await;
     pipeline.settle().await;

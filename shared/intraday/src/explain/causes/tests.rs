@@ -13,18 +13,39 @@ use crate::news::extraction::rules::RulesExtractor;
 /// An hour after the previous close.
 const EVE: i64 = -990;
 
-/// The causes of a move from the previous close until 10:30, each with the index of its headline. A second line is its text.
+/// The causes of a move from the previous close until 10:30, each with the index of its headline. A second line is its
+/// text, and " #INTC" at the end a provider's ticker.
 fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
+    causes_on(Day::Usual, symbol, direction, headlines)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Day {
+    Usual,
+    Monday,
+    OfTheMarket,
+}
+
+fn causes_on(day: Day, symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
+    // The fixture's day is a Wednesday.
+    let at = |minute| at(minute) + TimeDelta::days(if day == Day::Monday { 5 } else { 0 });
     let config = Config::load(BUNDLED).unwrap();
     let rules = RulesExtractor::new(&config);
     let key = TriggerKey { symbol: symbol.to_owned(), rule: Rule::PreviousClose, direction, at: at(60) };
     let period = Period::around(&config.datasets[0], key.at);
     let moving = period.published.start..key.at + TimeDelta::minutes(1);
-    let of = Move { key: &key, names: &["Intel".to_owned()], period, moving };
+    let of = Move {
+        key: &key,
+        names: &["Intel".to_owned()],
+        period,
+        moving,
+        follows_market: day == Day::OfTheMarket,
+    };
     let mut found = Vec::new();
     for (index, &(minute, text)) in headlines.iter().enumerate() {
-        let segments: Vec<_> = text.lines().map(str::to_owned).collect();
-        let findings = rules.findings(&segments, &[]).into_iter();
+        let parts: Vec<_> = text.split(" #").map(str::to_owned).collect();
+        let segments: Vec<_> = parts[0].lines().map(str::to_owned).collect();
+        let findings = rules.findings(&segments, &parts[1..]).into_iter();
         found.extend(findings.filter(|one| one.symbol == symbol).map(|one| Found {
             news: News {
                 item_id: index.to_string(),
@@ -88,6 +109,9 @@ fn preview_opinion_question_unclear_tone_and_bystander_are_no_cause() {
         "Intel rival raises its guidance",
         "Lorne soars after it wins an order from Intel",
         "Intel offers buyouts, Lorne stock sinks",
+        "Stocks rise on a truce; Intel earnings ahead",
+        "Lorne shares fall after a revenue miss; Intel to acquire Ostermark",
+        "Intel downgrades Lorne to sell",
         "Intel's revenue grew in three years",
         "Intel stock jumped this week on an earnings beat",
     ] {
@@ -125,6 +149,17 @@ fn recap_of_the_day_before_is_no_cause_but_a_move_after_its_close_is() {
 }
 
 #[test]
+fn move_that_is_reported_on_a_weekend_is_fridays() {
+    let (friday, sunday) = (EVE - 2 * 24 * 60, EVE);
+    let headlines = [
+        (friday, "Intel falls after it misses estimates"),
+        (sunday, "Intel sinks 9% as its revenue falls"),
+        (sunday, "Intel recalls a processor"),
+    ];
+    assert_eq!(causes_on(Day::Monday, "INTC", Down, &headlines), [(0, Basis::Report), (2, Basis::Event)]);
+}
+
+#[test]
 fn event_yields_to_a_report_of_the_opposite_move_of_the_same_day() {
     let headlines = [(50, "Intel wins an order"), (55, "Intel plunges after its chief's arrest")];
     assert_eq!(causes("INTC", Up, &headlines[..1]), [(0, Basis::Event)]);
@@ -148,6 +183,51 @@ fn sector_comes_after_a_companys_own_news_if_only_its_text_names_the_company() {
         (50, "Intel is downgraded to sell"),
     ];
     assert_eq!(causes("INTC", Down, &headlines), [(1, Basis::Event), (0, Basis::Report)]);
+}
+
+#[test]
+fn sector_comes_before_a_companys_routine_news() {
+    let headlines = [(60, "Intel unveils a processor"), (60, "Chip stocks jump on a truce #INTC")];
+    assert_eq!(causes("INTC", Up, &headlines), [(1, Basis::Report), (0, Basis::Event)]);
+}
+
+#[test]
+fn reason_that_other_headlines_share_comes_before_a_fresher_one() {
+    let reports = [(60, "Intel rises on its founder's remarks"), (200, "Intel jumps on a harbour order")];
+    assert_eq!(causes("INTC", Up, &reports)[0].0, 0);
+    assert_eq!(causes("INTC", Up, &[&reports[..], &HARBOUR].concat())[0].0, 1);
+}
+
+#[test]
+fn copies_of_a_headline_are_cited_once_and_lend_it_no_support() {
+    let headlines = [
+        (200, "Intel jumps on a harbour order"),
+        (201, "Intel Jumps On A Harbour Order - Daily Wire"),
+        (202, "Intel jumps on a harbour order - Lorne Finance"),
+        (60, "Intel rises on its founder's remarks"),
+    ];
+    assert_eq!(causes("INTC", Up, &headlines), [(3, Basis::Report), (0, Basis::Report)]);
+}
+
+#[test]
+fn event_with_only_a_ticker_counts_unless_other_items_name_the_company() {
+    let headlines = [(55, "Chipmaker cuts its forecast #INTC"), (20, "Intel visits the harbour")];
+    assert_eq!(causes("INTC", Down, &headlines[..1]), [(0, Basis::Event)]);
+    assert_eq!(causes("INTC", Down, &headlines), []);
+}
+
+#[test]
+fn move_with_the_market_takes_no_cause_from_a_later_event() {
+    let headlines = [
+        (50, "Intel is sued over a patent"),
+        (70, "Intel recalls a processor"),
+        (90, "Intel falls on tariffs"),
+    ];
+    assert_eq!(causes("INTC", Down, &headlines).len(), 3);
+    assert_eq!(
+        causes_on(Day::OfTheMarket, "INTC", Down, &headlines),
+        [(2, Basis::Report), (0, Basis::Event)]
+    );
 }
 
 #[test]

@@ -64,15 +64,17 @@ impl Sentence {
             .any(|shares| is_foreign(shares) && direction(&words[shares.end..]).is_some())
     }
 
+    pub fn moves_the_market(&self) -> bool {
+        !self.reports(Mover::Market).is_empty()
+    }
+
     pub fn is_opinion(&self) -> bool {
         self.is_question || WORDS.opinions.occur_in(&borrowed(&self.words))
     }
 
     pub fn reports(&self, mover: Mover) -> Vec<Report> {
         let words = borrowed(&self.words);
-        // A reason may name a period: "Acme jumps after its best quarter in years".
-        let reason = WORDS.reasons.places(&words).first().map_or(words.len(), |reason| reason.start);
-        if self.is_question || names_a_period(&words[..reason]) {
+        if !self.tells_of_today(&words) {
             return Vec::new();
         }
         let market = || {
@@ -94,6 +96,27 @@ impl Sentence {
         stated.filter_map(|subject| self.report(&words, subject, mover)).collect()
     }
 
+    /// The move of shares that begin a clause without a name, as in "…, shares jump", and where that clause begins.
+    pub fn report_without_name(&self) -> Option<(Report, usize)> {
+        let words = borrowed(&self.words);
+        let mut shares =
+            WORDS.shares.places(&words).into_iter().filter(|place| words[place.start] != "stocks");
+        shares.find_map(|shares| {
+            let before =
+                words[..shares.start].iter().rposition(|word| !WORDS.clause_openers.occur_in(&[word]));
+            let start = before.unwrap_or(0);
+            let (direction, end) = self.move_at(&words, shares.end, true)?;
+            (before.is_none_or(|at| words[at] == ",") && self.tells_of_today(&words[start..]))
+                .then(|| (Report { direction, has_reason: gives_reason(&words[end..]) }, start))
+        })
+    }
+
+    fn tells_of_today(&self, words: &[&str]) -> bool {
+        // A reason may name a period: "Acme jumps after its best quarter in years".
+        let reason = WORDS.reasons.places(words).first().map_or(words.len(), |reason| reason.start);
+        !(self.is_question || names_a_period(&words[..reason]))
+    }
+
     fn report(&self, words: &[&str], subject: &Range<usize>, mover: Mover) -> Option<Report> {
         // A sector's name and an article may stand between a verb and the subject that is its object.
         let slack = if mover == Mover::Company { 0 } else { 2 };
@@ -108,8 +131,10 @@ impl Sentence {
             })
         };
         let is_price = mover != Mover::Company || WORDS.shares.start(&words[subject.end..]).is_some();
+        // "Fund boosts Acme stock position" goes on.
+        let is_object = is_price && (mover != Mover::Company || is_intransitive(&words[subject.end + 1..]));
         for (verbs, direction) in [(&WORDS.lifts, Direction::Up), (&WORDS.sinks, Direction::Down)] {
-            if is_price
+            if is_object
                 && follows(verbs)
                 && self.move_at(words, subject.end, true).is_none_or(|found| found.0 == direction)
             {
@@ -180,9 +205,10 @@ pub(super) fn names_a_period(words: &[&str]) -> bool {
 }
 
 fn gives_reason(words: &[&str]) -> bool {
+    let others = WORDS.not_reasons.places(words);
     WORDS.reasons.places(words).into_iter().any(|place| {
         let is_size = |next: &&str| words[place.start] == "over" && is_number(next);
         words.get(place.end).is_some_and(|next| !is_size(next))
-            && WORDS.not_reasons.start(&words[place.start..]).is_none()
+            && !others.iter().any(|other| other.contains(&place.start))
     })
 }

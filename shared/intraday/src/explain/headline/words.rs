@@ -39,11 +39,15 @@ pub(super) struct Words {
     pub drives: Phrases,
     pub shares: Phrases,
     pub own_shares: Phrases,
+    pub clause_openers: Phrases,
     pub fillers: Phrases,
     pub idioms: Phrases,
     pub after_move: Phrases,
     pub reasons: Phrases,
     pub not_reasons: Phrases,
+    pub reasons_to_rise: Phrases,
+    pub reasons_to_fall: Phrases,
+    pub price_talk: Phrases,
     pub reasons_before: Phrases,
     pub market: Phrases,
     pub market_first: Phrases,
@@ -75,6 +79,15 @@ impl Phrases {
 
     pub fn occur_in(&self, words: &[&str]) -> bool {
         (0..words.len()).any(|at| self.start(&words[at..]).is_some())
+    }
+
+    /// The text of `words` without those that match.
+    pub fn removed_from(&self, words: &[String]) -> String {
+        let mut words = borrowed(words);
+        for place in self.places(&words) {
+            words[place].fill("");
+        }
+        words.join(" ")
     }
 }
 

@@ -13,6 +13,7 @@ use super::symbols::{BARE_TICKER, Directory, Doubt, Mention};
 use super::words::{lower_case, words};
 use super::{Candidate, EventKind, Finding};
 use crate::config::{Config, Instrument, Vocabulary};
+use crate::explain::evidence::TAGGED;
 use crate::explain::headline::{Headline, Mover, split_publisher};
 use crate::explain::trigger::MARKET;
 
@@ -55,7 +56,7 @@ impl RulesExtractor {
         for symbol in tagged {
             let signs = if is_subject { self.signs(headline) } else { Vec::new() };
             if !signs.is_empty() || found.iter().all(|finding| finding.symbol != symbol) {
-                found.extend(findings(0, symbol, &format!("tagged {symbol}"), BARE_TICKER, &signs));
+                found.extend(findings(0, symbol, &format!("{TAGGED}{symbol}"), BARE_TICKER, &signs));
             }
         }
         if Headline::new(headline, MARKET, &[]).report(Mover::Market).is_some() {
