@@ -5,7 +5,7 @@ use std::fmt::Display;
 use axum::Extension;
 use axum::body::to_bytes;
 use axum::extract::Request;
-use axum::http::{StatusCode, header};
+use axum::http::{Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use maud::html;
@@ -87,6 +87,7 @@ impl IntoResponse for Problem {
 /// Writes every error in the form that fits the request, also those of axum itself.
 pub(super) async fn show(request: Request, next: Next) -> Response {
     let is_json = request.uri().path().starts_with("/v1/");
+    let is_read = request.method() == Method::GET;
     let response = next.run(request).await;
     let status = response.status();
     if !status.is_client_error() && !status.is_server_error() {
@@ -103,5 +104,8 @@ pub(super) async fn show(request: Request, next: Next) -> Response {
         return (status, [(header::CONTENT_TYPE, "application/problem+json")], body.to_string())
             .into_response();
     }
-    (status, page(title, &html! { div.banner.bad { h1 { (title) } p { (detail) } } })).into_response()
+    // A page that is opened during an outage comes back by itself.
+    let refresh = (is_read && status == StatusCode::SERVICE_UNAVAILABLE).then_some([(header::REFRESH, "10")]);
+    (status, refresh, page(title, &html! { div.banner.bad { h1 { (title) } p { (detail) } } }))
+        .into_response()
 }

@@ -8,6 +8,7 @@ use tailcar::job::JobStatus;
 use tailcar::monitor::throughput::record;
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::fill;
+use tower::ServiceExt;
 
 use super::{act, answer, dead, execute, get, read, rows_read};
 
@@ -174,4 +175,19 @@ async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due
     assert!(page.contains("Due to done: 5.0 s on average, 12 s at most"), "{page}");
     assert!(get(&db, "/pipeline?hours=1").await.1.contains("10 min at most"));
     assert_eq!(get(&db, "/pipeline?minutes=0").await.0, StatusCode::BAD_REQUEST);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn only_a_page_that_the_database_has_failed_reloads_itself(db: PgPool) {
+    let router = tailcar::api::direct(db.clone());
+    db.close().await;
+    for (path, status, reloads) in
+        [("/pipeline", 503, true), ("/v1/pipeline", 503, false), ("/other", 404, false)]
+    {
+        let response = router.clone().oneshot(Request::get(path).body(String::new()).unwrap()).await.unwrap();
+        assert_eq!(
+            (response.status().as_u16(), response.headers().contains_key("refresh")),
+            (status, reloads)
+        );
+    }
 }

@@ -63,7 +63,7 @@ pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
                 (limit)
                 @if report.action == Action::Redrive && affected.len() > 1 {
                     label.field {
-                        span { "Jobs a second " small { "to spare a service that has just come back; if empty, all at once" } }
+                        span { "Jobs a second " small { "to spare a service that has just come back; if empty, all at once. Resume a paused destination first." } }
                         input type="number" name="rate_per_second" min="0.01" max="1000" step="any";
                     }
                 }

@@ -36,7 +36,7 @@ fn row(action: &Action) -> [Markup; 5] {
             @if action.dry_run || outcomes.is_empty() { span.quiet { "no change" } } @else {
                 span {
                     (outcomes.join(", "))
-                    @for id in &action.job_ids { " " a href={ (address("/pipeline/jobs/")) (id) } { code { (format!("{id:.8}")) } } }
+                    @for id in &action.job_ids { " " a href={ (address("/pipeline/jobs/")) (id) } { code { (format!("{id:.12}")) } } }
                 }
             }
         },

@@ -66,6 +66,9 @@ pub async fn show(State(db): State<PgPool>, Query(period): Query<Period>) -> Res
             }
         }
         @if !pipeline.retrying.is_empty() { h2 #retrying { "Retrying jobs" } (retrying(&pipeline)) }
+        @if pipeline.destinations.iter().any(|each| each.retrying > 0 && is_capped(each.unfinished)) {
+            p.quiet { "In a large backlog, only the oldest jobs are examined for their errors." }
+        }
         h2 #dead { "Dead jobs" }
         (causes(&pipeline))
     };
@@ -87,7 +90,7 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
             h1 { (title) }
             @if pipeline.problems.is_empty() {
                 p {
-                    "Nothing is dead, paused or late."
+                    "No job is dead or late, and no destination is paused."
                     @if succeeded > 0 { " In the last " (RECENT.num_minutes()) " minutes, " (number(succeeded)) " succeeded." }
                 }
             } @else {
@@ -145,7 +148,7 @@ fn counts(each: &Destination) -> Markup {
                 a.quiet href=(address(&list(state))) { (at_least(jobs, is_capped(each.unfinished))) " " (state.as_str()) }
             }
             @if each.parked > 0 { a.quiet href=(address("/pipeline/groups")) { (count(each.parked)) " waiting for their turn" } }
-            @if each.unsent > 0 { span { (count(each.unsent)) " not sent" } }
+            @if each.unsent > 0 { span { (count(each.unsent)) " in the outbox" } }
         }
     }
 }

@@ -54,7 +54,7 @@ pub fn badge(job: &ListedJob) -> Markup {
 }
 
 pub fn job_link(id: &str) -> Markup {
-    html! { a href={ (address("/pipeline/jobs/")) (id) } { code.nowrap { (format!("{id:.8}")) } } }
+    html! { a href={ (address("/pipeline/jobs/")) (id) } { code.nowrap { (format!("{id:.12}")) } } }
 }
 
 pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTime<Utc>) -> Markup {
