@@ -25,8 +25,8 @@ use crate::{Error, open, smoke, table};
 /// a database. Without a flag it takes the outbox in DATABASE_URL if `tailcar migrate` installed that, and otherwise
 /// the stack named tailcar. A DATABASE_URL that cannot be read is an error.
 ///
-/// Exits with 1 if something needs a person: dead jobs, a queue in trouble, jobs that could not be changed. Exits
-/// with 2 if it failed.
+/// Exits with 1 if it finds dead jobs, a destination that is paused or blocked, or jobs that it cannot change. Other
+/// problems are only in the output of `status`. Exits with 2 if it failed.
 #[derive(Parser)]
 #[command(name = "tailcar", version)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
@@ -122,7 +122,7 @@ async fn serve(description: &str) -> Result<(), Error> {
     tailcar::foreign::pipeline(description, None)?.run().await
 }
 
-/// Returns `false` if something needs a person.
+/// Returns `false` for the exit code 1.
 async fn run(Arguments { stack, database, json, command }: Arguments) -> Result<bool, Error> {
     match command {
         Command::Operate(operation) => {

@@ -8,6 +8,7 @@ use tailcar::repair::operator::inspect;
 use tailcar::{Identity, JobId, JobState};
 use url::form_urlencoded::Serializer;
 
+use crate::destinations::Destinations;
 use crate::output::{self, Format};
 use crate::stack::checked;
 use crate::target::Target;
@@ -20,7 +21,7 @@ const PREFIX_MIN: usize = 8;
 pub struct Search {
     /// The start of a key or of an id.
     search: Option<String>,
-    /// Any part of a key, an error or a payload. It examines only the newest 20,000 finished jobs.
+    /// Any part of a key, an error or a payload of up to 2 kB. It examines only the newest 20,000 finished jobs.
     #[arg(long, conflicts_with = "search")]
     contains: Option<String>,
     /// Only jobs in this state.
@@ -46,9 +47,15 @@ impl Search {
             Some(_) => {
                 "No such job has a key or id that begins so. --contains looks inside keys, errors and payloads, and --group lists a group."
             }
+            None if self.contains.is_some() => "No such jobs. Payloads over 2 kB are not searched.",
             None => "No such jobs.",
         };
-        Ok(format.print(&self.run(target).await?, |found| table::jobs(found, if_none))?)
+        let destination = self.destination.clone();
+        let found = self.run(target).await?;
+        if let Some(name) = destination.filter(|_| found["jobs"][0].is_null()) {
+            Destinations::read(target).await.warn_if_unknown(&name);
+        }
+        Ok(format.print(&found, |found| table::jobs(found, if_none))?)
     }
 
     async fn run(self, target: &Target) -> Result<Value, Error> {
@@ -80,7 +87,7 @@ pub async fn show(target: &Target, name: &str, format: Format) -> Result<(), Err
     let text = serde_json::from_str::<String>(&text).unwrap_or(text);
     let seen = inspect::with_payload_as_text(&text)?;
     Ok(output::line(match format {
-        Format::Tables => table::job(&seen),
+        Format::Tables => table::job(&seen, Destinations::read(target).await.paused_until(&seen["job"])),
         Format::Json => inspect::indented(&text),
     })?)
 }

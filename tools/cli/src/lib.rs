@@ -3,6 +3,7 @@
 mod action;
 mod command;
 mod database;
+mod destinations;
 mod init;
 mod jobs;
 mod open;

@@ -25,7 +25,8 @@ use crate::{Error, output};
 /// The longest form, in bytes.
 const BODY_MAX: usize = 100_000;
 /// Headers of an answer that the browser needs.
-const FORWARDED: [header::HeaderName; 5] = [
+const FORWARDED: [header::HeaderName; 6] = [
+    header::REFRESH,
     header::LOCATION,
     header::CONTENT_TYPE,
     header::CONTENT_SECURITY_POLICY,

@@ -67,7 +67,8 @@ pub fn jobs(found: &Value, if_none: &str) -> String {
     }
 }
 
-pub fn job(seen: &Value) -> String {
+/// `pause` is when that of its destination ends.
+pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
     let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
@@ -75,7 +76,7 @@ pub fn job(seen: &Value) -> String {
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
         "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "wait_ends_at": seen["turn"]["until"],
-        "waiting_ahead": seen["turn"]["ahead"],
+        "waiting_ahead": seen["turn"]["ahead"], "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
         "due_at": row["finished_at"].is_null().then_some(due_at), "finished_at": row["finished_at"],
         "error": row["last_error"], "payload": row["payload"],
@@ -229,7 +230,7 @@ mod tests {
         let (id, payload) = ("7".repeat(64), r#"{"a": 1e400}"#);
         let json = format!(r#"{{"job": {{"job_id": "{id}", "payload": {payload}}}}}"#);
 
-        let shown = job(&tailcar::repair::operator::inspect::with_payload_as_text(&json).unwrap());
+        let shown = job(&tailcar::repair::operator::inspect::with_payload_as_text(&json).unwrap(), None);
 
         // A narrow terminal breaks lines.
         let shown: String = shown.split_whitespace().collect();

@@ -55,6 +55,11 @@ impl Target {
                 Self::database(database.map_err(|error| format!("found no stack ({no_stack}), and {error}"))?)
                     .await
             }
+            Err(error) if layout.is_none() && Database::is_named() => {
+                let error = Chain(&*error);
+                Err(format!("DATABASE_URL has no outbox, which `tailcar migrate` installs; and {error}")
+                    .into())
+            }
             stack => stack,
         }
     }

@@ -4,6 +4,8 @@
 
 #[path = "command/bulk.rs"]
 mod bulk;
+#[path = "command/hints.rs"]
+mod hints;
 #[path = "command/manual.rs"]
 mod manual;
 #[path = "command/target.rs"]

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 use tailcar::repair::operator::order::JOBS_MAX;
-use tailcar::repair::operator::wire::{Outcome, Report, Request};
+use tailcar::repair::operator::wire::{Action, Outcome, Report, Request};
 
+use crate::destinations::Destinations;
 use crate::output::Format;
 use crate::target::Target;
 use crate::{Error, table};
@@ -62,9 +63,13 @@ impl Order {
             eprintln!(
                 "Nothing to {action}. `tailcar jobs` lists the jobs, and `tailcar dead` why some are dead."
             );
+            if let Some(name) = self.selection.filter.and_then(|filter| filter.destination) {
+                Destinations::read(target).await.warn_if_unknown(&name);
+            }
             format.print(&preview, table::outcomes)?;
             return Ok(false);
         }
+        self.warn_of_pause(target, &preview).await;
         let more = if goes_on { "\nand the same for all further jobs that match" } else { "" };
         if !self.consent.is_given(&(table::preview(&preview) + more))? {
             return Ok(false);
@@ -84,6 +89,21 @@ impl Order {
             eprintln!("One action takes at most {JOBS_MAX} jobs: add --all for the rest");
         }
         Ok(is_whole && over_limit == 0)
+    }
+
+    async fn warn_of_pause(&self, target: &Target, preview: &Report) {
+        let effect = match preview.action {
+            Action::Redrive if self.rate.is_some() => {
+                "jobs that fall due meanwhile all start when it resumes, whatever the rate"
+            }
+            Action::Redrive | Action::RunNow => "its jobs wait until it resumes",
+            _ => return,
+        };
+        let destinations = Destinations::read(target).await;
+        if let Some(job) = preview.jobs.iter().flatten().find(|job| destinations.paused_until(job).is_some())
+        {
+            eprintln!("{} is paused: {effect}.", table::cell("destination", &job["destination"]));
+        }
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]

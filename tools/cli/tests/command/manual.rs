@@ -147,7 +147,7 @@ fn assert_shown(url: &str, name: &str, start: &str) {
 }
 
 /// Only a terminal gets tables and questions. It is as wide as the manual, and each question is confirmed.
-fn on_a_terminal(url: &str, arguments: &str) -> String {
+pub fn on_a_terminal(url: &str, arguments: &str) -> String {
     let mut terminal = Command::new("python3")
         .args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", "sh", "-c"])
         .args([&format!(r#"stty rows 50 cols 132; "$0" {arguments}"#), env!("CARGO_BIN_EXE_tailcar")])

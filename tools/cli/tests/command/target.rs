@@ -108,6 +108,17 @@ async fn default_is_the_stack_unless_the_database_has_an_outbox_in_its_own_schem
     assert_says(stack.run(&url, CANCEL).await, 0, "Using the stack tailcar");
 }
 
+#[sqlx::test(migrations = false)]
+async fn missing_outbox_is_named_if_the_stack_cannot_be_used_either(db: PgPool) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stack =
+        Stack { address: format!("http://{}", listener.local_addr().unwrap()), requests: Arc::default() };
+    tokio::spawn(axum::serve(listener, Router::new()).into_future());
+    testkit::pools::empty(&db).await;
+    let said = stack.run(db.connect_options().to_url_lossy().as_str(), "status").await;
+    assert_says(said, 2, "`tailcar migrate` installs; and cannot read the stack");
+}
+
 #[tokio::test]
 async fn flag_that_names_no_stack_reaches_none() {
     let stack = Stack::with(&[], &[]).await;

@@ -1,0 +1,27 @@
+//! What a command adds to its result about a destination: that it is paused, or unknown.
+
+use serde_json::Value;
+
+use crate::target::Target;
+
+pub struct Destinations(Vec<Value>);
+
+impl Destinations {
+    /// Empty if they cannot be read: an operator may be allowed only to act, and a hint must not fail the command.
+    pub async fn read(target: &Target) -> Self {
+        let pipeline = target.read("/v1/pipeline").await.unwrap_or_default();
+        Self(pipeline["destinations"].as_array().cloned().unwrap_or_default())
+    }
+
+    /// When the pause of `job`'s destination ends, if it has one.
+    pub fn paused_until(&self, job: &Value) -> Option<&Value> {
+        let destination = self.0.iter().find(|each| each["destination"] == job["destination"])?;
+        destination.get("paused_until").filter(|until| !until.is_null())
+    }
+
+    pub fn warn_if_unknown(&self, name: &str) {
+        if !self.0.is_empty() && self.0.iter().all(|each| each["destination"] != name) {
+            eprintln!("There is no destination {name:?}; `tailcar status` lists them.");
+        }
+    }
+}

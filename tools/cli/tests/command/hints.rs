@@ -1,0 +1,40 @@
+//! A command says so if a pause or a misspelt name is why nothing happens.
+
+use sqlx::PgPool;
+
+use crate::manual::on_a_terminal;
+use crate::{assert_says, installed, tailcar};
+
+async fn two_dead_mails(db: &PgPool) -> String {
+    let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => name) from unnest(array['ada', 'bob']) as name;
+                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+    let url = installed(db, dead).await;
+    tailcar::relay::lease::declare(db, &["mail".to_owned()]).await.unwrap();
+    url
+}
+
+#[sqlx::test(migrations = false)]
+async fn pause_is_named_only_where_it_holds_a_job_back(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    let shows_pause = |key| on_a_terminal(&url, &format!("show {key}")).contains("destination resumes at");
+
+    assert_says(tailcar(&url, "pause mail --why outage"), 0, "mail");
+    assert_says(
+        tailcar(&url, "redrive ada --rate 3 --why back --yes"),
+        0,
+        "mail is paused: jobs that fall due",
+    );
+    assert_eq!(["ada", "bob"].map(shows_pause), [true, false]);
+
+    assert_says(tailcar(&url, "resume mail --why back"), 0, "mail");
+    assert!(!tailcar(&url, "redrive bob --rate 3 --why back --yes").1.contains("paused"));
+    assert_eq!(["ada", "bob"].map(shows_pause), [false, false]);
+}
+
+#[sqlx::test(migrations = false)]
+async fn misspelt_destination_is_named_and_keeps_its_exit_code(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    assert_says(tailcar(&url, "jobs --destination mial"), 0, "no destination \"mial\"");
+    assert_says(tailcar(&url, "redrive --destination mial --why back --yes"), 1, "no destination \"mial\"");
+    assert!(!tailcar(&url, "jobs --destination mail --state running").1.contains("no destination"));
+}
