@@ -10,6 +10,7 @@
 //! rule. Such a move is a signal when it has doubled.
 //!
 //! With `large_move`, the first close that is so far from the previous close is a signal too, unless one has reported it.
+//! The market may absorb that signal, so each time the move has grown by a quarter it is noted as a *milestone*.
 //!
 //! Every edge is inclusive: a reference of exactly 30 or 40 minutes counts, a move of exactly the
 //! threshold crosses, a crossing exactly 30 minutes ago silences.
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::volatility::Volatility;
 use super::{Close, Direction, Rule, change};
 use crate::config::Dataset;
+use crate::explain::market::SAMPLE_SIZE;
 
 pub(super) const REFERENCE_AGE_MIN: TimeDelta = TimeDelta::minutes(30);
 const REFERENCE_AGE_MAX: TimeDelta = TimeDelta::minutes(40);
@@ -28,6 +30,8 @@ const REFERENCE_AGE_MAX: TimeDelta = TimeDelta::minutes(40);
 const QUIET: TimeDelta = TimeDelta::minutes(30);
 /// A symbol's very first close has nothing before it. It is a bad tick if the second is this far away: 25 %.
 const FIRST_TICK_ERROR: Decimal = Decimal::from_parts(25, 0, 0, false, 2);
+/// From one milestone to the next.
+const MILESTONE_GROWTH: Decimal = Decimal::from_parts(125, 0, 0, false, 2);
 
 /// What a [`Track`] follows.
 #[derive(Clone, Copy, Debug)]
@@ -96,6 +100,8 @@ pub(super) struct Track {
     excursions: Vec<Excursion>,
     checksum: u32,
     pub signals: Vec<Signal>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub milestones: Vec<Signal>,
 }
 
 impl Track {
@@ -209,17 +215,18 @@ impl Track {
                     && is_large(earlier.close)
                     && earlier.size() >= threshold / Decimal::TWO
             };
-            if is_large(close) && !self.signals.iter().any(reports_it) {
-                let (rule, checksum) = (Rule::PreviousClose, self.checksum);
-                self.signals.push(Signal {
-                    rule,
-                    direction,
-                    reference,
-                    close,
-                    threshold,
-                    confirmation,
-                    checksum,
-                });
+            if !is_large(close) {
+                continue;
+            }
+            let (rule, checksum) = (Rule::PreviousClose, self.checksum);
+            let signal = Signal { rule, direction, reference, close, threshold, confirmation, checksum };
+            if !self.signals.iter().any(reports_it) {
+                self.signals.push(signal);
+            }
+            let reached = self.milestones.iter().rfind(|earlier| earlier.direction == direction);
+            let has_grown = signal.size() / MILESTONE_GROWTH >= reached.map_or(threshold, Signal::size);
+            if has_grown && has_milestones(dataset) {
+                self.milestones.push(signal);
             }
         }
     }
@@ -285,6 +292,11 @@ impl Track {
             self.signals.push(Signal { threshold: threshold.min(candidate.size()), ..candidate });
         }
     }
+}
+
+/// In a larger market, thousands of symbols outrun the median on a strong day.
+pub(super) fn has_milestones(dataset: &Dataset) -> bool {
+    dataset.triggers.large_move.is_some() && dataset.instruments.len() <= SAMPLE_SIZE
 }
 
 /// The hashers of the standard library may change between releases, and this hash is stored.

@@ -8,7 +8,7 @@ use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 
-use super::rules::{REFERENCE_AGE_MIN, Scope, Signal, Track};
+use super::rules::{REFERENCE_AGE_MIN, Scope, Signal, Track, has_milestones};
 use super::{Close, Closes, Context, Direction, MARKET, Rule, TriggerKey, Values};
 use crate::config::Dataset;
 use crate::explain::evidence::Market;
@@ -52,11 +52,13 @@ pub struct State {
     tracks: BTreeMap<String, Track>,
     /// The moves of the whole market, oldest first.
     market_moves: Vec<Signal>,
+    /// The session's triggers, where milestones need them.
+    reported: Vec<TriggerKey>,
 }
 
 impl State {
     /// Raise it when the fields or the rules change.
-    pub const VERSION: u32 = 1;
+    pub const VERSION: u32 = 2;
 
     fn sample(&self, dataset: &Dataset) -> Sample {
         // The number of instruments is the same all day, but a source may send many symbols that are none.
@@ -120,9 +122,11 @@ impl<'a> Scan<'a> {
             track.advance(scope, closes.get(&symbol).map_or(&[], Vec::as_slice));
 
             // A close also decides about the jump before it.
-            let same = former.signals.iter().zip(&track.signals).take_while(|(old, new)| old == new).count();
-            for signal in [former.signals.get(same), track.signals.get(same)].into_iter().flatten() {
-                self.first_change = self.first_change.min(Some(signal.close.at));
+            for (old, new) in [(&former.signals, &track.signals), (&former.milestones, &track.milestones)] {
+                let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
+                for signal in [old.get(same), new.get(same)].into_iter().flatten() {
+                    self.first_change = self.first_change.min(Some(signal.close.at));
+                }
             }
             if track.seen().is_some() {
                 self.state.tracks.insert(symbol, track);
@@ -138,7 +142,8 @@ impl<'a> Scan<'a> {
     /// The closes that [`finish`](Self::finish) needs.
     pub fn market(&self) -> Batch {
         let sample = self.state.sample(self.dataset);
-        let signals = self.signals().map(|(_, signal)| *signal).chain(self.market_checks());
+        let signals = self.signals(|track| &track.signals).chain(self.signals(|track| &track.milestones));
+        let signals = signals.map(|(_, signal)| *signal).chain(self.market_checks());
         let ends: BTreeSet<_> = signals.flat_map(|signal| [signal.reference.at, signal.close.at]).collect();
         let needed: BTreeSet<_> = ends.into_iter().flat_map(Moves::minutes).collect();
         Batch {
@@ -149,14 +154,15 @@ impl<'a> Scan<'a> {
     }
 
     /// The session's triggers from [`since`](Self::since) on.
-    pub fn finish(self, market: &Closes) -> Triggers {
+    pub fn finish(mut self, market: &Closes) -> Triggers {
         let (sample, since) = (self.state.sample(self.dataset), self.since());
         let mut market_moves = std::mem::take(&mut self.state.market_moves);
         market_moves.retain(|earlier| Some(earlier.close.at) < since);
         // The shortest span first: it describes a move of the market best.
         let span = |(_, signal): &(&str, &Signal)| (signal.close.at, signal.close.at - signal.reference.at);
         let checks = self.market_checks();
-        let mut signals: Vec<_> = self.signals().chain(checks.iter().map(|check| (MARKET, check))).collect();
+        let mut signals: Vec<_> =
+            self.signals(|track| &track.signals).chain(checks.iter().map(|check| (MARKET, check))).collect();
         signals.sort_by_key(span);
 
         let mut triggers = Triggers::new();
@@ -183,14 +189,41 @@ impl<'a> Scan<'a> {
             }
         }
         self.state.market_moves = market_moves;
+        if has_milestones(self.dataset) {
+            self.add_milestones(&mut triggers, market);
+        }
         triggers
     }
 
-    fn signals(&self) -> impl Iterator<Item = (&str, &Signal)> {
+    /// Gives a trigger to each symbol that has none in its direction, once it has outrun the market.
+    fn add_milestones(&mut self, triggers: &mut Triggers, market: &Closes) {
+        let (sample, since) = (self.state.sample(self.dataset), self.since());
+        let mut reported = std::mem::take(&mut self.state.reported);
+        reported.retain(|earlier| Some(earlier.at) < since);
+        reported.extend(triggers.keys().cloned());
+        for (symbol, signal) in self.signals(|track| &track.milestones) {
+            let is_earlier = |key: &TriggerKey| {
+                key.symbol == symbol && key.direction == signal.direction && key.at <= signal.close.at
+            };
+            if reported.iter().any(is_earlier) {
+                continue;
+            }
+            let moves = Moves::between(sample, market, signal.reference.at, signal.close.at);
+            let (key, (values, context)) = trigger(symbol, signal, &moves);
+            if !self.is_merged(signal, &context.market) {
+                reported.push(key.clone());
+                triggers.insert(key, (values, context));
+            }
+        }
+        self.state.reported = reported;
+    }
+
+    /// Those in `list` of each track, from [`since`](Self::since) on.
+    fn signals(&self, list: fn(&Track) -> &[Signal]) -> impl Iterator<Item = (&str, &Signal)> {
         let since = self.since();
         let tracks = self.state.tracks.iter();
         let all = tracks
-            .flat_map(|(symbol, track)| track.signals.iter().map(move |signal| (symbol.as_str(), signal)));
+            .flat_map(move |(symbol, track)| list(track).iter().map(move |signal| (symbol.as_str(), signal)));
         all.filter(move |(_, signal)| signal.close.session == self.session && Some(signal.close.at) >= since)
     }
 

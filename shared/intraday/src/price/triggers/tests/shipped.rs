@@ -75,6 +75,14 @@ fn large_move_has_its_own_trigger_unless_the_market_made_nearly_all_of_it() {
 }
 
 #[test]
+fn large_move_that_began_as_the_markets_gets_one_trigger_when_it_outruns_it() {
+    let own = series(&[(0, "104.1"), (60, "104.6"), (120, "105.1"), (180, "105.8"), (240, "106.5")]);
+    let beside = |others| found(&shipped(), [vec![own.clone()], vec![others; 3]].concat());
+    assert_eq!(beside(series(&[(0, "103.4")])), ["0 * PREVIOUS_CLOSE 3.4", "120 A PREVIOUS_CLOSE 5.1"]);
+    assert_eq!(beside(own.clone()), ["0 * PREVIOUS_CLOSE 4.1"]);
+}
+
+#[test]
 fn slow_fall_of_the_market_is_reported_and_again_when_it_has_doubled() {
     let steps = [(0, "99.2"), (50, "98.4"), (90, "97.6"), (130, "96.7")];
     let mut dataset = shipped();
