@@ -20,7 +20,7 @@ use super::news::{self, NewsFilter, NewsItem};
 use super::quotes::previous_closes;
 use super::session::Session;
 use super::story::{Story, title};
-use super::text::{coloured_percent, grouped, price};
+use super::text::{clock, coloured_percent, grouped, price};
 use super::triggers::{self, Trigger, TriggerFilter};
 use crate::config::Config;
 use crate::explain::relevance::{CLOSED_MAX, Period};
@@ -128,8 +128,9 @@ impl<'s> Day<'s> {
             .filter(|bar| !bar.volume_missing)
             .map(|bar| bar.volume)
             .reduce(Decimal::saturating_add);
+        let last_at = format!("Last, at {}", clock(self.bars.last()?.last, self.session.dataset.zone));
         let prices = [
-            ("Last", Some(last)),
+            (last_at.as_str(), Some(last)),
             ("Previous close", self.previous_close),
             ("Open", Some(open)),
             ("High", Some(high)),

@@ -103,7 +103,8 @@ impl<'d> Session<'d> {
         };
         // That a source fails now says nothing about earlier days.
         let warnings = if self.is_newest() {
-            sources::warnings(db, self.dataset, (!has_gaps).then_some(self.span.end)).await?
+            let whole_until = self.minutes.last().filter(|_| !has_gaps).map(|newest| *newest + WINDOW);
+            sources::warnings(db, self.dataset, whole_until).await?
         } else {
             html! {}
         };

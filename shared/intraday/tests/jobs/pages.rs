@@ -348,6 +348,23 @@ async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newe
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn session_that_has_not_ended_warns_of_the_first_minute_that_a_failing_source_leaves_out(db: PgPool) {
+    let pipeline = Pipeline::new(db);
+    let open =
+        ("2099-04-01T13:30:00Z".parse::<chrono::DateTime<chrono::Utc>>().unwrap() - at(0)).num_minutes();
+    pipeline.collect(open, &[("AAPL", "100")]).await;
+    let failed =
+        sqlx::query("insert into source_status values ('us8', 'bars', $1, $1, 'returned status 503', 0)");
+    failed.bind(at(open + 2)).execute(&pipeline.db).await.unwrap();
+
+    let (_, page) = get(&pipeline, "/day/us8/2099-04-01/AAPL").await;
+
+    for words in ["In progress", "Prices may be missing", "Last, at 09:30"] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_has_begun(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(0, &[("AAPL", "100")]).await;
