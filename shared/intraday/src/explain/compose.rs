@@ -141,7 +141,7 @@ fn judgement(evidence: &TriggerEvidence) -> String {
     let news = match role {
         Some(Role::Cause) => format!("news about {symbol} may have added to it"),
         Some(Role::Contrary) => format!("the move runs against the news about {symbol}"),
-        Some(Role::Mention) => format!("the news about {symbol} gives no reason for it"),
+        Some(Role::Mention) => format!("no reason was recognised in the news about {symbol}"),
         None if !evidence.has_name => {
             format!("no news has the ticker {symbol}, and the configuration has no name to look for")
         }

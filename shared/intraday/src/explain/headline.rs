@@ -85,7 +85,9 @@ impl Headline {
         let reports = stated.enumerate().flat_map(|(at, sentence)| {
             sentence.reports(mover).into_iter().map(move |report| Report {
                 has_reason: report.has_reason
-                    || (mover == Mover::Company && self.explains_beside(at, report.direction)),
+                    || (mover == Mover::Company
+                        && !sentence.moves_the_market()
+                        && self.explains_beside(at, report.direction)),
                 ..report
             })
         });
@@ -121,9 +123,11 @@ impl Headline {
             direction(&words[at..]).is_some_and(|(_, length)| is_intransitive(&words[at + length..]))
         };
         // "Stocks rise; Acme reports" has no tone of Acme's.
-        let is_aside = Tone::of(&words.join(" "), "") == Tone::Unclear
-            && self.sentences.iter().any(|other| other.moves_other_shares() || other.moves_the_market());
+        let is_aside =
+            self.sentences.iter().any(|other| other.moves_other_shares() || other.moves_the_market())
+                && Tone::of(&words.join(" "), "") == Tone::Unclear;
         WORDS.relations.start(&words[name.end..]).is_some()
+            || WORDS.relations_before.places(&words).iter().any(|place| place.end == name.start)
             || (1..name.start).any(is_move)
             || sentence.moves_other_shares()
             || is_aside

@@ -13,6 +13,9 @@ use crate::config::Phrase;
 const NEGATIONS: [&str; 7] = ["not", "no", "never", "without", "fail", "fails", "failed"];
 /// What follows one of these is about something else: "AMD gains as Intel recalls chips".
 const CONJUNCTIONS: [&str; 5] = [" as ", " while ", " despite ", "; ", ". "];
+/// The company after one of these is to be bought, which is good news for it alone.
+const BEFORE_TARGET: [&str; 5] = ["talks to buy", "deal to buy", "agrees to buy", "to acquire", "bid for"];
+const TARGET_SCORE: i32 = 2;
 
 static LEXICON: LazyLock<Lexicon> =
     LazyLock::new(|| toml::from_str(include_str!("tone.toml")).expect("the bundled lexicon is valid"));
@@ -76,7 +79,11 @@ fn score(clause: &str, name: &str) -> i32 {
     let is_name = |word: &str| name.unicode_words().any(|part| part == word);
     let mut unread: Vec<&str> = words.iter().map(|word| if is_name(word) { "" } else { *word }).collect();
     let negates = |word: &&str| NEGATIONS.contains(word) || word.ends_with("n't") || word.ends_with("n’t");
-    let mut total = 0;
+    let is_target = clause.split_once(name).is_some_and(|(before, after)| {
+        BEFORE_TARGET.iter().any(|words| before.trim_end().ends_with(words))
+            && !after.starts_with(['\'', '’'])
+    });
+    let mut total = if is_target && !words.iter().any(negates) { TARGET_SCORE } else { 0 };
     for list in &LEXICON.lists {
         for phrase in &list.phrases {
             for start in 0..words.len() {
@@ -98,6 +105,9 @@ mod tests {
     fn phrase_is_read_before_its_words() {
         for (good, bad) in [
             ("Acme raises its full-year guidance", "Acme raises concerns about demand"),
+            ("Lorne is in talks to buy Acme", "Lorne drops its bid for Acme"),
+            ("Lorne makes a bid for Acme", "Lorne ends talks to buy Acme"),
+            ("FDA approves Acme's vaccine", "FDA rejects Acme's vaccine"),
             ("Acme cuts costs", "Acme cuts its dividend"),
             ("Acme's loss narrows", "Acme posts a record loss"),
             ("Court dismisses the lawsuit against Acme", "Regulator launches a probe of Acme"),
@@ -127,6 +137,11 @@ mod tests {
     #[test]
     fn name_and_plain_report_have_no_tone() {
         assert_eq!(Tone::of("Lower Lakes reports results", "Lower Lakes"), Tone::Unclear);
+        for title in
+            ["Acme agrees to buy Lorne", "Lorne to acquire Acme's plant", "Lorne will not bid for Acme"]
+        {
+            assert_eq!(Tone::of(title, "Acme"), Tone::Unclear, "{title}");
+        }
         assert_eq!(Tone::of("", ""), Tone::Unclear);
     }
 }

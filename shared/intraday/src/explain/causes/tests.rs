@@ -109,6 +109,8 @@ fn preview_opinion_question_unclear_tone_and_bystander_are_no_cause() {
         "Why Intel is a strong buy",
         "Analysts remain bullish on Intel",
         "Lorne maintains its buy rating on Intel",
+        "Lorne & Partners reminds Intel investors of a class action",
+        "Lorne wins a contract from Intel, shares jump",
         "Intel rival raises its guidance",
         "Lorne soars after it wins an order from Intel",
         "Intel offers buyouts, Lorne stock sinks",

@@ -86,7 +86,7 @@ fn judgement_weighs_the_markets_part_against_the_news() {
     for (median, role, expected) in [
         ("-0.0199", None, "No cause was found: no news about AAPL was found since the previous close."),
         ("-0.02", None, "It moved with the market; no news about AAPL was found since the previous close."),
-        ("0.04", Some(Role::Mention), "No cause was found: the news about AAPL gives no reason for it."),
+        ("0.04", Some(Role::Mention), "No cause was found: no reason was recognised in the news about AAPL."),
         ("0", Some(Role::Contrary), "No cause was found: the move runs against the news about AAPL."),
         ("-0.03", Some(Role::Cause), "News about AAPL may explain it:"),
         ("-0.035", Some(Role::Cause), "It moved with the market; news about AAPL may have added to it."),

@@ -106,7 +106,8 @@ impl Sentence {
                 words[..shares.start].iter().rposition(|word| !WORDS.clause_openers.occur_in(&[word]));
             let start = before.unwrap_or(0);
             let (direction, end) = self.move_at(&words, shares.end, true)?;
-            (before.is_none_or(|at| words[at] == ",") && self.tells_of_today(&words[start..]))
+            let is_clause = before.is_none_or(|at| words[at] == "," || words[at + 1] == "but");
+            (is_clause && self.tells_of_today(&words[start..]))
                 .then(|| (Report { direction, has_reason: gives_reason(&words[end..]) }, start))
         })
     }

@@ -60,6 +60,7 @@ pub(super) struct Words {
     pub conditions: Phrases,
     pub opinions: Phrases,
     pub relations: Phrases,
+    pub relations_before: Phrases,
     pub routine: Phrases,
     pub common: Phrases,
 }
