@@ -2,6 +2,7 @@
 //!
 //! It may be killed at any time. The next start collects what is missing and finishes the open jobs.
 
+mod names;
 mod objects;
 mod schedule;
 mod watchlist;
@@ -50,7 +51,7 @@ impl Market {
             // There is no queue to publish to.
             dataset.triggers.publish_to = None;
             if let Some(&last) = schedule::wanted(dataset, Utc::now()).last() {
-                watchlist::find_names(dataset, &fetcher, last..last + WINDOW).await;
+                names::find(dataset, &fetcher, last..last + WINDOW, &folder).await?;
             }
         }
         Ok(Self { collector: Collector { config, db, artifacts: Folder(folder), fetcher } })

@@ -66,9 +66,24 @@ fn config(provider: &str, open: DateTime<Utc>) -> Config {
 
 async fn market(db: &PgPool, config: Config) -> (Market, PathBuf) {
     let folder = std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4()));
+    (market_in(db, config, folder.clone()).await, folder)
+}
+
+async fn market_in(db: &PgPool, config: Config, folder: PathBuf) -> Market {
     let aws =
         aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
-    (Market::prepare(config, db.clone(), folder.clone(), &aws).await.unwrap(), folder)
+    Market::prepare(config, db.clone(), folder, &aws).await.unwrap()
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn name_is_kept_for_a_start_at_which_the_provider_fails(db: PgPool) {
+    let (open, provider) = (open(), provider(open()).await);
+    let (_, folder) = market(&db, config(&provider, open)).await;
+
+    let again = market_in(&db, config(&format!("{provider}/gone"), open), folder.clone()).await;
+
+    assert_eq!(again.config().datasets[0].instruments[0].names[0], "Ostermark Robotics");
+    std::fs::remove_dir_all(folder).unwrap();
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
