@@ -102,7 +102,7 @@ async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
         outbox.enqueue([job]).await;
         outbox.elapse(90).await;
         assert!(oldest_minutes(&outbox).await.abs_diff(minutes) <= 1);
-        assert!(get(&outbox, "/pipeline").await.contains("Check the relay"));
+        assert!(get(&outbox, "/pipeline").await.contains("still in the outbox"));
     }
 }
 
