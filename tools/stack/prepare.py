@@ -2,8 +2,8 @@
 
 With `SQLX_OFFLINE=false` the `query!` macros ask the database about each statement and, with
 `SQLX_OFFLINE_DIR`, write the answer to `query-<sha256 of the text>.json`. The macros only run when a
-crate is compiled, so the sources are made to look changed for one build; afterwards they get their old
-times back, and the next build finds nothing to do.
+crate is compiled. Clippy compiles the workspace's crates again whenever its arguments change, so each run gets
+one of its own. Other builds are not affected.
 """
 
 import json
@@ -28,8 +28,7 @@ fi
 exec "$@"
 """
 """Overrides that crate's build script, which keeps it offline, and gives it a database with only its own schema."""
-CHECK = ["cargo", "check", "--workspace", "--all-targets", "--quiet"]
-CLIPPY = ["cargo", "clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"]
+CLIPPY = ["cargo", "clippy", "--workspace", "--all-targets", "--quiet", "--"]
 
 
 def rewrite(server):
@@ -37,7 +36,7 @@ def rewrite(server):
     migrations.write()
     with _migrated(server) as databases:
         schema.write(schema.describe(server, **databases))
-    with _described(server, CHECK) as fresh:
+    with _described(server, "--cap-lints=warn") as fresh:
         for name, folder in COMMITTED.items():
             shutil.rmtree(folder, ignore_errors=True)
             shutil.copytree(fresh / name, folder)
@@ -48,7 +47,7 @@ def check(server):
     """Fails if `schema/` or `.sqlx/` is out of date. Runs clippy in the same build."""
     with _migrated(server) as databases:
         schema.check(schema.describe(server, **databases))
-    with _described(server, CLIPPY) as fresh:
+    with _described(server, "--deny=warnings") as fresh:
         old, new = (
             {(name, file.name): file.read_text() for name, folder in folders.items() for file in folder.glob("*.json")}
             for folders in (COMMITTED, {name: fresh / name for name in COMMITTED})
@@ -73,8 +72,8 @@ def _migrated(server):
 
 
 @contextmanager
-def _described(server, build):
-    """Yields a folder with the description of every statement, written by running `build` with a migrated database."""
+def _described(server, lints):
+    """Yields a folder with the description of every statement, written by running clippy with a migrated database."""
     with _migrated(server) as databases, tempfile.TemporaryDirectory(prefix="tailcar-sqlx-") as folder:
         for name in COMMITTED:
             Path(folder, name).mkdir()
@@ -88,32 +87,13 @@ def _described(server, build):
             "OWN_SCHEMA_URL": postgres.url(server, databases["own"]),
             "RUSTC_WRAPPER": str(wrapper),
         }
-        with step(f"{' '.join(build[:2])} against a database"), _looking_changed(_sources()):
+        build = [*CLIPPY, lints, f"--cfg=run_{time.time_ns()}"]
+        with step("cargo clippy against a database"):
             if subprocess.call(build, cwd=PROJECT, env={**os.environ, **live}) != 0:
-                raise Failed(f"`{' '.join(build)}` failed, see above")
+                raise Failed("`cargo clippy` failed, see above")
         yield Path(folder)
-
-
-def _sources():
-    """The root file of every target of the workspace. Cargo recompiles a target if its file is newer."""
-    return {Path(target["src_path"]) for package in packages() for target in package["targets"]}
 
 
 def packages():
     command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
     return json.loads(subprocess.run(command, cwd=PROJECT, capture_output=True, check=True).stdout)["packages"]
-
-
-@contextmanager
-def _looking_changed(files):
-    """Makes the files look changed during the block. A file that is really edited meanwhile keeps its new time."""
-    touched_ns = (int(time.time()) + 1) * 1_000_000_000  # whole seconds, since a file system may store no fractions
-    before_ns = {file: file.stat().st_mtime_ns for file in files}
-    for file in files:
-        os.utime(file, ns=(touched_ns, touched_ns))
-    try:
-        yield
-    finally:
-        for file, was_ns in before_ns.items():
-            if file.stat().st_mtime_ns == touched_ns:
-                os.utime(file, ns=(was_ns, was_ns))
