@@ -33,7 +33,7 @@ class Release:
             draft.mkdir(parents=True)
             subprocess.run(["tar", "-x", "-C", draft], input=archive.stdout, check=True)
             self._mark_version(draft / "Cargo.toml")
-            shutil.copy(PROJECT / "Cargo.lock", draft)  # so that no dependency is compiled again
+            _share_dependencies(draft)
             draft.rename(root)
         return root
 
@@ -52,6 +52,15 @@ class Release:
         checkout's compiled crates for the release's, whose files are older.
         """
         manifest.write_text(re.sub(r'(?m)^(version = "[^"]+)', rf"\1+git{self.commit}", manifest.read_text(), count=1))
+
+
+def _share_dependencies(root: Path) -> None:
+    """Gives a workspace today's versions and features, so that neither sqlx nor the AWS SDK is compiled again."""
+    shutil.copy(PROJECT / "Cargo.lock", root)
+    manifest = (root / "Cargo.toml").read_text()
+    for crate, feature in (("axum", "original-uri"), ("tokio", "process")):
+        manifest = re.sub(rf"(?m)^({crate} = .* features = \[)", rf'\1"{feature}", ', manifest)
+    (root / "Cargo.toml").write_text(manifest)
 
 
 RELEASES = (Release("ff18eb1"), Release("52ddbe0"))
