@@ -34,6 +34,9 @@ pub struct ListedJob {
     pub error: Option<String>,
     pub dead_reason: Option<String>,
     pub dismissed: bool,
+    /// The part of its payload around the text that was searched for.
+    #[serde(skip)]
+    pub excerpt: Option<String>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -109,6 +112,7 @@ impl JobList {
                 error: row.error,
                 dead_reason: row.dead_reason,
                 dismissed: row.dismissed,
+                excerpt: row.excerpt,
             })
         });
         let mut jobs: Vec<_> = jobs.collect();

@@ -11,6 +11,12 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
        attempt_count as "attempts!", max_attempts as "max_attempts!",
        coalesce(finished_at, case state when 'retrying' then coalesce(ready_at, next_attempt_at) end, enqueued_at) as "at!",
        case when state <> 'succeeded' then left(last_error, 500) end as error,
+       case when $11::text is not null and pg_column_size(payload) <= 2048 and pg_column_compression(payload) is null then
+           (select concat(case when at > 25 then '…' end, substr(text, at - 24, length($11) + 48),
+                          case when at + length($11) + 24 <= length(text) then '…' end)
+              from cast(payload as text) as text, strpos(lower(text), lower($11)) as at
+             where at > 0)
+       end as excerpt,
        dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
   from unnest($2::text[]) as list (place)
  cross join lateral (

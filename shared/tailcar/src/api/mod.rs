@@ -40,6 +40,9 @@ use utoipa_axum::router::OpenApiRouter;
 
 pub use self::act::{Caller, actions};
 pub use self::page::{document, link_home, page, table};
+// For the market's pages.
+#[doc(hidden)]
+pub use self::pages::live;
 pub use self::problem::Problem;
 #[cfg(feature = "api")]
 pub use crate::lambda::api::{operator, serve, serve_with};
@@ -57,9 +60,14 @@ pub fn routes() -> OpenApiRouter<PgPool> {
 /// `routes` with their `OpenAPI` document, and with every error as a [`Problem`]. Tests serve it at a local port.
 pub fn router(routes: OpenApiRouter<PgPool>, db: PgPool) -> Router {
     let (router, document) = OpenApiRouter::with_openapi(Document::openapi()).merge(routes).split_for_parts();
-    let router = router
-        .route("/v1/openapi.json", get(async move || Json(document)))
-        .fallback(async |uri: Uri| Problem::not_found(format!("There is nothing at {}.", uri.path())));
+    let router =
+        router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
+            match uri.path() {
+                // No route, since `routes` may have one there.
+                "/pipeline/" => Ok(to_pipeline()),
+                path => Err(Problem::not_found(format!("There is nothing at {path}."))),
+            }
+        });
     framed(router, db)
 }
 
@@ -88,5 +96,9 @@ pub fn direct(db: PgPool) -> Router {
 
 /// The start page of a pipeline that has no pages of its own.
 pub(crate) fn home() -> OpenApiRouter<PgPool> {
-    OpenApiRouter::new().route("/", get(async || Redirect::to("/pipeline")))
+    OpenApiRouter::new().route("/", get(async || to_pipeline()))
+}
+
+pub(crate) fn to_pipeline() -> Redirect {
+    Redirect::to(&page::address("/pipeline"))
 }

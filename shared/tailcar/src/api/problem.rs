@@ -22,7 +22,9 @@ const DETAIL_MAX: usize = 4_096;
 /// Why a request has failed. Handlers return it as their error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
+    /// The status of the response.
     pub status: StatusCode,
+    /// The same for each problem of its kind. It is the heading of the page.
     pub title: &'static str,
     /// What is wrong with which input, and what to do.
     pub detail: String,

@@ -97,7 +97,7 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
             .or_else(|| blocked(each))
             .or_else(|| cannot_start(each, failed_starts))
             .or_else(|| failing(each, attempts, error))
-            .or_else(|| late(each));
+            .or_else(|| late(each, has_overdue_retries(each, pipeline)));
         [flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
     });
     let of_stack = [
@@ -130,8 +130,11 @@ fn paused(
         ),
     };
     let summary = format!("{name} is paused for another {left}");
-    let most = if each.retrying * 2 > each.unfinished { JobState::Retrying } else { JobState::Queued };
-    Some(Finding::new(Severity::Warning, "paused", summary, &advice).about(name, most))
+    Some(Finding::new(Severity::Warning, "paused", summary, &advice).about(name, commonest_state(each)))
+}
+
+fn commonest_state(each: &Destination) -> JobState {
+    if each.retrying * 2 > each.unfinished { JobState::Retrying } else { JobState::Queued }
 }
 
 fn quoted(error: Option<&str>) -> String {
@@ -183,8 +186,16 @@ fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>
     })
 }
 
-fn late(each: &Destination) -> Option<Finding> {
-    let is_idle = each.running + each.retrying + each.recently_succeeded == 0;
+/// Whether an attempt is long overdue, and no limit explains that.
+fn has_overdue_retries(each: &Destination, pipeline: &Pipeline) -> bool {
+    let mut causes = pipeline.retrying.iter().filter(|cause| cause.destination == each.destination);
+    each.parked + each.recently_failed == 0
+        && causes.any(|cause| pipeline.read_at - cause.next_attempt_at > RECENT)
+}
+
+fn late(each: &Destination, has_overdue_retries: bool) -> Option<Finding> {
+    let backing_off = if has_overdue_retries { 0 } else { each.retrying };
+    let is_idle = each.running + backing_off + each.recently_succeeded == 0;
     let (severity, kind, threshold) = if is_idle {
         (Severity::Error, "stalled", RECENT.num_seconds().unsigned_abs())
     } else {
@@ -193,30 +204,18 @@ fn late(each: &Destination) -> Option<Finding> {
     if each.oldest_seconds < threshold {
         return None;
     }
-    let (state, advice) = if each.retrying * 2 > each.unfinished {
-        (
-            JobState::Retrying,
-            "Its jobs wait for another attempt. Read their errors, fix the cause, then run them now.",
-        )
+    let advice = if backing_off * 2 > each.unfinished {
+        "Its jobs wait for another attempt. Read their errors, fix the cause, then run them now."
     } else if each.unsent * 2 > each.unfinished - each.parked || each.unfinished == each.parked {
-        (
-            JobState::Queued,
-            "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log.",
-        )
+        "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log."
     } else if is_idle {
-        (
-            JobState::Queued,
-            "No consumer takes its messages. Check the consumer's log, throttles and event source mapping, or its workers.",
-        )
+        "No consumer takes its messages. Check the consumer's log, throttles and event source mapping, or its workers."
     } else {
-        (
-            JobState::Queued,
-            "If the backlog does not shrink, raise MaximumConcurrency or the workers' concurrency, or speed up the handler.",
-        )
+        "If the backlog does not shrink, raise MaximumConcurrency or the workers' concurrency, or speed up the handler."
     };
     let name = &each.destination;
     let summary = format!("{name} is {kind}: its oldest work has waited {}", duration(each.oldest_seconds));
-    Some(Finding::new(severity, kind, summary, advice).about(name, state))
+    Some(Finding::new(severity, kind, summary, advice).about(name, commonest_state(each)))
 }
 
 fn blocked_group(each: &Destination, blocked: &[Blocked]) -> Option<Finding> {

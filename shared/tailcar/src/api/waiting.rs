@@ -20,33 +20,12 @@ pub struct Retrying {
     pub error: Option<String>,
 }
 
-/// The causes with the most jobs first, among the oldest [`COUNT_MAX`] due jobs of each of `destinations`.
+/// The causes with the most jobs first, among the jobs of `destinations` that the gauges count.
 pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying>, Error> {
     if destinations.is_empty() {
         return Ok(Vec::new());
     }
-    let causes = sqlx::query_as!(
-        Retrying,
-        r#"
-        -- pipeline::retrying
-        select tailcar_outbox.tailcar_cause(place, null, error) as "cause!", place as "destination!", sum(jobs)::bigint as "jobs!",
-               min(due) as "next_attempt_at!", max(error) as error
-          from unnest($1::text[]) as place
-         -- Equal errors first, since finding a cause takes a regular expression.
-         cross join lateral (select left(last_error, 500) as error, count(*) as jobs, min(next_attempt_at) as due
-                               from (select status, last_error, coalesce(ready_at, next_attempt_at) as next_attempt_at
-                                       from tailcar_outbox.job
-                                      where finished_at is null and destination = place and enqueued_at <= now()
-                                      order by enqueued_at
-                                      limit (select $2::bigint)) as oldest
-                              where status = 'RETRY'
-                              group by 1) as alike
-         group by 1, 2
-         order by 3 desc, 1
-        "#,
-        destinations as &[&str],
-        COUNT_MAX,
-    );
+    let causes = sqlx::query_file_as!(Retrying, "src/api/retrying.sql", destinations as &[&str], COUNT_MAX);
     Ok(causes.fetch_all(db).fault_point("pipeline::retrying").await?)
 }
 

@@ -191,3 +191,39 @@ async fn only_a_page_that_the_database_has_failed_reloads_itself(db: PgPool) {
         );
     }
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn search_shows_what_it_found_in_a_payload_as_text(db: PgPool) {
+    queued_job(&db).await;
+    let payload =
+        "update job set payload = jsonb_build_object('a', repeat('x', 99), 'to', '<b>Nada@example.com')";
+    execute(&db, payload).await;
+
+    for (part, shown) in
+        [("ada@", "&lt;b&gt;Nada@example.com&quot;}</code>"), ("ada@", "<code>…x"), ("%22a%22", "x…</code>")]
+    {
+        let (_, page) = get(&db, &format!("/pipeline/jobs?contains={part}")).await;
+        assert!(page.contains(shown), "{shown}: {page}");
+    }
+    assert!(!get(&db, "/pipeline/jobs").await.1.contains("Nada"));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn retry_whose_time_has_passed_is_called_due(db: PgPool) {
+    let job = queued_job(&db).await;
+    put_in_state(&db, &job, JobStatus::Retry).await;
+    let id: String = sqlx::query_scalar("select job_id from job").fetch_one(&db).await.unwrap();
+
+    for (wait, is_due) in [("1 hour", false), ("-1 minute", true)] {
+        execute(&db, &format!("update job set next_attempt_at = now() + interval '{wait}'")).await;
+        for (path, words) in
+            [("", "was due"), ("/jobs", "retry due"), (&format!("/jobs/{id}"), "attempt was due")]
+        {
+            assert_eq!(
+                get(&db, &format!("/pipeline{path}")).await.1.contains(words),
+                is_due,
+                "{path} {wait}"
+            );
+        }
+    }
+}

@@ -13,6 +13,7 @@ use super::{execute, get, read};
 const OLD: &str = "update job set enqueued_at = now() - interval '20 minutes'";
 const SENT: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
 const RETRYING: &str = "update job set status = 'RETRY'";
+const OVERDUE: &str = "update job set next_attempt_at = now() - interval '6 minutes'";
 const FLOWING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 90}', '{"news": 9}')"#;
 const FAILING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 1}', '{"news": 9}')"#;
 /// Five attempts just now, which the reconciler has not counted yet.
@@ -46,6 +47,9 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, SENT], "No consumer"),
         (&[OLD, SENT, FLOWING], "MaximumConcurrency"),
         (&[OLD, SENT, RETRYING], "run them now"),
+        (&[OLD, RETRYING, OVERDUE], "news is stalled"),
+        (&[OLD, SENT, RETRYING, OVERDUE], "No consumer"),
+        (&[OLD, SENT, RETRYING, OVERDUE, FLOWING], "news is behind"),
         (&[OLD, RETRYING, FAILING], "9 of 10 attempts in news failed"),
         (
             &[SUCCEEDED, "update job set finished_at = finished_at - interval '1 min'", FLOWING, FAILED],

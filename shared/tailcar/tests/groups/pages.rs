@@ -107,7 +107,7 @@ async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn long_group_hides_no_other_job_from_the_gauges(db: PgPool) {
+async fn long_group_hides_no_other_job_from_the_gauges_or_the_retries(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     outbox.enqueue((0..2_100).map(|number| job(&format!("a{number}")))).await;
     outbox.send().await;
@@ -118,6 +118,12 @@ async fn long_group_hides_no_other_job_from_the_gauges(db: PgPool) {
         outbox.elapse(20).await;
         assert_eq!(oldest_minutes(&outbox).await, 20, "{key}");
         outbox.succeed(key).await;
+    }
+    outbox.add(&["c1", "2"]).await;
+    outbox.send().await;
+    for (key, error) in [("c1", "throttled"), ("2", "refused")] {
+        let _ = give_back::pause_group(&outbox.db, &outbox.start(key).await, HOUR, error).await.unwrap();
+        assert!(get(&outbox, "/pipeline").await.contains(&format!(">{error}</code>")), "{key}");
     }
 }
 

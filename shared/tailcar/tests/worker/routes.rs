@@ -104,3 +104,12 @@ async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_wo
     service.answer();
     worker.stop().await;
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn address_with_a_trailing_slash_leads_to_the_console(db: PgPool) {
+    let nested = Router::new().nest("/admin", Service::quick().worker(&db).router());
+    for (router, console) in [(nested, "/admin/pipeline"), (tailcar::api::direct(db), "/pipeline")] {
+        let request = Request::get(format!("{console}/")).body(Body::empty()).unwrap();
+        assert_eq!(router.oneshot(request).await.unwrap().headers()["location"], console);
+    }
+}

@@ -153,6 +153,7 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a>
             ("info", format!("Attempt {} is running; its lease ends", job.attempts))
         }
         JobState::Running => ("warn", format!("Attempt {} did not finish; its lease ended", job.attempts)),
+        JobState::Retrying if at < now => ("warn", "Next attempt was due".to_owned()),
         JobState::Retrying => ("warn", "Next attempt".to_owned()),
         JobState::Succeeded => ("good", "Succeeded".to_owned()),
         JobState::Cancelled => ("quiet", "Cancelled".to_owned()),

@@ -18,6 +18,8 @@ use axum::routing::get;
 use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 
+pub use self::parts::live;
+
 pub fn routes() -> OpenApiRouter<PgPool> {
     let script = async || ([(header::CONTENT_TYPE, "text/javascript")], include_str!("refresh.js"));
     OpenApiRouter::new()

@@ -163,7 +163,7 @@ fn retrying(pipeline: &Pipeline) -> Markup {
         let cells = [
             html! { a href=(address(&list)) { (cause.destination) } },
             html! { (at_least(cause.jobs.unsigned_abs(), is_partial)) },
-            relative(cause.next_attempt_at, pipeline.read_at),
+            html! { @if cause.next_attempt_at < pipeline.read_at { "was due " } (relative(cause.next_attempt_at, pipeline.read_at)) },
             html! { @if let Some(error) = &cause.error { code.clamp { (error) } } },
         ];
         (Some(format!("retrying-{}", cause.cause)), cells)

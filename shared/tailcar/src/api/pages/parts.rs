@@ -62,10 +62,12 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
         let name = html! {
             a.text href={ (address("/pipeline/jobs/")) (job.job_id) } { (job.job_type) " " code.nowrap { (format!("{:.12}", job.job_id)) } }
             @if let Some(key) = &job.key { code.clamp { (key) } }
+            @if let Some(excerpt) = &job.excerpt { small.clamp { "payload " code { (excerpt) } } }
         };
         let event = match job.state {
             JobState::Scheduled | JobState::Queued | JobState::Running => "due",
-            JobState::Retrying => "retry",
+            JobState::Retrying if job.at < now => "retry due",
+JobState::Retrying => "retry",
             JobState::Dead => "died",
             JobState::Succeeded | JobState::Cancelled => "ended",
         };

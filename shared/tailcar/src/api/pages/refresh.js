@@ -72,6 +72,7 @@ async function refresh() {
             patch(live, page.getElementById("live"));
             patch(updated, page.getElementById("updated"));
             document.title = page.title;
+            document.dispatchEvent(new Event("refreshed"));
         }
     } catch (error) {
         const message = `Refresh failed, so this page still shows ${updated.textContent}. ${error.message}`;

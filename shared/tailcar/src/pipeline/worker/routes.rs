@@ -28,7 +28,8 @@ const NO_CONNECTION: &str =
     "cannot reach the database: it is unavailable, or the pool has no free connection";
 
 pub(super) fn console(db: &PgPool) -> Router {
-    let routes = Router::from(api::routes().merge(api::actions()));
+    let routes = Router::from(api::routes().merge(api::actions()))
+        .route("/pipeline/", get(async || api::to_pipeline()));
     let pages = api::framed(routes.route_layer(from_fn_with_state(db.clone(), needs_database)), db.clone());
     // The layers would otherwise also answer the service's own unknown paths.
     pages.layer(from_fn_with_state(Caller::of_pool(db), admit)).reset_fallback()

@@ -1,0 +1,31 @@
+-- pipeline::retrying
+--
+-- $1 the destinations, $2 the most jobs of each kind to read in one. The kinds are those of gauges::first_unfinished, so that a
+-- long group hides no other job.
+select tailcar_outbox.tailcar_cause(name, null, error) as "cause!", name as "destination!", sum(jobs)::bigint as "jobs!",
+       min(due) as "next_attempt_at!", max(error) as error
+  from unnest($1::text[]) as name
+ -- Equal errors first, since finding a cause takes a regular expression.
+ cross join lateral (
+    select left(last_error, 500) as error, count(*) as jobs, min(coalesce(ready_at, next_attempt_at)) as due
+      from ((select status, last_error, ready_at, next_attempt_at
+               from (select * from tailcar_outbox.job
+                      where finished_at is null and destination = name and enqueued_at <= now()
+                      order by enqueued_at
+                      limit (select 10 * $2::bigint)) as due
+              where group_name is null
+              limit (select $2::bigint))
+            union all
+            select status, last_error, ready_at, next_attempt_at
+              from unnest(array['admitted', 'retrying', 'pausing', 'waiting']) as wanted
+             cross join lateral (select job_id, admitted_at
+                                   from tailcar_outbox.tailcar_turn
+                                  where destination = name and state = wanted
+                                  order by group_name, place
+                                  limit (select $2::bigint)) as turn
+             cross join lateral (select * from tailcar_outbox.job where job_id = turn.job_id limit 1) as job
+             where wanted <> 'waiting' or turn.admitted_at is not null) as examined
+     where status = 'RETRY'
+     group by 1) as alike
+ group by 1, 2
+ order by 3 desc, 1
