@@ -78,6 +78,17 @@ def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, s
     assert outbox.job(job_id).effects == 1
 
 
+def test_message_is_not_taken_for_lost_while_the_handlers_are_imported(outbox, start, tmp_path):
+    (tmp_path / "slow.py").write_text("import time; time.sleep(4); from app import *")
+    job_id = WORK.enqueue(outbox.db, Work("first")).id
+    path = os.pathsep.join([str(tmp_path), os.environ["PYTHONPATH"]])
+
+    start("tailcar", "run", "slow", PYTHONPATH=path, FUNCTION_TIMEOUT_SECONDS="45")
+
+    until(lambda: outbox.job(job_id).status == "SUCCEEDED")
+    assert "lost messages" not in (tmp_path / "log").read_text()
+
+
 def test_periodic_job_that_rust_enqueues_is_handled_in_python(outbox, start):
     start(SCHEDULE="* * * * * *", GROUP="ticks")
 

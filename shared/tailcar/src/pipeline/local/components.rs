@@ -37,6 +37,8 @@ pub(super) struct Components {
     upkeep: Upkeep,
     takes_over: bool,
     is_stopping: Cell<bool>,
+    /// Consumers that hold a message while their process may still be starting.
+    starting: Cell<usize>,
 }
 
 impl Components {
@@ -77,6 +79,7 @@ impl Components {
             consumer_timeout,
             takes_over,
             is_stopping: Cell::new(false),
+            starting: Cell::new(0),
         })
     }
 
@@ -116,9 +119,13 @@ impl Components {
     }
 
     async fn consume(&self, consumer: &Consumer) {
+        let mut is_cold = matches!(consumer, Consumer::Foreign { .. });
         while !self.is_stopping.get() {
             if let Some(event) = consumer.receive() {
+                let starts = usize::from(std::mem::take(&mut is_cold));
+                self.starting.update(|count| count + starts);
                 logged("consumer", consumer.invoke(event, self.consumer_timeout).await);
+                self.starting.update(|count| count - starts);
             } else {
                 sleep(POLL_INTERVAL).await;
             }
@@ -130,7 +137,8 @@ impl Components {
         let pace = Pace { safe_delay: 2 * TICK, longest_delay: 2 * TICK, ..Pace::default() };
         let (position, mut last_run) = (Mutex::default(), Instant::now());
         loop {
-            let has_backlog = self.consumers.iter().any(|consumer| consumer.queue().has_backlog());
+            let has_backlog = self.starting.get() > 0
+                || self.consumers.iter().any(|consumer| consumer.queue().has_backlog());
             if !has_backlog || last_run.elapsed() >= STEP {
                 self.upkeep.reconcile(&pace, &position).await;
                 last_run = Instant::now();
