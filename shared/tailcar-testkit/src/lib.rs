@@ -1,6 +1,23 @@
 //! Tests a Tailcar handler in the real consumer, on a real PostgreSQL: see [`handler`]. [`assert_enqueued`] tests
 //! the code that enqueues its jobs.
+//!
+//! ```
+//! # use tailcar::{Failure, Job, JobType, Payload, external};
+//! # #[derive(serde::Serialize, serde::Deserialize)]
+//! # struct Welcome { user_id: i64 }
+//! # impl Payload for Welcome { const TYPE: JobType = JobType::new("welcome"); }
+//! # async fn greet(_: &Job<Welcome>) -> Result<(), Failure> { Ok(()) }
+//! async fn new_user_is_greeted(db: sqlx::PgPool) {
+//!     let kit = tailcar_testkit::HandlerKit::install(db, external(greet)).await;
+//!     let job = kit.add(Welcome { user_id: 17 }).await;
+//!
+//!     kit.deliver(&job).await;
+//!
+//!     kit.assert_succeeded(&job).await;
+//! }
+//! ```
 
+#![warn(missing_docs)]
 #![allow(clippy::unwrap_used, reason = "a fixture that fails must fail its test")]
 
 mod enqueued;

@@ -55,6 +55,7 @@
 //! The default features compile the AWS SDK. With `default-features = false` the crate only enqueues; add the feature `worker`
 //! to migrate and to run jobs without any AWS crate.
 
+#![warn(missing_docs)]
 #![cfg_attr(
     not(feature = "pipeline"),
     allow(dead_code, reason = "a build with all features finds what nobody uses")

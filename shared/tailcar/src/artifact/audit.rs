@@ -39,6 +39,7 @@ pub struct AuditRequest {
 /// What an audit has found so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditReport {
+    /// How many objects of the bucket were compared with the rows.
     pub objects: usize,
     /// The number of differences of each kind, and the first keys.
     pub differences: BTreeMap<String, (i64, Vec<String>)>,

@@ -71,7 +71,9 @@ pub struct S3Error {
 /// An object as S3 lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedObject {
+    /// The whole key, with its prefix.
     pub key: String,
+    /// The size that S3 reports.
     pub size_bytes: i64,
 }
 

@@ -30,6 +30,7 @@ pub struct NewArtifact<'a> {
     pub owner: &'a str,
     /// SHA-256 of its bytes, in hex.
     pub sha256: &'a str,
+    /// The object's size, which an audit compares with the bucket's.
     pub size_bytes: i64,
 }
 
@@ -164,6 +165,7 @@ pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Resu
 pub struct Difference {
     /// `WITHOUT_ROW`, `WITHOUT_OBJECT` or `OTHER_SIZE`.
     pub kind: String,
+    /// How many there are, also beyond `keys`.
     pub count: i64,
     /// The first hundred keys.
     pub keys: Vec<String>,

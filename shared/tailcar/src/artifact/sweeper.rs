@@ -37,8 +37,10 @@ pub struct SweeperReport {
 /// Why a run stopped. The next one continues.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The rows could not be read or changed.
     #[error(transparent)]
     Database(#[from] crate::Error),
+    /// A request to S3 has failed.
     #[error(transparent)]
     Bucket(#[from] S3Error),
 }

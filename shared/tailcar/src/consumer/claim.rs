@@ -85,7 +85,9 @@ impl Claim {
 /// A claimed job, with what its handler needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClaimedJob {
+    /// The right to finish or fail this attempt.
     pub claim: Claim,
+    /// The name of its [`JobType`](crate::JobType).
     pub job_type: String,
     /// JSON. It is not parsed here: `jsonb` can hold numbers that Rust cannot read, such as `1e400`, and that
     /// must fail one job, not its whole batch.
@@ -98,6 +100,7 @@ pub struct ClaimedJob {
     pub max_attempts: i32,
     /// When it was created or last redriven.
     pub enqueued_at: DateTime<Utc>,
+    /// After this, another consumer may take the job over.
     pub lease_until: DateTime<Utc>,
     /// The trace that caused it, as an `AWSTraceHeader`.
     pub trace_header: Option<String>,

@@ -12,10 +12,13 @@ use super::unrecorded::Unrecorded;
 /// The invocation fails as a whole: the poller backs off, and every message comes back.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The invocation is not a batch from SQS.
     #[error("the event cannot be read")]
     Event(#[from] EventError),
+    /// The database could not be asked for the jobs.
     #[error("the batch was not claimed")]
     Claim(#[source] crate::Error),
+    /// No outcome of the batch could be stored.
     #[error("the database confirmed no job's outcome")]
     NoOutcome,
 }

@@ -23,6 +23,7 @@ pub enum Failure {
     Permanent {
         /// A word for operators to filter by.
         reason: DeadReason,
+        /// Why. It becomes the job's last error.
         source: Box<dyn Error + Send + Sync>,
     },
     /// The job's subject has changed: DEAD(`STALE`). Nobody has to look at it.
@@ -31,6 +32,7 @@ pub enum Failure {
     Later {
         /// How long to wait. By default 2 s, doubled each time, at most 5 min.
         after: Option<Duration>,
+        /// What it waits for.
         source: Box<dyn Error + Send + Sync>,
     },
     /// Something that all jobs of this destination need is throttled or down. The whole destination pauses,

@@ -15,7 +15,9 @@ pub struct ConsumerSettings {
     pub artifact_bucket: Option<String>,
     /// `QUEUE_URL`: the queue of its messages.
     pub queue_url: String,
+    /// `FUNCTION_TIMEOUT_SECONDS`.
     pub function_timeout: Duration,
+    /// The bounds within which it runs the jobs of a batch.
     pub limits: Limits,
 }
 

@@ -1,5 +1,15 @@
 //! Enqueue: inserts a job, and the event that wakes its consumer, in the caller's transaction.
 //!
+//! ```
+//! # use tailcar::{JobType, NewJob, enqueue_one};
+//! # async fn example(tx: &mut sqlx::PgConnection) -> Result<(), tailcar::Error> {
+//! const RECEIPT: JobType = JobType::new("receipt");
+//!
+//! let identity = RECEIPT.identity().text("order_id", "A-17");
+//! enqueue_one(tx, &NewJob::new(&RECEIPT, identity, serde_json::json!({ "order_id": "A-17" }))).await?;
+//! # Ok(()) }
+//! ```
+//!
 //! Enqueuing the same job again does nothing while its row exists. But the janitor removes finished jobs after
 //! some weeks, and then they would run again. So enqueue a job only in the transaction that inserts or changes
 //! the row it is about.

@@ -47,6 +47,7 @@ pub enum Error {
         /// The applied migration before it, or `none`.
         there: String,
     },
+    /// The database to migrate is missing, and could not be created.
     #[error(
         "the database \"{0}\" does not exist, and this user may not create it: create it, or name one that exists"
     )]

@@ -1,5 +1,12 @@
 //! Publish: writes an integration event in the caller's transaction. Its content is the message.
 //!
+//! ```
+//! # use tailcar::{NewEvent, publish};
+//! # async fn example(tx: &mut sqlx::PgConnection) -> Result<(), tailcar::Error> {
+//! publish(tx, &NewEvent { destination: "audit".into(), body: "A-17 was paid".into(), ..NewEvent::default() }).await?;
+//! # Ok(()) }
+//! ```
+//!
 //! The SQL function `tailcar_publish` checks and writes it, here and for writers in other languages.
 
 use std::collections::BTreeMap;

@@ -49,7 +49,9 @@ words! {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a job that is {from} cannot {}", .transition.as_str())]
 pub struct IllegalMove {
+    /// The status that the job has.
     pub from: JobStatus,
+    /// What cannot happen in that status.
     pub transition: Transition,
 }
 

@@ -29,6 +29,7 @@ use crate::fault::FaultPoint;
 /// The window and generation that a job belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct WindowRef {
+    /// The series of windows that it belongs to.
     pub dataset: String,
     /// The start of the minute.
     pub start: DateTime<Utc>,
@@ -50,6 +51,7 @@ pub struct Seen {
 /// The content of a new or corrected window.
 #[derive(Clone, Copy, Debug)]
 pub struct NewWindow<'a> {
+    /// The series of windows that it belongs to.
     pub dataset: &'a str,
     /// The start of the minute.
     pub start: DateTime<Utc>,
@@ -78,7 +80,10 @@ pub enum Opened {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
     /// Its content was replaced.
-    Done { generation: i32 },
+    Done {
+        /// The window's new generation.
+        generation: i32,
+    },
     /// Somebody else has corrected it: fetch again.
     Conflict,
 }
@@ -237,6 +242,7 @@ pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Erro
 /// How far a dataset has been collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewestWindow {
+    /// The series of windows that it belongs to.
     pub dataset: String,
     /// `None` when the dataset has no window yet.
     pub start: Option<DateTime<Utc>>,

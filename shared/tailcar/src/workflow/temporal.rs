@@ -41,9 +41,11 @@ const REQUEST: &str = "tailcar-";
 pub struct TemporalSettings {
     /// Such as `https://eu-central-1.aws.api.temporal.io:7233`, or `http://…` for a server without TLS.
     pub address: String,
+    /// Where the workflows run, such as `default`.
     pub namespace: String,
     /// Needed by Temporal Cloud.
     pub api_key: Option<String>,
+    /// The name under which the workers have registered the workflow.
     pub workflow_type: String,
     /// The task queue of the workers that know this type.
     pub task_queue: String,

@@ -42,6 +42,7 @@ pub enum Error {
     /// Secrets Manager is unreachable or refuses this function.
     #[error("the database's secret could not be read")]
     Secret(#[from] SecretError),
+    /// No token for a login through IAM could be signed.
     #[error("the token for the database could not be signed")]
     Token(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// PostgreSQL is unreachable or refuses, or its schema is too old.

@@ -11,12 +11,15 @@ use crate::fault::FaultPoint;
 /// Why the secret could not be used. Contains nothing from it.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
+    /// The secret is missing or forbidden, or the service cannot be reached.
     #[error("Secrets Manager did not return {0}")]
     Refused(String, #[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The secret is not in the format of RDS.
     #[error(
         "{0} is not JSON with the strings username and password, or its port is not a number from 1 to 65535"
     )]
     Shape(String),
+    /// The secret has only a login, and `DATABASE_HOST` is not set.
     #[error("neither {0} nor DATABASE_HOST says where the database is")]
     NoHost(String),
 }

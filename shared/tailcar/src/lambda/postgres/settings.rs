@@ -10,6 +10,7 @@ const PORT: u16 = 5432;
 /// How a function reaches its database, from the environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Database {
+    /// Where the database is, and how to log in.
     pub access: Access,
     /// `DATABASE_CONNECTIONS_MAX`; at least 1.
     pub connections_max: u32,
@@ -26,6 +27,7 @@ pub enum Access {
     Url(String),
     /// `DATABASE_SECRET_ARN`: a secret in the format of RDS. The fields here win over the secret's.
     Secret {
+        /// `DATABASE_SECRET_ARN`.
         arn: String,
         /// `DATABASE_HOST`.
         host: Option<String>,
@@ -36,6 +38,7 @@ pub enum Access {
     },
     /// `DATABASE_IAM_USER`: the function's role logs in as this user, without a password.
     Iam {
+        /// `DATABASE_IAM_USER`.
         user: String,
         /// `DATABASE_HOST`. It must match the certificate and the token.
         host: String,
