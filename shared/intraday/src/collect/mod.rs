@@ -23,15 +23,17 @@ mod status;
 pub mod trial;
 mod windows;
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use futures::{StreamExt, stream};
 use tailcar::artifact::objects::ObjectWriter;
 use tailcar::lambda::time_left::TimeLeft;
 
 use crate::config::Dataset;
-use plan::Plan;
 pub use plan::{CollectRequest, LOOK_BACK};
+use plan::{Plan, Purpose};
 use run::Run;
 pub use run::{CollectError, CollectReport, Collector, DatasetReport};
 
@@ -59,6 +61,25 @@ impl<A: ObjectWriter> Collector<A> {
         runs.iter().for_each(Run::log);
         closed.and(collected)?;
         Ok(CollectReport { datasets: runs.into_iter().map(|run| run.report).collect() })
+    }
+
+    /// Replays `minutes` with their news first, so that no move is explained without them. Only for a caller with
+    /// time to spare, since a slow feed delays the windows.
+    pub(crate) async fn catch_up(
+        &self,
+        dataset: &Dataset,
+        minutes: RangeInclusive<DateTime<Utc>>,
+        time: Duration,
+    ) -> Result<DatasetReport, CollectError> {
+        let clock = tailcar::window::database_now(&self.db).await?;
+        let plan = Plan::range(Purpose::Replay, dataset, *minutes.start(), *minutes.end(), clock);
+        let mut run = Run::new(self, dataset, plan, clock, TimeLeft::lasting(time), None);
+        let collected = run.collect_news().await;
+        // Again, or a feed that hangs would leave the windows none.
+        run.time = TimeLeft::lasting(time);
+        let closed = run.close_windows().await;
+        run.log();
+        closed.and(collected).map(|()| run.report)
     }
 
     /// Stores the texts of `document`, a feed that `sender` sent, each with its job.

@@ -111,11 +111,9 @@ impl<'d> Schedule<'d> {
     ) -> Result<bool, CollectError> {
         let (mut next, mut has_failed) = (Some(from), false);
         while let Some(from) = next {
-            let request =
-                CollectRequest::Range { dataset: self.dataset.name.clone(), from, to, backfill: false };
-            let reports = collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?.datasets;
-            has_failed |= reports.iter().any(|report| report.bars_incomplete || report.news_incomplete);
-            next = reports.iter().find_map(|report| report.next).filter(|next| *next > from);
+            let report = collector.catch_up(self.dataset, from..=to, RUN_TIME).await?;
+            has_failed |= report.bars_incomplete || report.news_incomplete;
+            next = report.next.filter(|next| *next > from);
         }
         Ok(has_failed)
     }
@@ -129,6 +127,13 @@ mod tests {
     use crate::explain::trigger::fixture::at;
     use crate::fixture;
     use crate::local::Market;
+
+    fn feed(published: DateTime<Utc>) -> String {
+        let date = published.to_rfc2822();
+        format!(
+            "<rss><channel><item><guid>1</guid><title>Apple</title><pubDate>{date}</pubDate></item></channel></rss>"
+        )
+    }
 
     /// With AAPL's first 200 minutes of a day that has no sessions before it, and the folder of its news.
     async fn market(db: &sqlx::PgPool) -> (Market, fixture::Folder, fixture::Folder) {
@@ -155,12 +160,7 @@ mod tests {
     async fn catch_up_in_which_a_source_failed_is_repeated_ever_later_until_it_works(db: sqlx::PgPool) {
         let (market, _bars, news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
-        let item = format!(
-            "<item><guid>1</guid><title>Apple</title><pubDate>{}</pubDate></item>",
-            at(189).to_rfc2822()
-        );
-        let (bad, good) =
-            ("<html>Too many requests</html>", &*format!("<rss><channel>{item}</channel></rss>"));
+        let (bad, good) = ("<html>Too many requests</html>", &*feed(at(189)));
 
         for (minute, feed, next) in
             [(190, bad, Some(191)), (191, bad, Some(193)), (192, good, Some(193)), (193, good, None)]
@@ -186,6 +186,17 @@ mod tests {
 
         let jobs = "select count(*) from job where job_type = 'price'";
         assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 100);
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn catch_up_stores_the_news_before_the_prices_that_they_explain(db: sqlx::PgPool) {
+        let (market, _bars, news) = market(&db).await;
+        news.write("a.xml", &feed(at(20)));
+
+        Schedule::new(&market.config().datasets[0]).tick(&market.collector, at(30)).await.unwrap();
+
+        let first = "select job_type from job order by enqueued_at limit 1";
+        assert_eq!(sqlx::query_scalar::<_, String>(first).fetch_one(&db).await.unwrap(), "news");
     }
 
     #[test]
