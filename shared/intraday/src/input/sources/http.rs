@@ -15,6 +15,7 @@ use reqwest::header::{
 };
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url};
+use serde_json::Value;
 use tailcar::FaultPoint;
 use tokio::time::{Instant, timeout_at};
 use url::form_urlencoded::byte_serialize;
@@ -35,6 +36,8 @@ use crate::input::text::{end_last_line, from_response, unpacked};
 
 /// For a server that does not even accept the connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A longer error is not worth the memory that parsing it takes.
+const ERROR_BYTES_MAX: usize = 4_096;
 /// More redirects are a loop.
 const REDIRECTS_MAX: usize = 5;
 /// More pages are a loop.
@@ -185,7 +188,7 @@ impl Run<'_> {
         let version = version.map(str::to_owned);
         let bytes = self.body(response).await?;
         if request::is_throttled(self.request, &bytes, &self.source.shape) {
-            return Err(FetchError::Throttled(StatusCode::OK.as_u16(), said(&bytes)));
+            return Err(FetchError::Throttled(StatusCode::OK.as_u16(), self.said(&bytes)));
         }
         if let Some(version) = version {
             self.keep(url, &version, &bytes);
@@ -224,7 +227,7 @@ impl Run<'_> {
         let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || retry_after.is_some();
         self.http.pauses.begin(url, retry_after.unwrap_or_default());
         let error = if is_throttled { FetchError::Throttled } else { FetchError::Status };
-        Err(error(status.as_u16(), said(&self.body(response).await.unwrap_or_default())))
+        Err(error(status.as_u16(), self.said(&self.body(response).await.unwrap_or_default())))
     }
 
     fn keep(&self, url: &Url, version: &str, bytes: &[u8]) {
@@ -304,12 +307,22 @@ impl Run<'_> {
         }
         self.secrets().fold(text.into_owned(), |text, secret| text.replace(secret, "***")).into_bytes()
     }
+
+    /// Quotes the `body` of a response at the end of an error.
+    fn said(&self, body: &[u8]) -> String {
+        let json = (body.len() <= ERROR_BYTES_MAX).then(|| serde_json::from_slice(body).ok()).flatten();
+        // JSON's escapes may have hidden the key so far.
+        let sentence = json.as_ref().and_then(sentence).map(|text| self.without_key(text.into()));
+        let text = String::from_utf8_lossy(sentence.as_deref().unwrap_or(body).trim_ascii());
+        if text.is_empty() { text.into() } else { format!("; it says {}", quoted(&text)) }
+    }
 }
 
-/// Quotes the `body` of a response at the end of an error.
-fn said(body: &[u8]) -> String {
-    let text = String::from_utf8_lossy(body.trim_ascii());
-    if text.is_empty() { text.into() } else { format!("; it says {}", quoted(&text)) }
+/// The part of an error in JSON that is written for people.
+fn sentence(error: &Value) -> Option<&str> {
+    let fields = error.as_object()?;
+    let mut own = ["description", "message"].into_iter().filter_map(|name| fields.get(name)?.as_str());
+    own.find(|text| !text.is_empty()).or_else(|| fields.values().find_map(sentence))
 }
 
 /// Where `response`, fetched from `at`, redirects to.

@@ -200,6 +200,21 @@ async fn web_address_returns_one_document() {
 }
 
 #[tokio::test]
+async fn error_in_json_is_quoted_by_its_sentence_if_it_has_one() {
+    for (body, said) in [
+        (r#"{"chart":{"result":null,"error":{"code":"Not Found","description":"No data"}}}"#, "No data"),
+        (r#"{"description":"","message":"Unknown symbol"}"#, "Unknown symbol"),
+        (r#"{"message":7}"#, r#"{"message":7}"#),
+    ] {
+        let answer = format!("HTTP/1.1 404 No\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        assert_eq!(
+            messages(&fetch_answer(&answer).await),
+            [format!("s: returned status 404; it says \"{said}\"")]
+        );
+    }
+}
+
+#[tokio::test]
 async fn status_of_an_error_is_named() {
     let fetched = fetch_answer("HTTP/1.1 503 Busy\r\ncontent-length: 0\r\n\r\n").await;
     assert_eq!(messages(&fetched), ["s: returned status 503"]);

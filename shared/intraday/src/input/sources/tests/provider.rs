@@ -247,6 +247,16 @@ async fn key_in_an_answer_is_removed() {
 }
 
 #[tokio::test]
+async fn key_that_an_error_has_escaped_is_removed() {
+    let (address, _said) = provider(|_| {
+        answer("401 No", "", &format!(r#"{{"message": "{} is unknown"}}"#, key().replace('/', r"\/")))
+    });
+    let source = declared(&format!("url = '{address}/v1?key={{key}}'\nkey = 'env:{KEY}'"));
+    let fetched = fetcher().fetch(&source, wanted(FileKind::Bars), MOST).await;
+    assert_eq!(messages(&fetched), ["bars: returned status 401; it says \"*** is unknown\""]);
+}
+
+#[tokio::test]
 async fn key_that_is_not_there_is_named() {
     let missing = declared("url = 'http://127.0.0.1:1/{key}'\nkey = 'env:NO_SUCH_KEY'");
     let fetched = fetcher().fetch(&missing, wanted(FileKind::Bars), MOST).await;
