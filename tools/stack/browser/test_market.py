@@ -109,6 +109,16 @@ class Market(PageTest):
             expect(plot.get_by_role("status")).to_contain_text(minute)
         self.check("market-values")
 
+    def test_newest_day_shows_a_changed_bar_without_losing_the_minute(self):
+        site, page = self.site, self.site.page
+        site.open("/day/us8/2018-04-04/INTC")
+        plot = page.locator(".plot")
+        plot.press("Home")
+        site.sql("update price_bar set volume = 77777 where symbol = 'INTC' and window_start = '2018-04-04 13:30Z'")
+        expect(plot.get_by_role("status")).to_contain_text("77,777", timeout=60_000)
+        page.keyboard.press("ArrowRight")
+        expect(plot.get_by_role("status")).to_contain_text("09:31")
+
     def test_search_takes_a_part_of_a_name_and_keeps_any_text_as_text(self):
         page = self.site.page
         self.site.open("/")

@@ -9,8 +9,8 @@ use chrono::NaiveDate;
 use maud::{Markup, html};
 use sqlx::PgPool;
 use tailcar::FaultPoint;
-use tailcar::api::{Problem, page};
-use tailcar::window::newest_windows;
+use tailcar::api::{Problem, live};
+use tailcar::window::{database_now, newest_windows};
 
 use super::answer::dataset;
 use super::chart::{Chart, Kind, Line};
@@ -23,7 +23,7 @@ use super::triggers::Trigger;
 use crate::config::{Config, Dataset};
 use crate::explain::trigger::MARKET;
 
-const MOVES_MAX: i64 = 12;
+const MOVES_MAX: u8 = 12;
 const LINES_MAX: usize = 5;
 /// A larger dataset has only the search.
 const LINKS_MAX: usize = 30;
@@ -46,8 +46,10 @@ pub async fn newest(
                 "Nothing has been collected yet. Prices appear here after the first minute of a session." br;
                 "If one is open, " code { "make try-config" } " shows what the sources return."
             }
+            // A refresh brings the first chart, but runs no script.
+            script type="module" src="/chart.js" {}
         };
-        return Ok(page("Market", &body));
+        return Ok(live("Market", database_now(&db).await?, &body));
     };
     overview(&db, &Session::read(&db, dataset, *date).await?, &days).await
 }
@@ -84,6 +86,8 @@ async fn overview(
     let Dataset { name, instruments, .. } = session.dataset;
     let status = session.status(db, None).await?;
     let mut moves = largest_moves(db, session).await?;
+    let has_more = moves.len() > MOVES_MAX.into();
+    moves.truncate(MOVES_MAX.into());
     let listed = instruments.iter().map(|one| one.symbol.as_str()).filter(|_| instruments.len() <= LINKS_MAX);
     let mut listed: Vec<&str> = listed.collect();
     let moved = moves
@@ -107,6 +111,7 @@ async fn overview(
         h2 { "Largest moves " small { "among " (counted(instruments.len(), "symbol")) } }
         @if moves.is_empty() { p.empty { "No sharp move was found." } }
         div.cards { @for trigger in &moves { (Story::new(session, trigger, &trigger.symbol).summary(quotes.change(&trigger.symbol))) } }
+        @if has_more { p.quiet { "More symbols moved sharply. Each one's page has its moves, and " code { "/v1/triggers" } " lists all." } }
         (chart)
         @if !listed.is_empty() {
             h2 { "Symbols" }
@@ -165,7 +170,7 @@ async fn chart(
     })
 }
 
-/// The largest trigger of each symbol, without its text: the market's, then the others by size.
+/// The largest trigger of each symbol, without its text: the market's, then the others by size. One more than is shown.
 async fn largest_moves(db: &PgPool, session: &Session<'_>) -> Result<Vec<Trigger>, sqlx::Error> {
     sqlx::query_as!(
         Trigger,
@@ -188,7 +193,7 @@ async fn largest_moves(db: &PgPool, session: &Session<'_>) -> Result<Vec<Trigger
         session.dataset.name,
         session.date,
         MARKET,
-        MOVES_MAX,
+        i64::from(MOVES_MAX) + 1,
     )
     .fetch_all(db)
     .fault_point("pages::overview::largest_moves")

@@ -7,7 +7,7 @@ use chrono::{DateTime, NaiveDate, Utc};
 use maud::{Markup, html};
 use sqlx::PgPool;
 use tailcar::FaultPoint;
-use tailcar::api::{Problem, page};
+use tailcar::api::{Problem, live, page};
 use url::form_urlencoded::byte_serialize;
 
 use super::answer::{Finality, Needs};
@@ -28,6 +28,8 @@ const LIVE_GAPS_MAX: i64 = 6;
 pub(super) struct Status {
     badge: Markup,
     warnings: Markup,
+    /// When it was read, if the page should refresh itself.
+    live_at: Option<DateTime<Utc>>,
 }
 
 #[derive(Debug)]
@@ -108,7 +110,7 @@ impl<'d> Session<'d> {
         } else {
             html! {}
         };
-        Ok(Status { badge, warnings })
+        Ok(Status { badge, warnings, live_at: (self.is_newest() || open_jobs > 0).then_some(as_of) })
     }
 
     pub(super) fn is_newest(&self) -> bool {
@@ -151,7 +153,8 @@ impl<'d> Session<'d> {
             (status.warnings) (body)
             script type="module" src="/chart.js" {}
         };
-        page(&format!("{title} on {}", self.date), &framed)
+        let title = format!("{title} on {}", self.date);
+        status.live_at.map_or_else(|| page(&title, &framed), |now| live(&title, now, &framed))
     }
 }
 

@@ -17,3 +17,4 @@ mod price;
 mod probe;
 mod s3_source;
 mod samples;
+mod warnings;

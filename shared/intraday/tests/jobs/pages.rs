@@ -20,7 +20,7 @@ async fn request(pipeline: &Pipeline, request: Request<Body>) -> (StatusCode, He
     (head.status, head.headers, String::from_utf8(body).unwrap())
 }
 
-async fn get(pipeline: &Pipeline, address: &str) -> (StatusCode, String) {
+pub async fn get(pipeline: &Pipeline, address: &str) -> (StatusCode, String) {
     let (status, _, body) = request(pipeline, Request::get(address).body(Body::empty()).unwrap()).await;
     (status, body)
 }
@@ -241,6 +241,7 @@ async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each
 async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_others(db: PgPool) {
     let mut pipeline = morning(db).await;
     work(&pipeline).await;
+    assert!(!get(&pipeline, "/").await.1.contains("More symbols moved"));
     let listed = |number| Instrument {
         symbol: format!("Z/{number}"),
         names: vec![format!("Zinc {number}")],
@@ -256,6 +257,7 @@ async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_other
     let cards: Vec<_> = page.split("<article").skip(1).collect();
     assert!(cards[0].contains("Apple cuts guidance") && cards[1].contains("Zinc 8999"), "{page}");
     assert!(cards.len() == 12 && page.len() < 40_000, "{}", page.len());
+    assert!(page.contains("More symbols moved"), "{page}");
 
     let search = |text| format!("/search?dataset=us8&date=2018-04-04&symbol={text}");
     for (text, end) in [("amd", "/AMD"), ("+tesl", "/TSLA"), ("z-1234", "/Z%2F1234"), ("", "")] {
@@ -322,66 +324,6 @@ async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) 
         pipeline.publish(&minute.to_string(), "Apple falls after a weak forecast", at(minute)).await;
         assert_eq!(json(&pipeline, &format!("/v1/triggers?{SPAN}")).await["complete"], complete, "{minute}");
     }
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newest_day(db: PgPool) {
-    let pipeline = Pipeline::new(db);
-    let dataset = &pipeline.config.datasets[0];
-    let statuses = "insert into source_status (dataset, source, asked_at, newest_at, failure, next_batch)
-                    select 'us8', source, $3, $3, failure, 0
-                      from (values ($1, '<b>429</b>'), ($2, null), ('removed', 'gone')) as status (source, failure)";
-    let statuses = sqlx::query(statuses).bind(&dataset.news[0].name).bind(&dataset.bars[0].name).bind(at(1));
-    statuses.execute(&pipeline.db).await.unwrap();
-    let warns = async |address| {
-        let (_, page) = get(&pipeline, address).await;
-        assert!(!page.contains("Prices may be missing") && !page.contains("gone"), "{page}");
-        page.contains("News may be missing") && page.contains("4 Apr at 09:31: &lt;b&gt;429")
-    };
-
-    assert!(warns("/").await);
-    for minute in [-1_051, 0] {
-        pipeline.collect(minute, &[("AAPL", "100")]).await;
-    }
-    assert!(warns("/").await && warns("/day/us8/2018-04-04/AAPL").await);
-    assert!(!warns("/day/us8/2018-04-03").await);
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn session_that_has_not_ended_warns_of_the_first_minute_that_a_failing_source_leaves_out(db: PgPool) {
-    let pipeline = Pipeline::new(db);
-    let open =
-        ("2099-04-01T13:30:00Z".parse::<chrono::DateTime<chrono::Utc>>().unwrap() - at(0)).num_minutes();
-    pipeline.collect(open, &[("AAPL", "100")]).await;
-    let failed =
-        sqlx::query("insert into source_status values ('us8', 'bars', $1, $1, 'returned status 503', 0)");
-    failed.bind(at(open + 2)).execute(&pipeline.db).await.unwrap();
-
-    let (_, page) = get(&pipeline, "/day/us8/2099-04-01/AAPL").await;
-
-    for words in ["In progress", "Prices may be missing", "Last, at 09:30"] {
-        assert!(page.contains(words), "{words}: {page}");
-    }
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_has_begun(db: PgPool) {
-    let pipeline = Pipeline::new(db);
-    pipeline.collect(0, &[("AAPL", "100")]).await;
-    let warns = async |minute| {
-        let failed = "insert into source_status values ('us8', $1, $2, $2, 'returned status 404', 0)
-                      on conflict (dataset, source) do update set asked_at = $2";
-        let failed = sqlx::query(failed).bind(&pipeline.config.datasets[0].bars[0].name).bind(at(minute));
-        failed.execute(&pipeline.db).await.unwrap();
-        get(&pipeline, "/day/us8/2018-04-04/AAPL").await.1.contains("Prices may be missing")
-    };
-    assert!(warns(600).await);
-
-    for minute in 1..=390 {
-        pipeline.collect(minute, &[("AAPL", "100")]).await;
-    }
-
-    assert_eq!([warns(1_440).await, warns(1_441).await], [false, true]);
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

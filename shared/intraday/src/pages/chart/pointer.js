@@ -4,7 +4,10 @@ function element(name, textContent) {
     return Object.assign(document.createElement(name), { textContent });
 }
 
-for (const plot of document.querySelectorAll(".plot")) {
+/** The position that each plot shows at the moment, which outlasts a refresh of the page. */
+const shown = new WeakMap();
+
+function attach(plot) {
     const [headings, rows] = JSON.parse(plot.dataset.values);
     const cursor = plot.querySelector(".cursor");
     const readout = plot.querySelector(".readout");
@@ -20,11 +23,14 @@ for (const plot of document.querySelectorAll(".plot")) {
         readout.style.left = `${Math.max(0, Math.min(left, plot.clientWidth - readout.offsetWidth))}px`;
         cursor.style.left = `${x}px`;
         cursor.hidden = false;
+        shown.set(plot, current);
     };
     const hide = () => {
         readout.replaceChildren();
         cursor.hidden = true;
+        shown.delete(plot);
     };
+    if (shown.has(plot)) show(shown.get(plot));
 
     plot.onpointermove = plot.onpointerdown = ({ clientX }) =>
         show(Math.floor(((clientX - plot.getBoundingClientRect().left) / plot.clientWidth) * rows.length));
@@ -41,3 +47,7 @@ for (const plot of document.querySelectorAll(".plot")) {
         show(position);
     };
 }
+
+const attachAll = () => document.querySelectorAll(".plot").forEach(attach);
+attachAll();
+document.addEventListener("refreshed", attachAll);
