@@ -32,6 +32,10 @@ BARS = """
     select dataset, 'SHIB/USD', window_start, close, close, close, close, 0, true
       from collection_window, round(0.0000123 + hashtext(window_start::text) % 9 / 1e8, 8) as close
      where session_date = '2018-04-03'"""
+NEXT_DAY = """
+    set session_replication_role = replica;
+    insert into collection_window (dataset, window_start, session_date, content_digest, bar_count)
+    values ('us8', '2018-04-05 13:30Z', '2018-04-05', repeat('a', 64), 0)"""
 PRICE_JOB = """
     select tailcar_enqueue('[{"job_type": "price", "destination": "price", "identity": {"day": 4}, "payload": {}}]');
     update job set dataset = 'us8', window_start = '2018-04-04 20:00Z', window_generation = 1 where job_type = 'price'"""
@@ -118,6 +122,15 @@ class Market(PageTest):
         expect(plot.get_by_role("status")).to_contain_text("77,777", timeout=60_000)
         page.keyboard.press("ArrowRight")
         expect(plot.get_by_role("status")).to_contain_text("09:31")
+
+    def test_day_stops_refreshing_once_the_next_has_begun(self):
+        site, page = self.site, self.site.page
+        site.open("/day/us8/2018-04-04")
+        expect(page.get_by_label("Auto-refresh")).to_be_checked()
+        self.addCleanup(site.sql, "set session_replication_role = replica; delete from collection_window where bar_count = 0")
+        site.sql(NEXT_DAY)
+        expect(page.get_by_role("link", name="5 Apr →")).to_be_visible(timeout=60_000)
+        expect(page.get_by_label("Auto-refresh")).to_have_count(0)
 
     def test_search_takes_a_part_of_a_name_and_keeps_any_text_as_text(self):
         page = self.site.page

@@ -56,7 +56,7 @@ async function load() {
         throw new Error("The server did not respond.");
     });
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
-    if (response.ok && page.getElementById("live")) return page;
+    if (response.ok && page.querySelector("header.top + #main")) return page;
     const reason = (page.querySelector("main p") ?? page.body).textContent;
     throw new Error(`${reason.slice(0, 300)} (HTTP ${response.status})`);
 }
@@ -68,7 +68,10 @@ async function refresh() {
         const page = await load();
         failure.hidden = true;
         held.hidden = getSelection().isCollapsed;
-        if (held.hidden) {
+        if (!page.getElementById("live")) {
+            // It has become final, as a trading day does.
+            location.reload();
+        } else if (held.hidden) {
             patch(live, page.getElementById("live"));
             patch(updated, page.getElementById("updated"));
             document.title = page.title;
