@@ -226,7 +226,8 @@ async fn idle_relay_is_woken_exactly_when_a_group_has_something_to_do(db: PgPool
     wakes("the end of a job", &["a2"]).await;
     outbox.succeed("a2").await;
     wakes("an end beyond the rate", &[]).await;
-    outbox.elapse(61).await;
+    // An admission counts for up to a fiftieth of the period longer.
+    outbox.elapse(62).await;
     wakes("the end of the period", &["a3"]).await;
     outbox.fail("a3", HOUR).await;
     wakes("a failure", &[]).await;
