@@ -3,20 +3,20 @@
 -- $1 the destinations, $2 the most jobs of each kind to read in one. The kinds are those of gauges::first_unfinished, so that a
 -- long group hides no other job.
 select tailcar_outbox.tailcar_cause(name, null, error) as "cause!", name as "destination!", sum(jobs)::bigint as "jobs!",
-       min(due) as "next_attempt_at!", max(error) as error
+       min(due) as next_attempt_at, max(error) as error
   from unnest($1::text[]) as name
  -- Equal errors first, since finding a cause takes a regular expression.
  cross join lateral (
-    select left(last_error, 500) as error, count(*) as jobs, min(coalesce(ready_at, next_attempt_at)) as due
-      from ((select status, last_error, ready_at, next_attempt_at
+    select left(last_error, 500) as error, count(*) as jobs, min(due) as due
+      from ((select status, last_error, next_attempt_at as due
                from (select * from tailcar_outbox.job
                       where finished_at is null and destination = name and enqueued_at <= now()
                       order by enqueued_at
-                      limit (select 10 * $2::bigint)) as due
+                      limit (select 10 * $2::bigint)) as oldest
               where group_name is null
               limit (select $2::bigint))
             union all
-            select status, last_error, ready_at, next_attempt_at
+            select status, last_error, case when wanted <> 'waiting' then coalesce(ready_at, next_attempt_at) end
               from unnest(array['admitted', 'retrying', 'pausing', 'waiting']) as wanted
              cross join lateral (select job_id, admitted_at
                                    from tailcar_outbox.tailcar_turn

@@ -186,11 +186,11 @@ fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>
     })
 }
 
-/// Whether an attempt is long overdue, and no limit explains that.
+/// Whether an attempt is long overdue, and none was made meanwhile.
 fn has_overdue_retries(each: &Destination, pipeline: &Pipeline) -> bool {
-    let mut causes = pipeline.retrying.iter().filter(|cause| cause.destination == each.destination);
-    each.parked + each.recently_failed == 0
-        && causes.any(|cause| pipeline.read_at - cause.next_attempt_at > RECENT)
+    let causes = pipeline.retrying.iter().filter(|cause| cause.destination == each.destination);
+    let first = causes.filter_map(|cause| cause.next_attempt_at).min();
+    each.recently_failed == 0 && first.is_some_and(|due| pipeline.read_at - due > RECENT)
 }
 
 fn late(each: &Destination, has_overdue_retries: bool) -> Option<Finding> {

@@ -15,7 +15,8 @@ pub struct Retrying {
     pub cause: String,
     pub destination: String,
     pub jobs: i64,
-    pub next_attempt_at: DateTime<Utc>,
+    /// None if they all wait for their turn.
+    pub next_attempt_at: Option<DateTime<Utc>>,
     /// One of their errors.
     pub error: Option<String>,
 }

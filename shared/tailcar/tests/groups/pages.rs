@@ -94,6 +94,24 @@ async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn overdue_retry_is_stalled_unless_a_limit_holds_it(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order(), Limit::group_rate(1, 9 * HOUR)], &["a1", "a2"]).await;
+    outbox.send().await;
+    outbox.fail("a1", HOUR).await;
+    outbox.send().await;
+    outbox.elapse(70).await;
+    assert_eq!(problems(&outbox).await, ["stalled"], "nobody wakes it");
+
+    outbox.send().await;
+    assert_eq!(problems(&outbox).await, [""; 0]);
+    assert!(get(&outbox, "/pipeline").await.contains("when a limit allows"));
+
+    outbox.elapse(600).await;
+    assert_eq!(outbox.send().await, ["a1"]);
+    assert_ne!(problems(&outbox).await, ["stalled"], "it has only just been admitted");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (job, minutes) in [(job("a1"), 90), (job("a2").run_at(Utc::now() + HOUR), 30)] {

@@ -163,7 +163,10 @@ fn retrying(pipeline: &Pipeline) -> Markup {
         let cells = [
             html! { a href=(address(&list)) { (cause.destination) } },
             html! { (at_least(cause.jobs.unsigned_abs(), is_partial)) },
-            html! { @if cause.next_attempt_at < pipeline.read_at { "was due " } (relative(cause.next_attempt_at, pipeline.read_at)) },
+            html! {
+                @if let Some(at) = cause.next_attempt_at { @if at < pipeline.read_at { "was due " } (relative(at, pipeline.read_at)) }
+                @else { a href=(address("/pipeline/groups")) { "when a limit allows" } }
+            },
             html! { @if let Some(error) = &cause.error { code.clamp { (error) } } },
         ];
         (Some(format!("retrying-{}", cause.cause)), cells)

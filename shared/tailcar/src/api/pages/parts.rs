@@ -62,7 +62,7 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
         let name = html! {
             a.text href={ (address("/pipeline/jobs/")) (job.job_id) } { (job.job_type) " " code.nowrap { (format!("{:.12}", job.job_id)) } }
             @if let Some(key) = &job.key { code.clamp { (key) } }
-            @if let Some(excerpt) = &job.excerpt { small.clamp { "payload " code { (excerpt) } } }
+            @if let Some(excerpt) = &job.excerpt { div { small { "payload " code { (excerpt) } } } }
         };
         let event = match job.state {
             JobState::Scheduled | JobState::Queued | JobState::Running => "due",
