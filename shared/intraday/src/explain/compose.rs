@@ -145,7 +145,7 @@ fn judgement(evidence: &TriggerEvidence) -> String {
         None if !evidence.has_name => {
             format!("no news has the ticker {symbol}, and the configuration has no name to look for")
         }
-        None => format!("no news about {symbol} was found since the previous close"),
+        None => format!("no news about {symbol} was found for this session or the night before"),
     };
     match verdict(evidence) {
         ExplanationVerdict::News => format!("News about {symbol} may explain it:"),

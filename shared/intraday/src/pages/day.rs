@@ -36,6 +36,7 @@ pub struct Day<'s> {
     /// From the previous close until the session's end. The newest day also has those since, which have no page yet.
     pub news: Vec<NewsItem>,
     previous_close: Option<Decimal>,
+    has_open_jobs: bool,
     session: &'s Session<'s>,
 }
 
@@ -50,7 +51,8 @@ pub async fn show(
     let session = Session::read(&db, dataset(&config, &name)?, date).await?;
     let symbol = session.dataset.symbol(&symbol).unwrap_or(&symbol);
     let status = session.status(&db, Some(symbol)).await?;
-    let content = Day::read(&db, &session, symbol).await?.fitted_content();
+    let day = Day::read(&db, &session, symbol).await?;
+    let content = Day { has_open_jobs: status.has_open_jobs, ..day }.fitted_content();
     Ok(session.page(title(symbol), Some(symbol), &status, &content))
 }
 
@@ -67,14 +69,22 @@ impl<'s> Day<'s> {
         let about = Wanted { after, to, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
         let (bars, news) = (session.bars(db, symbol).await?, news::read(db, &about).await?);
         let previous_close = previous_closes(db, session, &[symbol]).await?.remove(symbol);
-        Ok(Self { symbol: symbol.to_owned(), bars, triggers, news, previous_close, session })
+        Ok(Self {
+            symbol: symbol.to_owned(),
+            bars,
+            triggers,
+            news,
+            previous_close,
+            has_open_jobs: false,
+            session,
+        })
     }
 
     /// The chart and the texts that its marks lead to.
     pub fn content(&self) -> Markup {
         let moves = html! {
             h2 { "Sharp moves" }
-            @if self.triggers.is_empty() { p.empty { "No sharp move was found." } }
+            @if self.triggers.is_empty() { p.empty { "No sharp move was found" @if self.has_open_jobs { " yet" } "." } }
             @for story in self.stories() { (story.in_full()) }
         };
         if self.symbol == MARKET {

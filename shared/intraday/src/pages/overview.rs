@@ -109,7 +109,7 @@ async fn overview(
             }
         }
         h2 { "Largest moves " small { "among " (counted(instruments.len(), "symbol")) } }
-        @if moves.is_empty() { p.empty { "No sharp move was found." } }
+        @if moves.is_empty() { p.empty { "No sharp move was found" @if status.has_open_jobs { " yet" } "." } }
         div.cards { @for trigger in &moves { (Story::new(session, trigger, &trigger.symbol).summary(quotes.change(&trigger.symbol))) } }
         @if has_more { p.quiet { "More symbols moved sharply. Each one's page has its moves, and " code { "/v1/triggers" } " lists all." } }
         (chart)

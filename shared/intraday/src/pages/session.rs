@@ -28,6 +28,7 @@ const LIVE_GAPS_MAX: i64 = 6;
 pub(super) struct Status {
     badge: Markup,
     warnings: Markup,
+    pub has_open_jobs: bool,
     /// When it was read, if the page should refresh itself.
     live_at: Option<DateTime<Utc>>,
 }
@@ -110,7 +111,12 @@ impl<'d> Session<'d> {
         } else {
             html! {}
         };
-        Ok(Status { badge, warnings, live_at: (self.is_newest() || open_jobs > 0).then_some(as_of) })
+        Ok(Status {
+            badge,
+            warnings,
+            has_open_jobs: open_jobs > 0,
+            live_at: (self.is_newest() || open_jobs > 0).then_some(as_of),
+        })
     }
 
     pub(super) fn is_newest(&self) -> bool {

@@ -341,6 +341,16 @@ async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn day_with_open_jobs_is_not_called_quiet(db: PgPool) {
+    let pipeline = morning(db).await;
+    for address in ["/", "/day/us8/2018-04-04/AMD"] {
+        assert!(get(&pipeline, address).await.1.contains("No sharp move was found yet."), "{address}");
+    }
+    work(&pipeline).await;
+    assert!(get(&pipeline, "/day/us8/2018-04-04/AMD").await.1.contains("No sharp move was found."));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn pages_say_which_symbols_lack_prices_or_a_name(db: PgPool) {
     let mut pipeline = morning(db).await;
     let instruments = &mut pipeline.config.datasets[0].instruments;

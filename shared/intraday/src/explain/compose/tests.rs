@@ -84,8 +84,16 @@ fn news_is_cited_by_number_title_time_and_link() {
 #[test]
 fn judgement_weighs_the_markets_part_against_the_news() {
     for (median, role, expected) in [
-        ("-0.0199", None, "No cause was found: no news about AAPL was found since the previous close."),
-        ("-0.02", None, "It moved with the market; no news about AAPL was found since the previous close."),
+        (
+            "-0.0199",
+            None,
+            "No cause was found: no news about AAPL was found for this session or the night before.",
+        ),
+        (
+            "-0.02",
+            None,
+            "It moved with the market; no news about AAPL was found for this session or the night before.",
+        ),
         ("0.04", Some(Role::Mention), "No cause was found: no reason was recognised in the news about AAPL."),
         ("0", Some(Role::Contrary), "No cause was found: the move runs against the news about AAPL."),
         ("-0.03", Some(Role::Cause), "News about AAPL may explain it:"),
