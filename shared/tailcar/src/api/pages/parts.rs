@@ -67,7 +67,7 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
         let event = match job.state {
             JobState::Scheduled | JobState::Queued | JobState::Running => "due",
             JobState::Retrying if job.at < now => "retry due",
-JobState::Retrying => "retry",
+            JobState::Retrying => "retry",
             JobState::Dead => "died",
             JobState::Succeeded | JobState::Cancelled => "ended",
         };
