@@ -17,6 +17,10 @@ use std::process::Command;
 
 use sqlx::{ConnectOptions, PgPool};
 
+// Needed only for their features: see Cargo.toml.
+use aws_sdk_bedrockruntime as _;
+use rust_decimal as _;
+
 /// The exit code, and all that the command printed.
 fn tailcar(url: &str, arguments: &str) -> (i32, String) {
     tailcar_in(Path::new("."), url, arguments)
