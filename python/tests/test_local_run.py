@@ -79,6 +79,7 @@ def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, s
 
 
 def test_message_is_not_taken_for_lost_while_the_handlers_are_imported(outbox, start, tmp_path):
+    # The import must outlast the two seconds after which a local run takes a message for lost.
     (tmp_path / "slow.py").write_text("import time; time.sleep(4); from app import *")
     job_id = WORK.enqueue(outbox.db, Work("first")).id
     path = os.pathsep.join([str(tmp_path), os.environ["PYTHONPATH"]])

@@ -63,8 +63,8 @@ impl<A: ObjectWriter> Collector<A> {
         Ok(CollectReport { datasets: runs.into_iter().map(|run| run.report).collect() })
     }
 
-    /// Replays `minutes` with their news first, so that no move is explained without them. Only for a caller with
-    /// time to spare, since a slow feed delays the windows.
+    /// Replays `minutes` with their news first, so that the first explanations can cite them. A slow feed delays
+    /// the windows, so this is not for the current minute.
     pub(crate) async fn catch_up(
         &self,
         dataset: &Dataset,
@@ -75,7 +75,7 @@ impl<A: ObjectWriter> Collector<A> {
         let plan = Plan::range(Purpose::Replay, dataset, *minutes.start(), *minutes.end(), clock);
         let mut run = Run::new(self, dataset, plan, clock, TimeLeft::lasting(time), None);
         let collected = run.collect_news().await;
-        // Again, or a feed that hangs would leave the windows none.
+        // The windows get their own time, since a feed that hangs uses up all of it.
         run.time = TimeLeft::lasting(time);
         let closed = run.close_windows().await;
         run.log();

@@ -170,7 +170,8 @@ async fn chart(
     })
 }
 
-/// The largest trigger of each symbol, without its text: the market's, then the others by size. One more than is shown.
+/// The largest trigger of each symbol, without its text: the market's, then the others by size.
+/// Returns one more than the page shows, to tell whether any are left out.
 async fn largest_moves(db: &PgPool, session: &Session<'_>) -> Result<Vec<Trigger>, sqlx::Error> {
     sqlx::query_as!(
         Trigger,

@@ -63,7 +63,7 @@ pub fn router(routes: OpenApiRouter<PgPool>, db: PgPool) -> Router {
     let router =
         router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
             match uri.path() {
-                // No route, since `routes` may have one there.
+                // In the fallback, since a route would clash with one that the caller has at this path.
                 "/pipeline/" => Ok(to_pipeline()),
                 path => Err(Problem::not_found(format!("There is nothing at {path}."))),
             }
