@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import sys
 import time
 from contextlib import suppress
@@ -54,6 +55,25 @@ def test_rows_commit_once_with_the_completion_however_often_the_message_comes(ou
     assert outbox.deliver(handling(driver, None), job_id, job_id) == []
 
     assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("SUCCEEDED", 1)
+
+
+def test_log_of_a_failure_has_its_attempt_and_only_the_handlers_frames(outbox, driver, caplog):
+    outbox.deliver(handling(driver, raising(ValueError("no mailbox"))), outbox.add("odd"))
+
+    assert "ValueError: no mailbox (attempt 1 of " in caplog.text
+    assert re.findall(r"line \d+, in (\w+)", caplog.text) == ["handle", "misbehave"]
+
+
+def test_log_of_an_async_failure_has_no_frames_of_the_event_loop(outbox, caplog):
+    pipeline = tailcar.Pipeline()
+
+    @pipeline.external(WORK)
+    async def handle(_):
+        raise ValueError("no mailbox")
+
+    outbox.deliver(pipeline, outbox.add())
+
+    assert re.findall(r"line \d+, in (\w+)", caplog.text) == ["handle"]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from ._database import Database
 from ._deadline import Deadline, OutOfTime
 from ._driver import Connection, libpq
 from ._errors import Permanent, sqlstate
-from ._failure import Failure
+from ._failure import Failure, handlers_frames
 from ._pipeline import Handler, Job, Pipeline
 
 log = logging.getLogger("tailcar")
@@ -134,8 +134,9 @@ class Consumer:
             return Delivered(True, "lost")
         # Logged before it is stored, since the database may be unavailable.
         level = logging.WARNING if failure.kind in ("transient", "permanent") else logging.INFO
-        traceback = error if failure.kind == "transient" else None
-        log.log(level, "%s job %s: %s", claim.job_type, claim.job_id, failure.text, exc_info=traceback, extra=fields)
+        traceback = (type(error), error, handlers_frames(error)) if failure.kind == "transient" else None
+        attempt = f"attempt {claim.attempt} of {claim.max_attempts}"
+        log.log(level, "%s job %s: %s (%s)", claim.job_type, claim.job_id, failure.text, attempt, exc_info=traceback, extra=fields)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
         if state == "dead":

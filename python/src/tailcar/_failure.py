@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import timedelta
+from types import TracebackType
 from typing import Literal
 
 from ._deadline import OutOfTime
@@ -24,6 +25,8 @@ PASSING = {
     "58030",  # the server's disk fails
 }
 TEXT_MAX = 2000
+# The packages through which a handler is called.
+CALLERS = ("tailcar", "asyncio", "contextlib")
 
 
 @dataclass(frozen=True)
@@ -78,6 +81,14 @@ def explain(error: BaseException) -> str:
         if not message or message not in text:
             text += ": " + (message if is_ours and message else f"{type(cause).__name__}: {message}".removesuffix(": "))
     return _storable(text.removeprefix(": "))
+
+
+def handlers_frames(error: BaseException) -> TracebackType | None:
+    """The traceback from the handler on, or all of it if the error is Tailcar's own."""
+    frames = error.__traceback__
+    while frames and frames.tb_frame.f_globals.get("__name__", "").partition(".")[0] in CALLERS:
+        frames = frames.tb_next
+    return frames or error.__traceback__
 
 
 def _storable(text: str) -> str:
