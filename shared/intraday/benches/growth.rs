@@ -105,6 +105,7 @@ async fn pages(db: &PgPool) {
         "/pipeline/jobs?search=user:12",
         "/pipeline/jobs?search=abcd",
         "/pipeline/jobs?contains=nowhere",
+        "/pipeline/jobs?contains=%22nowhere%22",
         "/pipeline/jobs?group=customer+10000",
         "/pipeline/jobs?group=nobody",
         "/pipeline/types",

@@ -14,7 +14,8 @@ pub const ID_SHOWN: usize = 12;
 /// No column is squeezed below this, so that reasons and times stay whole and sentences readable.
 const COLUMN_MIN: u16 = 24;
 const PADDING: u16 = 2;
-const JOB_COLUMNS: [&str; 7] = ["job_id", "job_type", "key", "group", "state", "at", "error"];
+const JOB_COLUMNS: [&str; 8] = ["job_id", "job_type", "key", "group", "state", "at", "error", "excerpt"];
+const RETRIES: &str = "Some jobs wait for another attempt. `tailcar jobs --state retrying` shows why.";
 
 /// Text from outside without the control characters that a terminal would obey.
 pub fn plain(text: &str) -> String {
@@ -35,7 +36,8 @@ pub fn status(now: &Value) -> String {
         // A stack of an earlier release has no verdict.
         columns.push("trouble");
     } else if parts.is_empty() {
-        parts.push("Healthy".to_owned());
+        let has_retries = items(&now["destinations"]).iter().any(|each| each["retrying"].as_u64() > Some(0));
+        parts.push(if has_retries { format!("Healthy\n  {RETRIES}") } else { "Healthy".to_owned() });
     }
     let destinations = items(&now["destinations"]).iter().map(with_caps).collect();
     parts.push(table(&destinations, &columns, "No destination has been used yet."));
@@ -60,8 +62,10 @@ pub fn causes(causes: &Value) -> String {
 
 pub fn jobs(found: &Value, if_none: &str) -> String {
     let jobs = table(&found["jobs"], &JOB_COLUMNS, if_none);
-    if found["more"] == true || found["partial"] == true {
-        format!("{jobs}\nThere may be more: narrow the search, or raise --limit.")
+    if found["more"] == true {
+        format!("{jobs}\nThere are more: narrow the search, or raise --limit.")
+    } else if found["partial"] == true {
+        format!("{jobs}\nThere may be more: not all jobs were examined. A whole key or id finds any job.")
     } else {
         jobs
     }
@@ -213,6 +217,26 @@ mod tests {
         let shown = preview(&report);
 
         assert!(["user:17", "and 2 more", "3 cancelled"].iter().all(|part| shown.contains(part)), "{shown}");
+    }
+
+    #[test]
+    fn healthy_status_points_at_retrying_jobs() {
+        for retrying in [0, 1] {
+            let shown = status(&json!({ "problems": [], "destinations": [{ "retrying": retrying }] }));
+
+            assert!(shown.starts_with("Healthy\n"), "{shown}");
+            assert_eq!(shown.contains(RETRIES), retrying > 0);
+        }
+    }
+
+    #[test]
+    fn search_shows_its_excerpts_and_advises_a_higher_limit_only_if_that_helps() {
+        for more in [false, true] {
+            let shown = jobs(&json!({ "jobs": [{ "excerpt": "nada@" }], "more": more, "partial": true }), "");
+
+            assert!(shown.contains("nada@") && shown.contains("more: "), "{shown}");
+            assert_eq!(shown.contains("--limit"), more);
+        }
     }
 
     #[test]

@@ -34,8 +34,8 @@ pub struct ListedJob {
     pub error: Option<String>,
     pub dead_reason: Option<String>,
     pub dismissed: bool,
-    /// The part of its payload around the text that was searched for.
-    #[serde(skip)]
+    /// The part of its payload around what `contains` has found there. Its length may change.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub excerpt: Option<String>,
 }
 
@@ -91,7 +91,7 @@ impl JobList {
             i64::from(most),
             i64::from(filter.limit()) + 1,
             filter.job_type,
-            part,
+            &part.map(spellings).unwrap_or_default(),
             filter.group,
         )
         .fetch_all(db)
@@ -126,4 +126,11 @@ impl JobList {
         }
         Ok(Self { jobs, more: false, partial })
     }
+}
+
+/// A payload is searched as JSON text, whose strings have their quotes and backslashes escaped.
+fn spellings(part: &str) -> Vec<String> {
+    let mut spellings = vec![part.to_owned(), part.replace('\\', r"\\").replace('"', r#"\""#)];
+    spellings.dedup();
+    spellings
 }

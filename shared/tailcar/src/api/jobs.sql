@@ -1,7 +1,7 @@
 -- pipeline::jobs
 --
 -- $1 the index to read, once for each destination in $2; $3 $4 the range of keys or ids, or $5 the ids;
--- $6 $7 $10 $12 the state, destination, type and group to keep, and $11 a text that a job must have;
+-- $6 $7 $10 $12 the state, destination, type and group to keep, and $11 any spellings of a text that a job must have;
 -- $8 the most rows to read, and $9 to return.
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
@@ -11,12 +11,11 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
        attempt_count as "attempts!", max_attempts as "max_attempts!",
        coalesce(finished_at, case state when 'retrying' then coalesce(ready_at, next_attempt_at) end, enqueued_at) as "at!",
        case when state <> 'succeeded' then left(last_error, 500) end as error,
-       case when $11::text is not null and pg_column_size(payload) <= 2048 and pg_column_compression(payload) is null then
-           (select concat(case when at > 25 then '…' end, substr(text, at - 24, length($11) + 48),
-                          case when at + length($11) + 24 <= length(text) then '…' end)
-              from cast(payload as text) as text, strpos(lower(text), lower($11)) as at
-             where at > 0)
-       end as excerpt,
+       (select concat(case when at > 25 then '…' end, substr(payload_text, at - 24, length(spelling) + 48),
+                      case when at + length(spelling) + 24 <= length(payload_text) then '…' end)
+          from unnest($11::text[]) as spelling, strpos(lower(payload_text), lower(spelling)) as at
+         where at > 0
+         limit 1) as excerpt,
        dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
   from unnest($2::text[]) as list (place)
  cross join lateral (
@@ -60,14 +59,14 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
                       order by job_id limit (select $8::bigint))
                     union all
                     select * from tailcar_outbox.job where $1 = 'ids' and job_id = any($5)) as job) as scanned,
+           -- A larger payload is compressed or in another table, and reading thousands would take seconds.
+           lateral (select case when $11::text[] <> '{}' and pg_column_size(payload) <= 2048
+                                 and pg_column_compression(payload) is null then payload::text end as payload_text) as small,
            lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
                            and job_type = coalesce($10, job_type) and group_name is not distinct from coalesce($12, group_name)
-                           and ($11::text is null
-                                -- A larger payload is compressed or in another table, and reading thousands would take seconds.
-                                or strpos(lower(concat_ws(e'\n', job_key collate "default", group_name, last_error,
-                                                          case when pg_column_size(payload) <= 2048
-                                                                and pg_column_compression(payload) is null then payload::text
-                                                          end)),
-                                          lower($11)) > 0) as matches) as filtered
+                           and ($11::text[] = '{}'
+                                or lower(concat_ws(e'\n', job_key collate "default", group_name, last_error, payload_text))
+                                   like any (array(select '%' || regexp_replace(lower(spelling), '[\\%_]', '\\\&', 'g') || '%'
+                                                     from unnest($11) as spelling))) as matches) as filtered
      where matches or is_last
      limit $9) as found

@@ -207,7 +207,8 @@ fn late(each: &Destination, has_overdue_retries: bool) -> Option<Finding> {
     let advice = if backing_off * 2 > each.unfinished {
         "Its jobs wait for another attempt. Read their errors, fix the cause, then run them now."
     } else if each.unsent * 2 > each.unfinished - each.parked || each.unfinished == each.parked {
-        "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log."
+        "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log. \
+         In development, start `tailcar run` or your Rust pipeline."
     } else if is_idle {
         "No consumer takes its messages. Check the consumer's log, throttles and event source mapping, or its workers."
     } else {

@@ -209,6 +209,29 @@ async fn search_shows_what_it_found_in_a_payload_as_text(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn quotes_and_backslashes_are_found_with_or_without_their_escapes(db: PgPool) {
+    queued_job(&db).await;
+    execute(&db, r#"update job set payload = jsonb_build_object('a', 'say "Hi" C:\x')"#).await;
+
+    for part in ["say+%22hi%22", "say+%5C%22hi", "c:%5Cx", "c:%5C%5Cx", "%22a%22:+%22say"] {
+        let list = read(&db, &format!("/v1/pipeline/jobs?contains={part}")).await;
+        assert_eq!(list["jobs"][0]["excerpt"], r#"{"a": "say \"Hi\" C:\\x"}"#, "{part}");
+    }
+    assert_eq!(found(&db, "s%5Cay").await, [""; 0]);
+    assert_eq!(read(&db, "/v1/pipeline/jobs").await["jobs"][0].get("excerpt"), None);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn search_that_is_only_cut_by_its_limit_names_no_bound(db: PgPool) {
+    fill(&db, "news", "mail", 3, "{}").await.unwrap();
+    execute(&db, "update job set last_error = 'no mailbox for ada'").await;
+
+    let (_, page) = get(&db, "/pipeline/jobs?contains=ada&limit=2").await;
+
+    assert!(page.contains("Show more") && !page.contains("were looked for in"), "{page}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn retry_whose_time_has_passed_is_called_due(db: PgPool) {
     let job = queued_job(&db).await;
     put_in_state(&db, &job, JobStatus::Retry).await;

@@ -44,6 +44,7 @@ async fn fires_the_alarm(db: &PgPool) -> bool {
 async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     for (statements, words) in [
         (&[OLD][..], "relay's schedule"),
+        (&[OLD], "`tailcar run`"),
         (&[OLD, SENT], "No consumer"),
         (&[OLD, SENT, FLOWING], "MaximumConcurrency"),
         (&[OLD, SENT, RETRYING], "run them now"),
@@ -102,6 +103,14 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     }
     let (_, page) = get(&db, "/pipeline").await;
     assert!(page.contains("<h1>Healthy</h1>") && !page.contains(">Market<"), "{page}");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
+    for (statement, is_named) in [(SENT, false), (RETRYING, true)] {
+        assert_eq!(problems_after(&db, &[statement]).await, [""; 0]);
+        assert_eq!(get(&db, "/pipeline").await.1.contains("wait for another attempt"), is_named);
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

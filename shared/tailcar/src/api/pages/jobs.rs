@@ -117,10 +117,10 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
     html! {
         @if list.more && filter.limit() < LIMIT_MAX { p { a.button href=(address(&longer.link())) { "Show more" } } }
         @else if list.more { p.quiet { "There are more. Search by key or id to find any job." } }
-        @if filter.contains.is_some() {
+        @if filter.contains.is_some() && (list.partial || !list.more) {
             p.quiet {
                 "The beginning of a key or id finds any job. Other parts of a key, an error or a payload of up to 2 kB were looked for in "
-                @if list.partial || list.more {
+                @if list.partial {
                     "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and up to " (number(SCAN_MAX.into())) " of each other list."
                 } @else { "all jobs." }
             }
