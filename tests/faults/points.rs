@@ -24,7 +24,7 @@ use subjects::{Blow, Subjects};
 pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 19] = [
+const NOT_PASSED: [(&str, &str); 20] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -33,6 +33,7 @@ const NOT_PASSED: [(&str, &str); 19] = [
     ("inspect::job.", "only reads"),
     ("pipeline::", "only reads"),
     ("pages::", "only reads"),
+    ("news::reread::", "one transaction, repeated at each start of a watch list"),
     ("select::previewed.", "only reads, and what it reads never changes"),
     ("select::dismissed.", "only reads"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),

@@ -74,6 +74,7 @@ impl<A: ObjectWriter> Collector<A> {
         let clock = tailcar::window::database_now(&self.db).await?;
         let plan = Plan::range(Purpose::Replay, dataset, *minutes.start(), *minutes.end(), clock);
         let mut run = Run::new(self, dataset, plan, clock, TimeLeft::lasting(time), None);
+        run.is_catching_up = true;
         let collected = run.collect_news().await;
         // The windows get their own time, since a feed that hangs uses up all of it.
         run.time = TimeLeft::lasting(time);

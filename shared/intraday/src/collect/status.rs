@@ -47,6 +47,10 @@ impl Statuses {
         self.0.get(&source.name)
     }
 
+    pub(super) fn has(&self, source: &str) -> bool {
+        self.0.contains_key(source)
+    }
+
     pub(super) fn is_due(&self, source: &InputSource, now: DateTime<Utc>) -> bool {
         let minutes = usize::try_from(source.pace.interval.num_minutes()).unwrap_or(1);
         minutes == 1

@@ -213,11 +213,15 @@ fn verb(direction: Direction) -> &'static str {
     }
 }
 
-/// A price without the noise of floats: six significant digits, and at least two decimals if it has so many.
+/// A price without the noise of floats: six significant digits, and at least two decimals unless its source writes none.
 pub fn rounded(price: Decimal) -> Decimal {
     let digits = price.mantissa().unsigned_abs().checked_ilog10().map_or(1, |log| log + 1);
     let decimals = (price.scale() + PRICE_DIGITS).saturating_sub(digits).max(2);
-    if decimals < price.scale() { price.round_dp(decimals).normalize() } else { price }
+    let mut rounded = price.round_dp(decimals).normalize();
+    if price.scale() > 0 && rounded.scale() < 2 {
+        rounded.rescale(2);
+    }
+    rounded
 }
 
 fn percent(share: Decimal) -> String {

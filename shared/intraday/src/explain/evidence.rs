@@ -13,7 +13,7 @@ use super::tone::Tone;
 pub(crate) const TAGGED: &str = "tagged ";
 
 /// With fewer other symbols, nothing is said about the market.
-const OBSERVED_MIN: usize = 3;
+pub(crate) const OBSERVED_MIN: usize = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TriggerEvidence {

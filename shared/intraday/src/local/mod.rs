@@ -29,7 +29,7 @@ use crate::explain::ExplainHandler;
 use crate::input::sources::Fetcher;
 use crate::job_types::{self, EXPLAIN, NEWS, PRICE};
 use crate::model::Model;
-use crate::news::NewsHandler;
+use crate::news::{self, NewsHandler};
 use crate::pages;
 use crate::price::PriceHandler;
 
@@ -38,7 +38,8 @@ pub struct Market {
 }
 
 impl Market {
-    /// Migrates `db` and looks for the names that `config` lacks. Objects are kept in `folder`.
+    /// Migrates `db` and looks for the names that `config` lacks. Since the watch list may have changed, it searches
+    /// the stored news again. Objects are kept in `folder`.
     pub async fn prepare(
         mut config: Config,
         db: PgPool,
@@ -53,6 +54,11 @@ impl Market {
             if let Some(&last) = schedule::wanted(dataset, Utc::now()).last() {
                 names::find(dataset, &fetcher, last..last + WINDOW, &folder).await?;
             }
+        }
+        if let Some(since) =
+            config.datasets.iter().flat_map(|dataset| schedule::wanted(dataset, Utc::now())).min()
+        {
+            Box::pin(news::reread(&db, &config, since)).await?;
         }
         Ok(Self { collector: Collector { config, db, artifacts: Folder(folder), fetcher } })
     }

@@ -199,6 +199,22 @@ mod tests {
         assert_eq!(sqlx::query_scalar::<_, String>(first).fetch_one(&db).await.unwrap(), "news");
     }
 
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn first_catch_up_records_a_failing_feed_but_leaves_a_working_one_to_the_schedule(
+        db: sqlx::PgPool,
+    ) {
+        let (market, _bars, news) = market(&db).await;
+        let schedule = Schedule::new(&market.config().datasets[0]);
+
+        for (feed, failures) in [(&*feed(at(1)), &[][..]), ("<html>Too many requests</html>", &[true])] {
+            news.write("a.xml", feed);
+            schedule.catch_up(&market.collector, at(0), at(2)).await.unwrap();
+
+            let stored = sqlx::query_scalar::<_, bool>("select failure is not null from source_status");
+            assert_eq!(stored.fetch_all(&db).await.unwrap(), failures);
+        }
+    }
+
     #[test]
     fn two_sessions_and_the_close_before_them_are_wanted() {
         let dataset = Config::load(BUNDLED).unwrap().datasets.remove(0);

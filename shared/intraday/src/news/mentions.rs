@@ -39,6 +39,17 @@ pub(super) async fn count(
     Ok([removed, added].concat())
 }
 
+/// Counts those of `mentions` that `head` has no finding for yet.
+pub(super) async fn count_further(
+    tx: &mut PgConnection,
+    head: &RevisionRef,
+    mentions: &[Mention],
+) -> Result<(), sqlx::Error> {
+    let counted = symbols(&mut *tx, &head.item_id, &head.revision).await?;
+    let further = buckets(mentions).into_iter().filter(|(symbol, _)| !counted.contains(symbol));
+    add(tx, &further.map(|bucket| (bucket, 1)).collect()).await
+}
+
 fn buckets(mentions: &[Mention]) -> BTreeSet<MentionBucket> {
     // Rounding fails only for years that nanoseconds cannot count.
     let hour = |at: DateTime<Utc>| at.duration_trunc(TimeDelta::hours(1)).unwrap_or(at);

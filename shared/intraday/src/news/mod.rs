@@ -14,8 +14,10 @@ use tracing::{info, warn};
 
 pub mod extraction;
 mod mentions;
+mod reread;
 mod rows;
 
+pub(crate) use reread::reread;
 pub use rows::RevisionRef;
 
 use crate::config::Config;

@@ -85,7 +85,7 @@ pub(super) async fn insert_segments(
     Ok(inserted.rows_affected() > 0)
 }
 
-/// Numbers the findings of each segment in their order.
+/// Numbers the findings of each segment in their order, after those that it has.
 pub(super) async fn insert_findings(
     tx: &mut PgConnection,
     revision: &RevisionRef,
@@ -104,7 +104,8 @@ pub(super) async fn insert_findings(
         insert into news_finding
                (item_id, revision, segment_index, finding_index, symbol, event_kind, confidence, matched, read_by)
         select $1, $2, segment,
-               (row_number() over (partition by segment order by place) - 1)::integer,
+               (row_number() over (partition by segment order by place) - 1
+                + (select count(*) from news_finding where (item_id, revision, segment_index) = ($1, $2, segment)))::integer,
                symbol, kind, confidence, matched, read_by
           from unnest($3::integer[], $4::text[], $5::text[], $6::numeric[], $7::text[], $8::text[])
                with ordinality as finding (segment, symbol, kind, confidence, matched, read_by, place)

@@ -43,8 +43,9 @@ pub async fn newest(
             h1 { "Market" }
             @for warning in warnings { (warning) }
             p.empty {
-                "Nothing has been collected yet. Prices appear here after the first minute of a session." br;
-                "If one is open, " code { "make try-config" } " shows what the sources return."
+                "Nothing has been collected yet. This page refreshes itself." br;
+                code { "make market" } " first fetches the last two sessions. A stack begins with the next minute of trading." br;
+                "If no prices come, " code { "make try-config" } " shows what the sources return."
             }
             // A refresh brings the first chart, but runs no script.
             script type="module" src="/chart.js" {}

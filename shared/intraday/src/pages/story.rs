@@ -10,6 +10,7 @@ use super::headline::Headline;
 use super::session::Session;
 use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
+use crate::explain::evidence::OBSERVED_MIN;
 use crate::explain::relevance::Basis;
 use crate::explain::trigger::MARKET;
 
@@ -30,7 +31,7 @@ enum Exhibit {
         basis: Option<Basis>,
     },
     Market {
-        observed: u32,
+        observed: usize,
         median: Option<Decimal>,
     },
 }
@@ -114,7 +115,7 @@ impl<'s> Story<'s> {
             (Exhibit::News { headline, role: Some(role), .. }, "NO_CAUSE_FOUND") if role == "CONTRARY" => {
                 Some(headline.show(self.session, &html! { " " (role_badge(role)) }))
             }
-            (Exhibit::Market { .. }, _) => Some(self.exhibit(exhibit)),
+            (Exhibit::Market { observed: OBSERVED_MIN.., .. }, _) => Some(self.exhibit(exhibit)),
             _ => None,
         });
         cause.unwrap_or_default()
@@ -155,7 +156,9 @@ impl<'s> Story<'s> {
             Exhibit::Market { observed, median } => html! {
                 small {
                     "Market: " (counted(*observed, "symbol")) " compared"
-                    @if let Some(median) = median { ", median " span.nowrap { (percent(*median)) } } "."
+                    @if *observed < OBSERVED_MIN { ", too few for a median" }
+                    @else if let Some(median) = median { ", median " span.nowrap { (percent(*median)) } }
+                    "."
                 }
             },
         }

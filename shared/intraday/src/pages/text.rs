@@ -19,13 +19,8 @@ pub(super) fn coloured_percent(change: Decimal) -> Markup {
     html! { span.nowrap.good[change > Decimal::ZERO].bad[change < Decimal::ZERO] { (percent(change)) } }
 }
 
-/// Without the noise of floats, and with at least two decimals unless its source writes none.
 pub(super) fn price(exact: Decimal) -> String {
-    let mut price = rounded(exact).normalize();
-    if exact.scale() > 0 && price.scale() < 2 {
-        price.rescale(2);
-    }
-    grouped(price)
+    grouped(rounded(exact))
 }
 
 /// With commas between the thousands. `number` is not negative.

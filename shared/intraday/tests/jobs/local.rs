@@ -35,7 +35,8 @@ async fn provider(open: DateTime<Utc>) -> String {
             json!({"chart": {"result": [{"meta": meta, "timestamp": times, "indicators": {"quote": [quote]}}]}}),
         )
     };
-    let item = json!({"uuid": "1", "title": "Ostermark Robotics jumps on a harbour order", "providerPublishTime": open.timestamp()});
+    let item = json!({"uuid": "1", "title": "Ostermark Robotics jumps on a harbour order from Tallin Docks", "providerPublishTime": open.timestamp(),
+                      "relatedTickers": ["ACME", "OTHER"]});
     let router = Router::new()
         .route("/chart/{symbol}", get(chart))
         .route("/news", get(async move || Json(json!({"news": [item]}))));
@@ -102,6 +103,39 @@ async fn source_of_bars_that_fails_while_the_market_is_closed_is_recorded_until_
         };
         let run = market.run_until(TcpListener::bind("127.0.0.1:0").await.unwrap(), recorded);
         tokio::time::timeout(Duration::from_secs(30), run).await.expect(expected).unwrap();
+        let _ = std::fs::remove_dir_all(folder);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn names_that_are_added_later_are_found_once_in_the_stored_headlines(db: PgPool) {
+    let (open, provider) = (open(), provider(open()).await);
+    let read =
+        async |query: &'static str| sqlx::query_scalar::<_, String>(query).fetch_all(&db).await.unwrap();
+    let settled = "select distinct verdict from explanation
+                    where exists (select from source_status where source = 'news')
+                      and not exists (select from job where finished_at is null)";
+    let counts = "select concat(symbol, ' ', mentions, ' ', (select count(*) from news_finding where symbol = bucket.symbol))
+                    from mention_bucket as bucket order by 1";
+
+    for (names, verdict, mentions_and_findings) in [
+        (["Acme Tools", "Lorn Mills"], "NO_CAUSE_FOUND", &["ACME 1 1"][..]),
+        (["Ostermark Robotics", "Lorn Mills"], "NEWS", &["ACME 1 2"]),
+        (["Ostermark Robotics", "Tallin Docks"], "NEWS", &["ACME 1 2", "LORN 1 1"]),
+    ] {
+        let mut config = config(&provider, open);
+        for (instrument, name) in config.datasets[0].instruments.iter_mut().zip(names) {
+            instrument.names = vec![name.to_owned()];
+        }
+        let (market, folder) = market(&db, config).await;
+        let explained = async {
+            while read(settled).await != [verdict] {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let run = market.run_until(TcpListener::bind("127.0.0.1:0").await.unwrap(), explained);
+        tokio::time::timeout(Duration::from_mins(1), run).await.expect(verdict).unwrap();
+        assert_eq!(read(counts).await, mentions_and_findings);
         let _ = std::fs::remove_dir_all(folder);
     }
 }

@@ -294,10 +294,13 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
     assert!(first.starts_with("Since the previous close") && first.contains("-27.90 %"), "{first}");
     assert!(page.contains(">100</text>") && page.contains("<dd>72.10</dd>"), "the scale has the gap: {page}");
     assert!(!page.contains("80.0000") && !page.contains("72.0999"), "{page}");
+    assert!(page.contains("80.00 at 09:30"), "an explanation writes prices as the page does: {page}");
+    assert!(page.contains("1 symbol compared, too few for a median."), "{page}");
 
     let (_, page) = get(&pipeline, "/").await;
     let (card, list) = (page.split("<h3>").nth(1).unwrap(), page.split("<tbody>").nth(1).unwrap());
     assert!(card.split("</h3>").next().unwrap().contains("-27.90 %") && card.contains("-20.00 %"), "{card}");
+    assert!(!card.contains("median"), "one other symbol is no market: {card}");
     assert!(list.find("+0.00 %").unwrap() < list.find("-27.90 %").unwrap(), "{list}");
 }
 

@@ -9,7 +9,7 @@ use tailcar::artifact::objects::ObjectWriter;
 use super::decide::FoundItem;
 use crate::collect::plan::Purpose;
 use crate::collect::run::{CollectError, Run};
-use crate::collect::status::{Status, failure};
+use crate::collect::status::{Status, Statuses, failure};
 use crate::config::InputSource;
 use crate::input::error::{InputError, InputErrors, Severity};
 use crate::input::feeds;
@@ -70,6 +70,18 @@ impl<A: ObjectWriter> Run<'_, A> {
             fetched.replies.iter().map(|reply| reply.ask.instruments.first().copied()).collect();
         let sent = leaders.iter().take_while(|leader| replied.contains(leader)).count();
         (fetched, i32::try_from((first + sent) % batches).unwrap_or_default())
+    }
+
+    /// Stores the failures of sources that the schedule has never asked, so that the pages warn during the first catch-up.
+    pub(super) async fn record_first_failures(&self, asked: &[Status]) -> Result<(), CollectError> {
+        let (db, dataset) = (&self.collector.db, &self.dataset.name);
+        let mut stored = Statuses::read(db, dataset).await?;
+        for status in asked {
+            if status.failure.is_some() && !stored.has(&status.source) {
+                stored.write(db, dataset, status.clone()).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Stores the statuses of the sources that were `asked`. A failure is reported until its source is asked again.

@@ -26,6 +26,9 @@ impl<A: ObjectWriter> Run<'_, A> {
     pub(super) async fn collect_news(&mut self) -> Result<(), CollectError> {
         let Some(until) = self.plan.news_until else { return Ok(()) };
         let (items, statuses) = self.fetch_news(until).await;
+        if self.is_catching_up {
+            self.record_first_failures(&statuses).await?;
+        }
         if !self.time.allows(TIME_NEEDED) {
             self.report.items.left = items.len();
             return Ok(());

@@ -73,11 +73,11 @@ fn item(role: Role) -> News {
 fn news_is_cited_by_number_title_time_and_link() {
     assert_eq!(
         text(&evidence("-0.006", vec![item(Role::Cause)]), New_York, None),
-        "AAPL fell 4 % within 30 minutes: from 200.0 at 09:35 EDT to 192.0 at 10:05 EDT on 2018-04-04 [1].\n\
+        "AAPL fell 4 % within 30 minutes: from 200.00 at 09:35 EDT to 192.00 at 10:05 EDT on 2018-04-04 [1].\n\
          News about AAPL may explain it:\n\
          [2] guidance event: \"Apple cuts its full-year guidance\" (wire, 2018-04-04 10:00 EDT, https://wire.example/1)\n\
          The market's part is -0.6 %, its own -3.4 %. 6 of 7 other symbols fell by at least 0.5 %, led by AMD -5 % [3].\n\
-         Afterwards, at 10:06 EDT, it stood at 191.8 [1]."
+         Afterwards, at 10:06 EDT, it stood at 191.80 [1]."
     );
 }
 
@@ -128,7 +128,7 @@ fn price_loses_the_noise_of_floats_and_keeps_its_ticks() {
         ["30.795000076293945", "303.159912109375", "1.08345", "0.000012345678", "612345.678", "200.0", "0"];
     assert_eq!(
         prices.map(|price| rounded(decimal(price)).to_string()),
-        ["30.795", "303.16", "1.08345", "0.0000123457", "612345.68", "200.0", "0"]
+        ["30.795", "303.16", "1.08345", "0.0000123457", "612345.68", "200.00", "0"]
     );
 }
 
