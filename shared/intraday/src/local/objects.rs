@@ -25,7 +25,8 @@ impl ObjectWriter for Folder {
     async fn put(&self, key: &str, body: Vec<u8>) -> Result<(), BoxError> {
         let path = self.0.join(key);
         fs::create_dir_all(path.parent().unwrap_or(&self.0))?;
-        let mut file = File::create_new(path)?;
+        // A run that was killed may have left the file, or its beginning. A key has only one content, so it is written over.
+        let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
         file.write_all(&body)?;
         Ok(file.sync_data()?)
     }
@@ -37,5 +38,22 @@ impl Documents for Folder {
             ErrorKind::NotFound => GetError::Missing,
             _ => GetError::Unavailable(error.into()),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+
+    #[tokio::test]
+    async fn object_is_whole_whatever_a_killed_run_has_left_of_it() {
+        for left in ["", "[1,", "[1, 2]"] {
+            let folder = fixture::Folder::with(&[("a.json", left)]);
+
+            Folder(folder.path().to_owned()).put("a.json", b"[1, 2]".to_vec()).await.unwrap();
+
+            assert_eq!(fs::read_to_string(folder.path().join("a.json")).unwrap(), "[1, 2]");
+        }
     }
 }
