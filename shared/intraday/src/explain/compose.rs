@@ -125,7 +125,10 @@ fn what_happened(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone
     });
     let who = if key.is_market() { "The market" } else { &key.symbol };
     let (verb, size) = (verb(key.direction), percent(prices.change.abs()));
-    format!("{who} {verb} {size} {against}: from {start} to {end} on {} [1].", date(to.at))
+    // Without prices, "from 16:00 to 09:35" would seem to run backwards.
+    let is_overnight = key.is_market() && key.rule == Rule::PreviousClose;
+    let span = if is_overnight { format!(", as of {end}") } else { format!(": from {start} to {end}") };
+    format!("{who} {verb} {size} {against}{span} on {} [1].", date(to.at))
 }
 
 fn judgement(evidence: &TriggerEvidence) -> String {

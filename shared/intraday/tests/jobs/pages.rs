@@ -305,6 +305,19 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn move_of_a_symbol_that_has_left_the_list_is_marked(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    pipeline.collect(0, &[("AAPL", "100")]).await;
+    pipeline.collect(30, &[("AAPL", "102")]).await;
+    pipeline.settle().await;
+    assert!(!get(&pipeline, "/").await.1.contains("No longer collected"));
+
+    pipeline.config.datasets[0].instruments.retain(|instrument| instrument.symbol != "AAPL");
+
+    assert!(get(&pipeline, "/").await.1.contains("No longer collected"));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(-1_051, "100"), (0, "99")] {

@@ -114,6 +114,9 @@ fn move_of_the_whole_market_names_no_price() {
          No headline gives a reason for it.\n\
          That is the median move. 6 of 7 symbols fell by at least 0.5 %, led by AMD -5 % [2]."
     );
+    evidence.subject.key.rule = Rule::PreviousClose;
+    let overnight = text(&evidence, New_York, None);
+    assert!(overnight.contains(", as of 10:05 EDT on 2018-04-04 [1]."), "{overnight}");
 }
 
 #[test]
