@@ -64,6 +64,12 @@ def test_log_of_a_failure_has_its_attempt_and_only_the_handlers_frames(outbox, d
     assert re.findall(r"line \d+, in (\w+)", caplog.text) == ["handle", "misbehave"]
 
 
+def test_log_of_a_permanent_failure_has_its_reason_and_promises_no_attempt(outbox, driver, caplog):
+    outbox.deliver(handling(driver, raising(tailcar.Permanent("GONE", "410"))), outbox.add("odd"))
+
+    assert re.search(r"410 \(permanent: GONE\)\n.* is dead\n", caplog.text)
+
+
 def test_log_of_an_async_failure_has_no_frames_of_the_event_loop(outbox, caplog):
     pipeline = tailcar.Pipeline()
 

@@ -134,9 +134,11 @@ class Consumer:
             return Delivered(True, "lost")
         # Logged before it is stored, since the database may be unavailable.
         level = logging.WARNING if failure.kind in ("transient", "permanent") else logging.INFO
-        traceback = (type(error), error, handlers_frames(error)) if failure.kind == "transient" else None
-        attempt = f"attempt {claim.attempt} of {claim.max_attempts}"
-        log.log(level, "%s job %s: %s (%s)", claim.job_type, claim.job_id, failure.text, attempt, exc_info=traceback, extra=fields)
+        if failure.kind == "transient":
+            note, traceback = f"attempt {claim.attempt} of {claim.max_attempts}", (type(error), error, handlers_frames(error))
+        else:
+            note, traceback = f"permanent: {failure.reason}" if failure.kind == "permanent" else failure.kind, None
+        log.log(level, "%s job %s: %s (%s)", claim.job_type, claim.job_id, failure.text, note, exc_info=traceback, extra=fields)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
         if state == "dead":
