@@ -87,6 +87,9 @@ impl DeadJobs {
                 Err(error) if !looks_like_cause(name) => return Err(error),
                 // A cause has to work where jobs cannot be searched: on an older stack, or without permission to read.
                 _ => {
+                    if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
+                        eprintln!("{name:?} is no key, id or cause. For a reason, use --reason.");
+                    }
                     selection.filter = Some(RequestFilter { cause: Some(name.clone()), ..self.scope.into() });
                 }
             },

@@ -15,7 +15,7 @@ use crate::init::Init;
 use crate::jobs::{self, Search};
 use crate::output::{self, Format};
 use crate::python::{self, App, bundle};
-use crate::stack::Stack;
+use crate::stack::{NoStack, Stack};
 use crate::target::{DEFAULT_STACK, Target};
 use crate::{Error, open, smoke, table};
 
@@ -136,7 +136,12 @@ async fn run(Arguments { stack, database, json, command }: Arguments) -> Result<
         Command::Bundle { pipeline, folder } => bundle::write(&pipeline, &folder)?,
         Command::Smoke if database => return Err("smoke tests a stack: give --stack, not --database".into()),
         Command::Smoke => {
-            return smoke::run(&Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK)).await?).await;
+            return match Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK)).await {
+                Err(error) if stack.is_none() && error.is::<NoStack>() => {
+                    Err(format!("{error}; name yours with --stack").into())
+                }
+                found => smoke::run(&found?).await,
+            };
         }
         Command::Migrate { .. } if stack.is_some() => {
             return Err("a stack has a migrator of its own; leave out --stack to migrate DATABASE_URL".into());

@@ -1,16 +1,20 @@
 //! `tailcar smoke`: sends jobs without effects through each destination of a stack, and removes them again.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::init::logical;
-use crate::stack::Stack;
-use crate::{Error, output};
+use crate::stack::{Stack, checked};
+use crate::{Error, output, table};
 
 /// A relay may take a minute to start, and a new queue's poller another.
 const PATIENCE: Duration = Duration::from_mins(3);
+/// The problems of a destination that keep even a job without effects from running.
+/// `blocked` is left out, since each destination of a new stack is so until its relay has started.
+const OBSTACLES: [&str; 2] = ["paused", "cannot_start"];
 
 /// Returns whether all jobs succeeded.
 pub async fn run(stack: &Stack) -> Result<bool, Error> {
@@ -30,12 +34,15 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
         let verdict = match left {
             None => "ok".to_owned(),
             Some(seen) if seen["events"][0]["status"] == "NEW" => {
-                "not sent; read the log of the relay".to_owned()
+                "not sent; read the log of the relay, or ask `tailcar status`".to_owned()
             }
             Some(_) if stack.output(&format!("{}WorkerPolicyArn", logical(destination))).is_ok() => {
                 "not finished; check that a worker with its queue runs".to_owned()
             }
-            Some(_) => format!("not finished; read the log of {destination}-consumer"),
+            Some(_) => format!(
+                "not finished; read the log of {destination}-consumer ({}ConsumerFunction in `sam logs`)",
+                logical(destination)
+            ),
         };
         output::line(format_args!("{destination}: {verdict}"))?;
     }
@@ -43,15 +50,32 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
 }
 
 async fn wait_for(stack: &Stack, job_ids: &Value) -> Result<Vec<Value>, Error> {
-    let began = Instant::now();
+    let (began, mut told) = (Instant::now(), HashSet::new());
     loop {
         let mut seen = stack.invoke_operator(&json!({ "action": "inspect", "job_ids": job_ids })).await?;
         let jobs: Vec<Value> = serde_json::from_value(seen["jobs"].take())?;
         if jobs.iter().all(has_succeeded) || began.elapsed() >= PATIENCE {
             return Ok(jobs);
         }
+        // They do not end the wait, since a deploy may just have fixed them. Nor does a caller need permission to read them.
+        for problem in problems(stack).await.unwrap_or_default() {
+            let (kind, destination) = (&problem["kind"], &problem["destination"]);
+            let is_awaited =
+                jobs.iter().any(|seen| seen["job"]["destination"] == *destination && !has_succeeded(seen));
+            if is_awaited
+                && OBSTACLES.iter().any(|each| kind == each)
+                && told.insert((kind.clone(), destination.clone()))
+            {
+                eprintln!("{}", table::problem(&problem));
+            }
+        }
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
+}
+
+async fn problems(stack: &Stack) -> Result<Vec<Value>, Error> {
+    let text = checked(stack.get("/v1/pipeline").await?).await?.text().await?;
+    Ok(serde_json::from_value(serde_json::from_str::<Value>(&text)?["problems"].take())?)
 }
 
 fn has_succeeded(seen: &Value) -> bool {

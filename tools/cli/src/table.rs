@@ -28,10 +28,7 @@ pub fn status(now: &Value) -> String {
     if items(&now["destinations"]).iter().any(|each| each["parked"].as_u64() > Some(0)) {
         columns.insert(5, "parked");
     }
-    let mut parts: Vec<_> = items(&now["problems"])
-        .iter()
-        .map(|problem| ["summary", "advice"].map(|name| cell(name, &problem[name])).join("\n  "))
-        .collect();
+    let mut parts: Vec<_> = items(&now["problems"]).iter().map(problem).collect();
     if now["problems"].is_null() {
         // A stack of an earlier release has no verdict.
         columns.push("trouble");
@@ -42,6 +39,10 @@ pub fn status(now: &Value) -> String {
     let destinations = items(&now["destinations"]).iter().map(with_caps).collect();
     parts.push(table(&destinations, &columns, "No destination has been used yet."));
     parts.join("\n\n")
+}
+
+pub fn problem(problem: &Value) -> String {
+    ["summary", "advice"].map(|name| cell(name, &problem[name])).join("\n  ")
 }
 
 /// Marks the counts that mean "this many or more".
@@ -162,6 +163,11 @@ pub fn cell(field: &str, value: &Value) -> String {
     }
 }
 
+fn heading(field: &str) -> String {
+    // An action's list has only a few of its jobs.
+    if field == "job_ids" { "first jobs".to_owned() } else { field.replace('_', " ") }
+}
+
 fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
@@ -181,7 +187,7 @@ fn fitted(rows: &[Value], columns: &[&str], width: u16) -> String {
     let mut table = Table::new();
     table
         .load_style(TableStyle::new().header_separator(LineStyle::none().fill('─')))
-        .set_header(columns.iter().map(|name| name.replace('_', " ")))
+        .set_header(columns.iter().map(|column| heading(column)))
         .add_rows(rows.iter().map(|row| columns.iter().map(|column| cell(column, &row[column]))));
     let least: Vec<_> =
         table.column_max_content_widths().into_iter().map(|most| most.min(COLUMN_MIN) + PADDING).collect();
@@ -197,7 +203,7 @@ fn record(row: &Value, fields: &[&str], width: u16) -> String {
     let fields = fields.iter().filter(|field| !row[field].is_null());
     Table::new()
         .load_style(TableStyle::new())
-        .add_rows(fields.map(|field| [field.replace('_', " "), cell(field, &row[field])]))
+        .add_rows(fields.map(|field| [heading(field), cell(field, &row[field])]))
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_width(width)
         .trim_fmt()

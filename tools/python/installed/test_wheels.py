@@ -95,7 +95,11 @@ class Case(unittest.TestCase):
         for function in ("reconciler", "janitor"):
             self.invoke(function)
         smoke = ["tailcar", "smoke", f"--stack={STACK}"]
-        with subprocess.Popen(smoke, cwd=project.folder, env=project.environment, stdout=subprocess.PIPE, text=True) as smoking:
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        project.run("tailcar", "pause", "accounts", f"--stack={STACK}", "--why=outage")
+        with subprocess.Popen(smoke, cwd=project.folder, env=project.environment, **pipes) as smoking:
+            self.assertTrue(any("accounts is paused" in line for line in smoking.stderr))
+            project.run("tailcar", "resume", "accounts", f"--stack={STACK}", "--why=over")
             until(lambda: self.invoke("relay") and smoking.poll() is not None)
             self.assertEqual(smoking.stdout.read(), "accounts: ok\n")
 

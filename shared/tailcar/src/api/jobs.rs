@@ -128,9 +128,10 @@ impl JobList {
     }
 }
 
-/// A payload is searched as JSON text, whose strings have their quotes and backslashes escaped.
+/// A payload is searched as JSON text, whose strings have their quotes, backslashes and line breaks escaped.
 fn spellings(part: &str) -> Vec<String> {
-    let mut spellings = vec![part.to_owned(), part.replace('\\', r"\\").replace('"', r#"\""#)];
+    let quoted = serde_json::Value::from(part).to_string();
+    let mut spellings = vec![part.to_owned(), quoted[1..quoted.len() - 1].to_owned()];
     spellings.dedup();
     spellings
 }

@@ -13,7 +13,7 @@ use super::pipeline::{Cause, Destination, Pipeline, UNKNOWN_DESTINATION};
 use super::retention::Snapshot;
 use super::state::is_capped;
 use crate::job::JobState;
-use crate::monitor::failing::{self, FAILURES_MIN, FailedStart, FailingAttempts};
+use crate::monitor::failing::{FAILURES_MIN, FailedStart, FailingAttempts};
 
 /// How far back successes and failures count. The relay runs each minute, so work that waits this long is stuck.
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
@@ -158,30 +158,24 @@ fn cannot_start(each: &Destination, starts: &[FailedStart]) -> Option<Finding> {
     let FailedStart { destination, error } =
         starts.iter().find(|start| start.destination == each.destination)?;
     let summary = format!("The consumer of {destination} cannot start");
-    let advice = format!("Its jobs wait until you fix this and deploy: {error}");
+    let advice =
+        format!("Its jobs wait until a deploy fixes this and it starts again. Its last start said: {error}");
     Some(Finding::new(Severity::Error, "cannot_start", summary, &advice).about(destination, JobState::Queued))
 }
 
 /// What fires the alarm comes first. The longer span also finds a destination with few jobs.
 fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>) -> Option<Finding> {
-    const ADVICE: &str = "If a service is down, pause the destination so that its jobs keep their attempts.";
+    const ADVICE: &str = "If a service that all its jobs need is down, pause the destination so that they keep their attempts.";
     let name = &each.destination;
-    let (failed, succeeded, span, advice) = match attempts.iter().find(|found| found.destination == *name) {
-        Some(now) => {
-            (now.failed, now.succeeded, failing::SPAN, format!("{ADVICE} The latest error: {}", now.error))
-        }
+    let (failed, succeeded, advice) = match attempts.iter().find(|found| found.destination == *name) {
+        Some(now) => (now.failed, now.succeeded, format!("{ADVICE} The latest error: {}", now.error)),
         // Most failures were then those of jobs that wait no more.
         None if each.recently_failed > each.retrying * RECENT_ATTEMPTS_MAX => return None,
-        None => (
-            each.recently_failed,
-            each.recently_succeeded,
-            RECENT.to_std().ok()?,
-            format!("{ADVICE}{}", quoted(error)),
-        ),
+        None => (each.recently_failed, each.recently_succeeded, format!("{ADVICE}{}", quoted(error))),
     };
     (failed >= FAILURES_MIN.into() && failed > succeeded).then(|| {
-        let (failed, all, minutes) = (number(failed), number(failed + succeeded), span.as_secs() / 60);
-        let summary = format!("{failed} of {all} attempts in {name} failed in the last {minutes} minutes");
+        let (failed, all) = (number(failed), number(failed + succeeded));
+        let summary = format!("{failed} of the last {all} attempts in {name} failed");
         Finding::new(Severity::Error, "failing", summary, &advice).about(name, JobState::Retrying)
     })
 }

@@ -219,6 +219,9 @@ async fn quotes_and_backslashes_are_found_with_or_without_their_escapes(db: PgPo
     }
     assert_eq!(found(&db, "s%5Cay").await, [""; 0]);
     assert_eq!(read(&db, "/v1/pipeline/jobs").await["jobs"][0].get("excerpt"), None);
+
+    execute(&db, r#"update job set payload = '{"a": "two\nlines"}'"#).await;
+    assert_eq!(found(&db, "two%0Alines").await, ["queued"]);
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

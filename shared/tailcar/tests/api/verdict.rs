@@ -51,7 +51,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, RETRYING, OVERDUE], "news is stalled"),
         (&[OLD, SENT, RETRYING, OVERDUE], "No consumer"),
         (&[OLD, SENT, RETRYING, OVERDUE, FLOWING], "news is behind"),
-        (&[OLD, RETRYING, FAILING], "9 of 10 attempts in news failed"),
+        (&[OLD, RETRYING, FAILING], "9 of the last 10 attempts in news failed"),
         (
             &[SUCCEEDED, "update job set finished_at = finished_at - interval '1 min'", FLOWING, FAILED],
             "The latest error: 503",

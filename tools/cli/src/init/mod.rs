@@ -120,7 +120,7 @@ impl Init {
             return Ok((Python::describe(app.clone(), old, &self.template)?, None));
         }
         if old.is_none() && self.bin.is_none() && Python::is_here() {
-            return Err("name the module that has the pipeline, as in `tailcar init shop.jobs`".into());
+            return Err("there is no Cargo.toml here. For Python, name the module that has the pipeline, as in `tailcar init shop.jobs`".into());
         }
         if let Some(old) = old.filter(|old| old.kind != Kind::Pipeline && self.bin.is_none()) {
             return Ok((old.clone(), None));

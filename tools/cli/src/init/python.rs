@@ -67,6 +67,8 @@ impl Python {
     /// Whether the current folder is rather Python's than Cargo's.
     pub fn is_here() -> bool {
         let has = |name: &&str| Path::new(name).exists();
-        !has(&"Cargo.toml") && ["pyproject.toml", "requirements.txt", "manage.py"].iter().any(has)
+        let here = std::env::current_dir().unwrap_or_default();
+        here.ancestors().all(|folder| !folder.join("Cargo.toml").exists())
+            || !has(&"Cargo.toml") && ["pyproject.toml", "requirements.txt", "manage.py"].iter().any(has)
     }
 }

@@ -1,9 +1,9 @@
-//! A command says so if a pause or a misspelt name is why nothing happens.
+//! A command says so if a pause, a misspelt name or a missing argument is why nothing happens.
 
 use sqlx::PgPool;
 
 use crate::manual::on_a_terminal;
-use crate::{assert_says, installed, tailcar};
+use crate::{assert_says, installed, tailcar, tailcar_in};
 
 async fn two_dead_mails(db: &PgPool) -> String {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => name) from unnest(array['ada', 'bob']) as name;
@@ -37,4 +37,17 @@ async fn misspelt_destination_is_named_and_keeps_its_exit_code(db: PgPool) {
     assert_says(tailcar(&url, "jobs --destination mial"), 0, "no destination \"mial\"");
     assert_says(tailcar(&url, "redrive --destination mial --why back --yes"), 1, "no destination \"mial\"");
     assert!(!tailcar(&url, "jobs --destination mail --state running").1.contains("no destination"));
+}
+
+#[sqlx::test(migrations = false)]
+async fn reason_in_place_of_a_key_leads_to_its_flag(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    assert_says(tailcar(&url, "redrive BOUNCED --why back --yes"), 1, "use --reason");
+    assert!(!tailcar(&url, "redrive 5f1c0e9a77d2b3c4 --why back --yes").1.contains("--reason"));
+}
+
+#[test]
+fn missing_stack_or_module_is_asked_for() {
+    assert_says(tailcar("", "smoke"), 2, "name yours with --stack");
+    assert_says(tailcar_in(&std::env::temp_dir(), "", "init --check"), 2, "`tailcar init shop.jobs`");
 }
