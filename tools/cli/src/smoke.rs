@@ -34,15 +34,15 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
         let verdict = match left {
             None => "ok".to_owned(),
             Some(seen) if seen["events"][0]["status"] == "NEW" => {
-                "not sent; read the log of the relay, or ask `tailcar status`".to_owned()
+                "not sent; read the log of the relay".to_owned()
             }
             Some(_) if stack.output(&format!("{}WorkerPolicyArn", logical(destination))).is_ok() => {
                 "not finished; check that a worker with its queue runs".to_owned()
             }
-            Some(_) => format!(
-                "not finished; read the log of {destination}-consumer ({}ConsumerFunction in `sam logs`)",
-                logical(destination)
-            ),
+            Some(_) => {
+                eprintln!("`sam logs` calls {destination}-consumer {}ConsumerFunction", logical(destination));
+                format!("not finished; read the log of {destination}-consumer")
+            }
         };
         output::line(format_args!("{destination}: {verdict}"))?;
     }
@@ -57,7 +57,8 @@ async fn wait_for(stack: &Stack, job_ids: &Value) -> Result<Vec<Value>, Error> {
         if jobs.iter().all(has_succeeded) || began.elapsed() >= PATIENCE {
             return Ok(jobs);
         }
-        // They do not end the wait, since a deploy may just have fixed them. Nor does a caller need permission to read them.
+        // A problem does not end the wait, since a deploy may just have fixed it. An error is ignored, since the caller
+        // may lack the permission to read.
         for problem in problems(stack).await.unwrap_or_default() {
             let (kind, destination) = (&problem["kind"], &problem["destination"]);
             let is_awaited =
