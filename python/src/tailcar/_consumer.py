@@ -136,8 +136,10 @@ class Consumer:
         level = logging.WARNING if failure.kind in ("transient", "permanent") else logging.INFO
         if failure.kind == "transient":
             note, traceback = f"attempt {claim.attempt} of {claim.max_attempts}", (type(error), error, handlers_frames(error))
+        elif failure.kind == "permanent":
+            note, traceback = f"permanent: {failure.reason}", None
         else:
-            note, traceback = f"permanent: {failure.reason}" if failure.kind == "permanent" else failure.kind, None
+            note, traceback = failure.kind, None
         log.log(level, "%s job %s: %s (%s)", claim.job_type, claim.job_id, failure.text, note, exc_info=traceback, extra=fields)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())

@@ -87,8 +87,11 @@ impl DeadJobs {
                 Err(error) if !looks_like_cause(name) => return Err(error),
                 // A cause has to work where jobs cannot be searched: on an older stack, or without permission to read.
                 _ => {
+                    // Not `looks_like_cause`, which misses the rare short ones.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
-                        eprintln!("{name:?} is no key, id or cause. For a reason, use --reason.");
+                        eprintln!(
+                            "{name:?} is not a key, an id or a cause. To choose jobs by reason, use --reason."
+                        );
                     }
                     selection.filter = Some(RequestFilter { cause: Some(name.clone()), ..self.scope.into() });
                 }

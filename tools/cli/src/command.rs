@@ -138,7 +138,8 @@ async fn run(Arguments { stack, database, json, command }: Arguments) -> Result<
         Command::Smoke => {
             return match Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK)).await {
                 Err(error) if stack.is_none() && error.is::<NoStack>() => {
-                    Err(format!("{error}; name yours with --stack").into())
+                    Err(format!("{error}. The default stack is {DEFAULT_STACK}; name yours with --stack")
+                        .into())
                 }
                 found => smoke::run(&found?).await,
             };

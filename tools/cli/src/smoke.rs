@@ -13,7 +13,7 @@ use crate::{Error, output, table};
 /// A relay may take a minute to start, and a new queue's poller another.
 const PATIENCE: Duration = Duration::from_mins(3);
 /// The problems of a destination that keep even a job without effects from running.
-/// `blocked` is left out, since each destination of a new stack is so until its relay has started.
+/// `blocked` is left out, since each destination of a new stack is blocked until its relay has started.
 const OBSTACLES: [&str; 2] = ["paused", "cannot_start"];
 
 /// Returns whether all jobs succeeded.
@@ -40,7 +40,10 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
                 "not finished; check that a worker with its queue runs".to_owned()
             }
             Some(_) => {
-                eprintln!("`sam logs` calls {destination}-consumer {}ConsumerFunction", logical(destination));
+                eprintln!(
+                    "For the log of {destination}-consumer, give `sam logs` the name {}ConsumerFunction",
+                    logical(destination)
+                );
                 format!("not finished; read the log of {destination}-consumer")
             }
         };

@@ -39,7 +39,7 @@ pub(super) async fn count(
     Ok([removed, added].concat())
 }
 
-/// Counts those of `mentions` that `head` has no finding for yet.
+/// Counts the symbols that are new to `head`. Call it before their findings are written.
 pub(super) async fn count_further(
     tx: &mut PgConnection,
     head: &RevisionRef,

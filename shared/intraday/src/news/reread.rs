@@ -28,7 +28,7 @@ struct Stored {
 /// nothing. It locks all those items, so call it before the handlers start.
 pub(crate) async fn reread(db: &PgPool, config: &Config, since: DateTime<Utc>) -> Result<(), Failure> {
     let rules = RulesExtractor::new(config);
-    let mut tx = db.begin().fault_point("news::reread::begin").await?;
+    let mut tx = db.begin().await?;
     for item in stored(&mut tx, since).await? {
         let mut findings = rules.findings(&item.segments, &[]);
         findings.retain(|finding| !item.named.contains(&finding.symbol));

@@ -85,7 +85,7 @@ pub(super) async fn insert_segments(
     Ok(inserted.rows_affected() > 0)
 }
 
-/// Numbers the findings of each segment in their order, after those that it has.
+/// Numbers the findings of each segment in their order, after any that are stored.
 pub(super) async fn insert_findings(
     tx: &mut PgConnection,
     revision: &RevisionRef,

@@ -34,7 +34,7 @@ pub struct ListedJob {
     pub error: Option<String>,
     pub dead_reason: Option<String>,
     pub dismissed: bool,
-    /// The part of its payload around what `contains` has found there. Its length may change.
+    /// The part of its payload that matched `contains`, with some text around it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excerpt: Option<String>,
 }

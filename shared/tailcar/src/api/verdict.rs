@@ -159,13 +159,14 @@ fn cannot_start(each: &Destination, starts: &[FailedStart]) -> Option<Finding> {
         starts.iter().find(|start| start.destination == each.destination)?;
     let summary = format!("The consumer of {destination} cannot start");
     let advice =
-        format!("Its jobs wait until a deploy fixes this and it starts again. Its last start said: {error}");
+        format!("Its jobs wait until you deploy a fix and it has started. The latest error: {error}");
     Some(Finding::new(Severity::Error, "cannot_start", summary, &advice).about(destination, JobState::Queued))
 }
 
 /// What fires the alarm comes first. The longer span also finds a destination with few jobs.
 fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>) -> Option<Finding> {
-    const ADVICE: &str = "If a service that all its jobs need is down, pause the destination so that they keep their attempts.";
+    const ADVICE: &str =
+        "If an outage affects all its jobs, pause the destination so that they keep their attempts.";
     let name = &each.destination;
     let (failed, succeeded, advice) = match attempts.iter().find(|found| found.destination == *name) {
         Some(now) => (now.failed, now.succeeded, format!("{ADVICE} The latest error: {}", now.error)),

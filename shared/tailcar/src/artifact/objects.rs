@@ -79,7 +79,7 @@ pub struct ListedObject {
 
 /// Writes objects. A trait, so that tests can do without S3.
 pub trait ObjectWriter: Sync {
-    /// Writes `body` under `key`, which never had other content. After a crash it is called again, and must succeed.
+    /// Writes `body` under `key`, which never had other content. The object may exist already, after a crash.
     fn put(&self, key: &str, body: Vec<u8>) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 

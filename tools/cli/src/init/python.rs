@@ -68,7 +68,8 @@ impl Python {
     pub fn is_here() -> bool {
         let has = |name: &&str| Path::new(name).exists();
         let here = std::env::current_dir().unwrap_or_default();
-        here.ancestors().all(|folder| !folder.join("Cargo.toml").exists())
-            || !has(&"Cargo.toml") && ["pyproject.toml", "requirements.txt", "manage.py"].iter().any(has)
+        let is_within_cargo = here.ancestors().any(|folder| folder.join("Cargo.toml").exists());
+        let has_python = ["pyproject.toml", "requirements.txt", "manage.py"].iter().any(has);
+        !has(&"Cargo.toml") && (has_python || !is_within_cargo)
     }
 }

@@ -92,7 +92,7 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
                 p {
                     "No job is dead or late, and no destination is paused."
                     @if succeeded > 0 { " In the last " (RECENT.num_minutes()) " minutes, " (number(succeeded)) " succeeded." }
-                    @if !pipeline.retrying.is_empty() { " Some " a href="#retrying" { "wait for another attempt" } "." }
+                    @if !pipeline.retrying.is_empty() { " Some jobs " a href="#retrying" { "wait for another attempt" } "." }
                 }
             } @else {
                 ul {
