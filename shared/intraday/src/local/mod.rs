@@ -58,7 +58,7 @@ impl Market {
         if let Some(since) =
             config.datasets.iter().flat_map(|dataset| schedule::wanted(dataset, Utc::now())).min()
         {
-            Box::pin(news::reread(&db, &config, since)).await?;
+            news::reread(&db, &config, since).await?;
         }
         Ok(Self { collector: Collector { config, db, artifacts: Folder(folder), fetcher } })
     }

@@ -51,7 +51,7 @@ mod tests {
         for left in ["", "[1,", "[1, 2]"] {
             let folder = fixture::Folder::with(&[("a.json", left)]);
 
-            Folder(folder.path().to_owned()).put("a.json", b"[1, 2]".to_vec()).await.unwrap();
+            Folder(folder.path().clone()).put("a.json", b"[1, 2]".to_vec()).await.unwrap();
 
             assert_eq!(fs::read_to_string(folder.path().join("a.json")).unwrap(), "[1, 2]");
         }

@@ -73,7 +73,7 @@ async fn market(db: &PgPool, config: Config) -> (Market, PathBuf) {
 async fn market_in(db: &PgPool, config: Config, folder: PathBuf) -> Market {
     let aws =
         aws_config::SdkConfig::builder().behavior_version(aws_config::BehaviorVersion::latest()).build();
-    Market::prepare(config, db.clone(), folder, &aws).await.unwrap()
+    Box::pin(Market::prepare(config, db.clone(), folder, &aws)).await.unwrap()
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
