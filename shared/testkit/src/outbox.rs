@@ -1,6 +1,8 @@
 //! Outbox rows, many at once, and their state.
 
-use sqlx::{Connection, PgConnection, PgExecutor, PgPool};
+use std::time::Duration;
+
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgExecutor, PgPool};
 
 /// Inserts `count` jobs of `destination`, each with a NEW event, in one statement.
 ///
@@ -36,6 +38,23 @@ pub async fn count(db: &PgPool, destination: &str, status: &str) -> sqlx::Result
         .bind(status)
         .fetch_one(db)
         .await
+}
+
+/// Vacuums and analyzes `tables` until they have no dead rows, which would count as the cost of the next statement.
+///
+/// Once may not be enough: an autovacuum of any other table can hold a snapshot that still sees those rows.
+pub async fn vacuum(db: &PgPool, tables: &[&str]) {
+    let vacuum = format!("vacuum (analyze, index_cleanup on) {}", tables.join(", "));
+    let all_visible =
+        "select bool_and(relallvisible = relpages) from pg_class where oid = any($1::text[]::regclass[])";
+    for _ in 0..100 {
+        sqlx::query(AssertSqlSafe(vacuum.as_str())).execute(db).await.unwrap();
+        if sqlx::query_scalar(all_visible).bind(tables).fetch_one(db).await.unwrap() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    panic!("a snapshot keeps dead rows in {tables:?}");
 }
 
 /// Returns the result of `act`, and the buffers of `outbox_event` and its indexes that it touched.

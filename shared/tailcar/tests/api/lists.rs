@@ -6,7 +6,7 @@ use serde_json::json;
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use testkit::jobs::{put_in_state, queued_job};
-use testkit::outbox::fill;
+use testkit::outbox::{fill, vacuum};
 
 use super::{act, answer, dead, execute, get, read, rows_read};
 
@@ -92,7 +92,7 @@ async fn preview_describes_the_first_jobs_that_it_would_change(db: PgPool) {
 async fn search_for_a_whole_key_reads_no_backlog(db: PgPool) {
     fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
     execute(&db, "select tailcar_enqueue_job('news', key => 'user:1')").await;
-    execute(&db, "vacuum analyze job").await;
+    vacuum(&db, &["job"]).await;
 
     let rows =
         rows_read(&db, async |db| assert_eq!(listed(db, "search=user:1", "key").await, ["user:1"])).await;
@@ -121,7 +121,7 @@ async fn list_reads_a_bounded_part_of_a_backlog_and_says_if_that_was_not_enough(
     // Each half has one time, so a list that broke ties would read all of it.
     let halves = "update job set job_key = 'k' || job_id, enqueued_at = now() + (job_id < '8')::int * interval '1 day'";
     execute(&db, halves).await;
-    execute(&db, "vacuum analyze job").await;
+    vacuum(&db, &["job"]).await;
 
     for (query, partial) in
         [("state=scheduled", false), ("state=queued", false), ("search=k", false), ("state=running", true)]
@@ -150,7 +150,7 @@ async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: 
     let cancel = "update job set status = 'DEAD', dead_reason = 'CANCELLED', dismissed_at = now() where dead_reason is null";
     execute(&db, "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
     execute(&db, &format!("{cancel} and job_id < '2'")).await;
-    execute(&db, "vacuum analyze job").await;
+    vacuum(&db, &["job"]).await;
     execute(&db, &format!("{cancel} and job_id < '8'")).await;
 
     let rows =

@@ -21,7 +21,7 @@ use tailcar::consumer::give_back;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, JobId};
 use testkit::jobs::{claimed, end_lease, put_in_state, queued_job, redrive, state_of};
-use testkit::outbox::{buffers, fill};
+use testkit::outbox::{buffers, fill, vacuum};
 
 /// For one page, whatever the history: a few descents in each index, and the rows shown.
 const BUFFERS_MAX: i64 = 200;
@@ -211,10 +211,10 @@ async fn no_page_reads_finished_history(db: PgPool) {
         "insert into operator_action (action, who, why, selection, dry_run, result)
          select 'REDRIVE', 'ada', 'old', '{}', false, jsonb_build_object('redriven', jsonb_build_array(
                     jsonb_build_object('job_id', job_id))) from job",
-        "vacuum analyze job, outbox_event, job_failure, operator_action",
     ] {
         sqlx::query(statement).execute(&db).await.unwrap();
     }
+    vacuum(&db, &["job", "outbox_event", "job_failure", "operator_action"]).await;
     let id = dead(&db, "away").await;
     let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
     // One connection, so that its own counts include everything.

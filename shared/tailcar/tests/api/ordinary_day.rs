@@ -7,7 +7,7 @@ use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::monitor::throughput::record;
 use testkit::jobs::{put_in_state, queued_job};
-use testkit::outbox::fill;
+use testkit::outbox::{fill, vacuum};
 use tower::ServiceExt;
 
 use super::{act, answer, dead, execute, get, read, rows_read};
@@ -69,7 +69,7 @@ async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_bey
                    select tailcar_enqueue_job('news', key => 'old:ada');
                    update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = '2020-01-01' where job_key = 'old:ada'";
     execute(&db, history).await;
-    execute(&db, "vacuum analyze job").await;
+    vacuum(&db, &["job"]).await;
 
     let rows = rows_read(&db, async |db| assert_eq!(found(db, "ada").await, [""; 0])).await;
 

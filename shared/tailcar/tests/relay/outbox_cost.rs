@@ -14,7 +14,7 @@ use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::repair::operator::redrive::redrive;
 use tailcar::{JobId, JobType, NewJob, enqueue_one};
 use testkit::number;
-use testkit::outbox::{buffers_in, buffers_of, fill};
+use testkit::outbox::{buffers_in, buffers_of, fill, vacuum};
 
 const BATCH: usize = 100;
 const BOUNDS: Bounds = Bounds { events: BATCH, bytes: 1_000_000, body_bytes: 1_000 };
@@ -42,7 +42,7 @@ async fn bad_weather(db: &PgPool) {
         "update outbox_event set status = 'PUBLISHED', published_at = now() where destination = 'news'",
     )
     .await;
-    execute(db, "vacuum analyze outbox_event").await;
+    vacuum(db, &["outbox_event"]).await;
 }
 
 /// Reads on from `cursor`, and returns the cost.
@@ -199,7 +199,7 @@ async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
     let mut relay = connection(&db).await;
     publish(&mut relay, 5_000).await;
     execute(&db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
-    execute(&db, "vacuum analyze outbox_event, job").await;
+    vacuum(&db, &["outbox_event", "job"]).await;
     publish(&mut relay, 20_000).await;
 
     assert_eq!(costly_statements(&mut relay, 500).await, [""; 0]);
@@ -235,7 +235,7 @@ async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     let refused = read(&mut relay).await.map(|key| Unsendable { key, reason: "R", error: "e".into() });
     burial::bury(&mut *relay, &refused.collect::<Vec<_>>()).await.unwrap();
     let dead: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
-    execute(&db, "vacuum analyze job").await;
+    vacuum(&db, &["job"]).await;
     fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
     let selection = Selection::Ids(dead.into_iter().map(|id| JobId::try_from(id).unwrap()).collect());
     let order = Order { selection, dry_run: false, who: "test".to_owned(), why: "test".to_owned() };

@@ -4,7 +4,7 @@ use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::monitor::gauges::{self, COUNT_MAX, Dead};
 use testkit::jobs::{put_in_state, queued_job};
-use testkit::outbox::{buffers_in, fill};
+use testkit::outbox::{buffers_in, fill, vacuum};
 
 /// For all statements together, whatever the history: one descent in each index and a few rows.
 const BUFFERS_MAX: i64 = 120;
@@ -22,7 +22,7 @@ async fn history(db: &PgPool) {
     )
     .await;
     execute(db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
-    execute(db, "vacuum analyze job, outbox_event").await;
+    vacuum(db, &["job", "outbox_event"]).await;
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
@@ -76,7 +76,7 @@ async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
            from generate_series('2018-01-01 00:00Z'::timestamptz, '2018-01-20', '1 minute') as start",
     )
     .await;
-    execute(&db, "vacuum analyze collection_window").await;
+    vacuum(&db, &["collection_window"]).await;
     let mut db = db.acquire().await.unwrap();
 
     let names = ["us8".to_owned(), "never".to_owned()];

@@ -203,7 +203,7 @@ async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
         .await
         .unwrap();
     sqlx::query("update job set next_attempt_at = now() - interval '1 day'").execute(&db).await.unwrap();
-    sqlx::query("vacuum analyze job, outbox_event").execute(&db).await.unwrap();
+    testkit::outbox::vacuum(&db, &["job", "outbox_event"]).await;
 
     let buffers = buffers_to_wake_ten(&db).await;
 
@@ -217,7 +217,7 @@ async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool
     run("alter table job set (autovacuum_enabled = off)").await;
     testkit::outbox::fill(&db, "price", "done", 5_000, "{}").await.unwrap();
     run("update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
-    run("vacuum analyze job").await;
+    testkit::outbox::vacuum(&db, &["job"]).await;
     testkit::outbox::fill(&db, "news", "waits", 10_000, "{}").await.unwrap();
     run("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day';
          update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'

@@ -16,7 +16,7 @@ use tailcar::repair::reconciler::{self, Pace, Position};
 use tailcar::{Cancellation, Enqueued, JobState, NewJob, consumer::Answer};
 use testkit::jobs::{DESTINATION, LEASE, asked, new_job, put_in_state, queued, queued_job, redrive};
 use testkit::number::whole;
-use testkit::outbox::{buffers_of, count, fill};
+use testkit::outbox::{buffers_of, count, fill, vacuum};
 
 use crate::fixtures::{events, relay};
 
@@ -124,8 +124,9 @@ async fn plans_made_for_a_trimmed_outbox_hold_in_a_backlog(db: PgPool) {
     succeed(&db, 15_000).await;
     clean(&db).await;
     // As small as if it had always been trimmed.
+    vacuum(&db, &["job", "outbox_event"]).await;
     execute(&db, "vacuum full outbox_event").await;
-    execute(&db, "vacuum analyze job, outbox_event").await;
+    vacuum(&db, &["outbox_event"]).await;
     let bytes = whole(&db, "select pg_total_relation_size('job') / 15000").await;
     assert!(bytes <= 1_000, "a job keeps {bytes} bytes");
     let all = async |db: &mut PgConnection| {
