@@ -95,8 +95,8 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
         // Each of these would cause those after it.
         let flow = paused(each, now, pause_reasons.get(&each.destination), error)
             .or_else(|| blocked(each))
-            .or_else(|| cannot_start(each, failed_starts))
-            .or_else(|| failing(each, attempts, error))
+            .or_else(|| cannot_start(each, now, failed_starts))
+            .or_else(|| failing(each, now, attempts, error))
             .or_else(|| late(each, has_overdue_retries(each, pipeline)));
         [flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
     });
@@ -141,6 +141,11 @@ fn quoted(error: Option<&str>) -> String {
     error.map(|error| format!(" The most common error: {error}")).unwrap_or_default()
 }
 
+/// Its age shows whether it is from before a fix.
+fn latest(error: &str, age: TimeDelta) -> String {
+    format!("The latest error, {} ago: {error}", duration(age.num_seconds().unsigned_abs()))
+}
+
 fn blocked(each: &Destination) -> Option<Finding> {
     // A relay that dies after it sent the last event leaves the failures of a queue that works again.
     let trouble = each.trouble.as_ref().filter(|_| each.unsent + each.parked > 0)?;
@@ -154,22 +159,36 @@ fn blocked(each: &Destination) -> Option<Finding> {
     Some(Finding::new(Severity::Error, "blocked", summary, &advice).about(name, JobState::Queued))
 }
 
-fn cannot_start(each: &Destination, starts: &[FailedStart]) -> Option<Finding> {
-    let FailedStart { destination, error } =
+fn cannot_start(each: &Destination, now: DateTime<Utc>, starts: &[FailedStart]) -> Option<Finding> {
+    let FailedStart { destination, failed_at, error } =
         starts.iter().find(|start| start.destination == each.destination)?;
     let summary = format!("The consumer of {destination} cannot start");
-    let advice =
-        format!("Its jobs wait until you deploy a fix and it has started. The latest error: {error}");
+    let advice = format!(
+        "Its jobs wait until you deploy a fix and it has started. {}",
+        latest(error, now - failed_at)
+    );
     Some(Finding::new(Severity::Error, "cannot_start", summary, &advice).about(destination, JobState::Queued))
 }
 
 /// What fires the alarm comes first. The longer span also finds a destination with few jobs.
-fn failing(each: &Destination, attempts: &[FailingAttempts], error: Option<&str>) -> Option<Finding> {
+fn failing(
+    each: &Destination,
+    now: DateTime<Utc>,
+    attempts: &[FailingAttempts],
+    error: Option<&str>,
+) -> Option<Finding> {
     const ADVICE: &str =
         "If an outage affects all its jobs, pause the destination so that they keep their attempts.";
     let name = &each.destination;
     let (failed, succeeded, advice) = match attempts.iter().find(|found| found.destination == *name) {
-        Some(now) => (now.failed, now.succeeded, format!("{ADVICE} The latest error: {}", now.error)),
+        Some(found) => {
+            let advice = if found.jobs == 1 { "The failures are all those of one job." } else { ADVICE };
+            (
+                found.failed,
+                found.succeeded,
+                format!("{advice} {}", latest(&found.error, now - found.last_failed_at)),
+            )
+        }
         // Most failures were then those of jobs that wait no more.
         None if each.recently_failed > each.retrying * RECENT_ATTEMPTS_MAX => return None,
         None => (each.recently_failed, each.recently_succeeded, format!("{ADVICE}{}", quoted(error))),
@@ -202,8 +221,8 @@ fn late(each: &Destination, has_overdue_retries: bool) -> Option<Finding> {
     let advice = if backing_off * 2 > each.unfinished {
         "Its jobs wait for another attempt. Read their errors, fix the cause, then run them now."
     } else if each.unsent * 2 > each.unfinished - each.parked || each.unfinished == each.parked {
-        "Its work is still in the outbox. Check that enough workers run, or in a stack the relay's schedule and log. \
-         In development, start `tailcar run` or your Rust pipeline."
+        "Its work is still in the outbox. Check that your pipeline still has this destination, and that enough workers \
+         run, or in a stack the relay's schedule and log. In development, start `tailcar run` or your Rust pipeline."
     } else if is_idle {
         "No consumer takes its messages. Check the consumer's log, throttles and event source mapping, or its workers."
     } else {

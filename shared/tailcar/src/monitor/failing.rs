@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use sqlx::PgExecutor;
 
 use super::gauges::COUNT_MAX;
@@ -22,6 +23,9 @@ pub struct FailingAttempts {
     pub failed: u64,
     /// Fewer than `failed`.
     pub succeeded: u64,
+    /// How many jobs the failed attempts belong to.
+    pub jobs: u64,
+    pub last_failed_at: DateTime<Utc>,
     /// The newest.
     pub error: String,
 }
@@ -29,6 +33,7 @@ pub struct FailingAttempts {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedStart {
     pub destination: String,
+    pub failed_at: DateTime<Utc>,
     pub error: String,
 }
 
@@ -43,6 +48,8 @@ pub async fn attempts(db: impl PgExecutor<'_>) -> Result<Vec<FailingAttempts>, E
         destination: row.destination,
         failed: unsigned(row.failed),
         succeeded: unsigned(row.succeeded),
+        jobs: unsigned(row.jobs),
+        last_failed_at: row.last_failed_at,
         error: row.error,
     });
     Ok(failing.collect())
@@ -55,7 +62,7 @@ pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> 
         FailedStart,
         r#"
         -- gauges::failed_starts
-        select destination, error
+        select destination, failed_at, error
           from tailcar_outbox.tailcar_start_failure as failure
          where failed_at >= (select enqueued_at
                                from tailcar_outbox.job

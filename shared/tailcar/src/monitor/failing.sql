@@ -2,20 +2,27 @@
 --
 -- $1 how far back attempts count, $2 the fewest failures that matter, $3 the most that are read.
 with failed as materialized (
-    select destination, count(*) as failed, (array_agg(error order by failed_at desc))[1] as error,
+    select destination, count(*) as failed, count(distinct job_id) as jobs,
+           max(failed_at) as last_failed_at, (array_agg(error order by failed_at desc))[1] as error,
            -- A few failures in the last second prove nothing yet.
            least(min(failed_at), now() - interval '30 seconds') as since
-      from (select job_id, error, failed_at
+      from (select job_id, redrive_generation, error, failed_at
               from tailcar_outbox.job_failure
              where failed_at > now() - $1::interval
              order by failed_at desc
              limit (select $3::bigint)) as failure
      -- The limit keeps the planner from reading all jobs for a join.
-     cross join lateral (select destination, status from tailcar_outbox.job where job_id = failure.job_id limit 1) as job
+     cross join lateral (select destination, status, redrive_generation
+                           from tailcar_outbox.job
+                          where job_id = failure.job_id
+                          limit 1) as job
+     -- Whoever redrives a job has dealt with its earlier failures.
+     where job.redrive_generation = failure.redrive_generation
      group by destination
     having count(*) >= $2 and bool_or(status in ('RETRY', 'CLAIMED'))
 )
-select destination as "destination!", failed as "failed!", succeeded as "succeeded!", error as "error!"
+select destination as "destination!", failed as "failed!", succeeded as "succeeded!", jobs as "jobs!",
+       last_failed_at as "last_failed_at!", error as "error!"
   from failed
  cross join lateral (
        select count(*) as succeeded

@@ -231,7 +231,7 @@ async fn search_that_is_only_cut_by_its_limit_names_no_bound(db: PgPool) {
 
     let (_, page) = get(&db, "/pipeline/jobs?contains=ada&limit=2").await;
 
-    assert!(page.contains("Show more") && !page.contains("were looked for in"), "{page}");
+    assert!(page.contains("Show more") && !page.contains("were searched in"), "{page}");
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

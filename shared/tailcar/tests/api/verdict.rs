@@ -54,9 +54,11 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, RETRYING, FAILING], "9 of the last 10 attempts in news failed"),
         (
             &[SUCCEEDED, "update job set finished_at = finished_at - interval '1 min'", FLOWING, FAILED],
-            "The latest error: 503",
+            "keep their attempts. The latest error, ",
         ),
-        (&[SENT, CANNOT_START], "MAIL_KEY is not set"),
+        (&[FAILED], "all those of one job"),
+        (&[FAILED, "update job_failure set failed_at = now() - interval '1 min'"], "error, 1 min ago: 503"),
+        (&[SENT, CANNOT_START], "s ago: MAIL_KEY is not set"),
         (&[OLD, BROKEN], "AccessDenied"),
         (&["update lane set destination = 'price'"], "no relay knows"),
         (&[OLD, PAUSED], "busy"),
@@ -89,6 +91,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[RETRYING, FAILING, r#"update tailcar_throughput set failed = '{"news": 3000}'"#],
         &[FAILED, SUCCEEDED],
         &[FAILED, "update job set status = 'PENDING'"],
+        &[FAILED, "update job set redrive_generation = 1"],
         &[FAILED, "delete from job_failure where attempt = 5"],
         &[FAILED, "update job_failure set failed_at = now() - interval '3 min'"],
         &[CANNOT_START, "update tailcar_start_failure set failed_at = now() - interval '1 hour'"],
@@ -110,6 +113,19 @@ async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     for (statement, is_named) in [(SENT, false), (RETRYING, true)] {
         assert_eq!(problems_after(&db, &[statement]).await, [""; 0]);
         assert_eq!(get(&db, "/pipeline").await.1.contains("wait for another attempt"), is_named);
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
+    let later = "update job set next_attempt_at = now() + '2 hours'";
+    for (statements, waits) in [
+        (&[RETRYING, PAUSED][..], true),
+        (&[RETRYING, PAUSED, later], false),
+        (&[RETRYING, PAUSED, "update lane set paused_until = now()", OVERDUE], false),
+    ] {
+        problems_after(&db, statements).await;
+        assert_eq!(get(&db, "/pipeline").await.1.contains("after the pause"), waits, "{statements:?}");
     }
 }
 

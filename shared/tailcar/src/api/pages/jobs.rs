@@ -119,7 +119,7 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
         @else if list.more { p.quiet { "There are more. Search by key or id to find any job." } }
         @if filter.contains.is_some() && (list.partial || !list.more) {
             p.quiet {
-                "The beginning of a key or id finds any job. Other parts of a key, an error or a payload of up to 2 kB were looked for in "
+                "The beginning of a key or id finds any job. Keys, last errors and payloads of up to 2 kB were searched in "
                 @if list.partial {
                     "only the " (number(SEARCHED_MAX.into())) " jobs that ended last, and up to " (number(SCAN_MAX.into())) " of each other list."
                 } @else { "all jobs." }

@@ -148,7 +148,7 @@ fn counts(each: &Destination) -> Markup {
             @for (state, jobs) in [(JobState::Queued, queued), (JobState::Running, each.running), (JobState::Retrying, each.retrying)] {
                 a.quiet href=(address(&list(state))) { (at_least(jobs, is_capped(each.unfinished))) " " (state.as_str()) }
             }
-            @if each.parked > 0 { a.quiet href=(address("/pipeline/groups")) { (count(each.parked)) " waiting for their turn" } }
+            @if each.parked > 0 { a.quiet href=(address("/pipeline/groups")) { (count(each.parked)) " of them waiting for their turn" } }
             @if each.unsent > 0 { span { (count(each.unsent)) " in the outbox" } }
         }
     }
@@ -157,15 +157,15 @@ fn counts(each: &Destination) -> Markup {
 fn retrying(pipeline: &Pipeline) -> Markup {
     let rows = pipeline.retrying.iter().take(CAUSES_MAX).map(|cause| {
         let list = Filter::of(&cause.destination, Some(JobState::Retrying)).link();
-        let is_partial = pipeline
-            .destinations
-            .iter()
-            .any(|each| each.destination == cause.destination && is_capped(each.unfinished));
+        let destination = pipeline.destinations.iter().find(|each| each.destination == cause.destination);
+        let is_partial = destination.is_some_and(|each| is_capped(each.unfinished));
+        let paused_until = destination.and_then(|each| each.paused_until);
         let cells = [
             html! { a href=(address(&list)) { (cause.destination) } },
             html! { (at_least(cause.jobs.unsigned_abs(), is_partial)) },
             html! {
-                @if let Some(at) = cause.next_attempt_at { @if at < pipeline.read_at { "was due " } (relative(at, pipeline.read_at)) }
+                @if paused_until > cause.next_attempt_at { "after the pause" }
+                @else if let Some(at) = cause.next_attempt_at { @if at < pipeline.read_at { "was due " } (relative(at, pipeline.read_at)) }
                 @else { a href=(address("/pipeline/groups")) { "when a limit allows" } }
             },
             html! { @if let Some(error) = &cause.error { code.clamp { (error) } } },

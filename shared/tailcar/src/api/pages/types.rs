@@ -18,7 +18,7 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let body = html! {
         h1 { "Job types" }
         @if types.is_empty() { p.empty { "No job types yet. A Pipeline declares its own when it is deployed or started." } }
-        @else { (keyed_table(["Type", "Destination", "Attempts", "Longest wait", "Expires after", "Schedules"], rows)) }
+        @else { (keyed_table(["Type", "Destination", "Attempts", "Longest backoff", "Expires after", "Schedules"], rows)) }
     };
     Ok(live("Job types", now, &body))
 }
