@@ -15,6 +15,8 @@ const WINDOW: &str = "MaximumBatchingWindowInSeconds";
 const BATCH_WITHOUT_WINDOW_MAX: i64 = 10;
 /// On a quiet queue Lambda may hold a message this long, however short the window is.
 const QUIET_WAIT_SECONDS: i64 = 20;
+/// The oldest that the library supports.
+const PYTHON_MINOR_MIN: u32 = 10;
 const MEMORY_MB: RangeInclusive<i64> = 128..=10_240;
 const LOG_RETENTION_DAYS: [i64; 22] =
     [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
@@ -49,6 +51,16 @@ fn check_settings(template: &Yaml) -> Result<(), String> {
         .is_some_and(|reach| !["this-account", "any-account"].contains(&reach))
     {
         return Err("settings: EndpointsReach must be this-account or any-account".to_owned());
+    }
+    let minor = |runtime: &str| runtime.strip_prefix("python3.")?.parse::<u32>().ok();
+    match &settings["PythonRuntime"] {
+        Yaml::BadValue => {}
+        runtime if runtime.as_str().and_then(minor) >= Some(PYTHON_MINOR_MIN) => {}
+        _ => {
+            return Err(format!(
+                "runtime of the consumers: PythonRuntime must be python3.{PYTHON_MINOR_MIN} or a later one"
+            ));
+        }
     }
     check_function(&template["Resources"]["RelayFunction"]["Properties"])
         .map_err(|error| format!("properties of the relay: {error}"))?;
@@ -143,6 +155,8 @@ mod tests {
         let own = "# >>> properties of mail";
         for (from, right, wrong, place) in [
             ("&log-days 30", "&log-days 365", "&log-days 10", "settings: LogRetentionDays"),
+            ("# >>> settings", "PythonRuntime: python3.10", "PythonRuntime: python3.8", "runtime of the"),
+            ("# >>> settings", "PythonRuntime: python3.14", "PythonRuntime: 3.12", "runtime of the"),
             ("MemorySize: 128", "MemorySize: 256", "MemorySize: 64", "properties of the relay: MemorySize"),
             ("reach this-account", "reach any-account", "reach all", "settings: EndpointsReach"),
             (

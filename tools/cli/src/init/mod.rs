@@ -4,6 +4,7 @@ mod cargo;
 mod check;
 mod python;
 mod render;
+mod requirements;
 mod template_file;
 
 use std::fs;
@@ -22,6 +23,8 @@ use crate::{Error, output};
 
 /// Lambda's names have 64 characters: the stack's, a hyphen and the function's.
 const FUNCTION_NAME_MAX: usize = 64;
+/// The file that SAM takes by default.
+const TEMPLATE: &str = "template.yaml";
 
 #[derive(Args)]
 pub struct Init {
@@ -32,7 +35,7 @@ pub struct Init {
     #[arg(long)]
     bin: Option<String>,
     /// The file to write. samconfig.toml goes beside it.
-    #[arg(long, default_value = "template.yaml")]
+    #[arg(long, default_value = TEMPLATE)]
     template: PathBuf,
     /// Overwrite edits outside the template's marked places, or a template that tailcar did not write.
     #[arg(long)]
@@ -58,13 +61,19 @@ impl Init {
         let mut new = TemplateFile::new(&description)?;
         let lost = old.as_ref().map(|old| new.keep_regions_of(old)).transpose()?.unwrap_or_default();
         if !lost.is_empty() && !self.force {
-            return Err(self.would_lose(&format!("no longer has a place for your {}", lost.join(", "))));
+            return Err(self.would_lose(&format!(
+                "no longer has a place for your {}: note those settings and remove them",
+                lost.join(", ")
+            )));
         }
         let is_current = old.is_some_and(|old| old == new)
             && (description.python.is_none() || Python::has_makefile(&self.template));
         let shown = self.template.display();
         check::check(&new.to_string(), description.needs.destinations.keys())
             .map_err(|mistake| format!("{shown}: {mistake}; nothing was written"))?;
+        if description.python.is_some() && !description.needs.destinations.is_empty() {
+            requirements::warn();
+        }
         if self.check {
             output::line(format_args!(
                 "{shown} is {}",
@@ -78,13 +87,11 @@ impl Init {
         } else if let Some(python) = &description.python {
             self.write_samconfig(stack, &description.name, &description)?;
             python.write_makefile(&self.template)?;
-            if !description.needs.destinations.is_empty() {
-                Python::check_requirements();
-            }
         }
         write(&self.template, &new.to_string())?;
         ignore_builds(&self.template)?;
-        output::line(format_args!("{shown} is up to date. Next: sam build && sam deploy --guided"))?;
+        let build = build_command(&self.template, description.python.is_some());
+        output::line(format_args!("{shown} is up to date. Next: {build} && sam deploy --guided"))?;
         Ok(true)
     }
 
@@ -176,6 +183,24 @@ impl Init {
     }
 }
 
+/// It ends in the template's folder, so that the deploy finds neither the build nor the stack of another application.
+fn build_command(template: &Path, is_python: bool) -> String {
+    let (folder, file) =
+        (template.parent().unwrap_or(template).display(), template.file_name().unwrap_or_default());
+    let option = if file == TEMPLATE { String::new() } else { format!(" --template {}", file.display()) };
+    if file == template {
+        format!("sam build{option}")
+    } else if is_python {
+        // The paths in requirements.txt start from the current folder.
+        format!(
+            "sam build --template {} --build-dir {folder}/.aws-sam/build && cd {folder}",
+            template.display()
+        )
+    } else {
+        format!("cd {folder} && sam build{option}")
+    }
+}
+
 /// SAM's build folder has a copy of each function. A `.gitignore` within it would be gone after `rm -r .aws-sam`.
 fn ignore_builds(template: &Path) -> Result<(), Error> {
     let folder = std::path::absolute(template)?.with_file_name("");
@@ -206,4 +231,25 @@ fn write(path: &Path, text: &str) -> Result<(), Error> {
         .and_then(|()| fs::write(&draft, text))
         .and_then(|()| fs::rename(&draft, path))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn build_command_names_a_template_that_sam_would_not_find() {
+        for (template, is_python, command) in [
+            ("template.yaml", true, "sam build"),
+            ("jobs.yaml", false, "sam build --template jobs.yaml"),
+            ("jobs/template.yaml", false, "cd jobs && sam build"),
+            (
+                "jobs/a.yaml",
+                true,
+                "sam build --template jobs/a.yaml --build-dir jobs/.aws-sam/build && cd jobs",
+            ),
+        ] {
+            assert_eq!(build_command(Path::new(template), is_python), command);
+        }
+    }
 }

@@ -1,6 +1,5 @@
 //! The user's Python project, which is the current folder.
 
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -51,17 +50,6 @@ impl Python {
 
     pub fn has_makefile(template: &Path) -> bool {
         template.with_file_name(MAKEFILE).exists()
-    }
-
-    /// Without its packages `sam build` succeeds, and then no consumer starts.
-    pub fn check_requirements() {
-        let listed = fs::read_to_string("requirements.txt").unwrap_or_default();
-        if !listed.lines().any(|line| line.contains("tailcar") && !line.contains("git+")) {
-            eprintln!(
-                "warning: `sam build` installs what requirements.txt lists: name your handlers' packages there, \
-                 and the path of tailcar's wheel. SAM cannot install that from a git URL"
-            );
-        }
     }
 
     /// Whether the current folder is rather Python's than Cargo's.

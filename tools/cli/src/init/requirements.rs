@@ -1,0 +1,84 @@
+//! Finds the mistakes in `requirements.txt` with which a deploy succeeds, and then no consumer can even report its error.
+
+use std::fs;
+use std::path::Path;
+
+const NO_LIBRARY: &str =
+    "lacks the path of tailcar's wheel. SAM cannot install it from a git URL, and it is not on PyPI";
+const NO_DRIVER: &str = "lacks a driver for PostgreSQL, such as psycopg[binary]";
+const COMMAND: &str = "has tailcar-cli, which no consumer needs";
+
+/// Only warns, since another package may bring what seems to be missing.
+pub(super) fn warn() {
+    let mistakes = match fs::read_to_string("requirements.txt") {
+        Ok(text) => mistakes(&text),
+        Err(error) => {
+            vec![format!("must list tailcar's wheel, a driver and your handlers' packages: {error}")]
+        }
+    };
+    for mistake in mistakes {
+        eprintln!("warning: requirements.txt, which `sam build` installs, {mistake}");
+    }
+}
+
+fn mistakes(text: &str) -> Vec<String> {
+    let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
+    let lines: Vec<_> = lines.map(str::trim).collect();
+    let has = |test: fn(&str) -> bool| lines.iter().any(|line| test(&line.to_lowercase()));
+    // An option can name a further list, or an index of the user's own.
+    let is_whole = !has(|line| line.starts_with('-') && !line.starts_with("--hash"));
+    let of_list = [
+        (is_whole && !has(is_library), NO_LIBRARY),
+        (is_whole && !has(|line| line.contains("psycopg")), NO_DRIVER),
+        (has(is_command), COMMAND),
+    ];
+    let absent = lines.iter().map(Path::new).filter(|line| is_absent_wheel(line));
+    let absent = absent.map(|wheel| format!("names {}, which does not exist", wheel.display()));
+    of_list
+        .iter()
+        .filter(|(is_made, _)| *is_made)
+        .map(|(_, mistake)| (*mistake).to_owned())
+        .chain(absent)
+        .collect()
+}
+
+fn is_command(line: &str) -> bool {
+    line.replace('_', "-").contains("tailcar-cli")
+}
+
+fn is_library(line: &str) -> bool {
+    line.contains("tailcar")
+        && (line.contains('/') || line.contains(".whl"))
+        && !line.contains("git+")
+        && !is_command(line)
+}
+
+fn is_absent_wheel(line: &Path) -> bool {
+    let is_plain_path = !line.to_string_lossy().contains([':', '@', '$']);
+    is_plain_path && line.extension().is_some_and(|extension| extension == "whl") && !line.exists()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_with_which_no_consumer_starts_is_warned_of() {
+        for (text, expected) in [
+            (
+                "tailcar @ file:///w/tailcar-1-py3-none-any.whl#sha256=0\r\nPsycopg2-binary==2.9 # ours\r\n",
+                &[][..],
+            ),
+            ("\u{feff}-r base.txt\n", &[]),
+            ("--find-links vendor\ntailcar\n", &[]),
+            ("", &[NO_LIBRARY, NO_DRIVER]),
+            ("./vendor/tailcar\nsqlalchemy # psycopg\n", &[NO_DRIVER]),
+            ("tailcar==0.1.1\npsycopg \\\n    --hash=sha256:0\n", &[NO_LIBRARY]),
+            ("git+https://example.com/tailcar#subdirectory=python\npsycopg\n", &[NO_LIBRARY]),
+            ("tailcar-cli @ file:///w/tailcar_cli-1.whl\npsycopg\n", &[NO_LIBRARY, COMMAND]),
+            ("./vendor/tailcar-0.whl\npsycopg\n", &["names ./vendor/tailcar-0.whl, which does not exist"]),
+        ] {
+            assert_eq!(mistakes(text), expected, "{text}");
+        }
+    }
+}
