@@ -60,7 +60,7 @@ impl Action {
 #[derive(Args)]
 #[command(group = ArgGroup::new("filter").multiple(true))]
 pub struct DeadJobs {
-    /// One cause from `tailcar dead`, or the ids or keys of jobs.
+    /// One cause from `tailcar dead`, or the ids or keys of jobs. Or give a filter, such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
     /// The jobs that died for this reason, such as EXPIRED.
@@ -77,6 +77,9 @@ pub struct DeadJobs {
 
 impl DeadJobs {
     async fn order(self, action: wire::Action, target: &Target) -> Result<Order, Error> {
+        if self.rate.is_some() && action != wire::Action::Redrive {
+            return Err("--rate is only for redrive".into());
+        }
         let mut selection = Request::new(action);
         match &self.jobs[..] {
             [] => selection.filter = Some(RequestFilter { reason: self.reason, ..self.scope.into() }),
@@ -90,7 +93,7 @@ impl DeadJobs {
                     // Not `looks_like_cause`, which misses the rare short ones.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
                         eprintln!(
-                            "{name:?} is not a key, an id or a cause. To choose jobs by reason, use --reason."
+                            "{name:?} is not a key, an id or a cause. To choose jobs otherwise, use --reason, --destination, --type or --group."
                         );
                     }
                     selection.filter = Some(RequestFilter { cause: Some(name.clone()), ..self.scope.into() });
@@ -115,7 +118,7 @@ fn looks_like_cause(name: &str) -> bool {
 #[derive(Args)]
 #[command(group = ArgGroup::new("filter").multiple(true))]
 pub struct WaitingJobs {
-    /// The ids or keys of jobs.
+    /// The ids or keys of jobs. Or give a filter, such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
     /// The jobs in this state. Cancelling needs it, unless you name the jobs.
@@ -173,7 +176,7 @@ pub struct Lane {
     /// Its name in `tailcar status`.
     destination: String,
     /// The reason, for the record.
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     why: String,
 }
 

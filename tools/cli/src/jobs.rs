@@ -21,8 +21,8 @@ const PREFIX_MIN: usize = 8;
 pub struct Search {
     /// The start of a key or of an id.
     search: Option<String>,
-    /// Any part of a key, an error or a payload of up to 2 kB. It examines only the newest 20,000 finished jobs.
-    #[arg(long, conflicts_with = "search")]
+    /// Any part of a key, a last error or a payload of up to 2 kB. It examines only the newest 20,000 finished jobs.
+    #[arg(long, conflicts_with = "search", allow_negative_numbers = true)]
     contains: Option<String>,
     /// Only jobs in this state.
     #[arg(long, value_parser = PossibleValuesParser::new(JobState::ALL.map(JobState::as_str)))]
@@ -47,15 +47,18 @@ impl Search {
             Some(_) => {
                 "No such job has a key or id that begins so. --contains looks inside keys, errors and payloads, and --group lists a group."
             }
-            None if self.contains.is_some() => "No such jobs. Payloads over 2 kB are not searched.",
             None => "No such jobs.",
         };
-        let destination = self.destination.clone();
+        let (destination, is_by_text) = (self.destination.clone(), self.contains.is_some());
         let found = self.run(target).await?;
         if let Some(name) = destination.filter(|_| found["jobs"][0].is_null()) {
             Destinations::read(target).await.warn_if_unknown(&name);
         }
-        Ok(format.print(&found, |found| table::jobs(found, if_none))?)
+        format.print(&found, |found| table::jobs(found, if_none))?;
+        if is_by_text {
+            eprintln!("Not searched: payloads over 2 kB, and the errors of earlier attempts.");
+        }
+        Ok(())
     }
 
     async fn run(self, target: &Target) -> Result<Value, Error> {
@@ -100,7 +103,10 @@ pub async fn resolve(target: &Target, name: &str) -> Result<String, Error> {
 pub fn only(name: &str, candidates: &[String]) -> Result<String, Error> {
     match candidates {
         [id] => Ok(id.clone()),
-        [] => Err(format!("no job has the id or key {name:?}").into()),
+        [] => Err(format!(
+            "no job has the id or key {name:?}; `tailcar jobs` searches, also by --contains or --destination"
+        )
+        .into()),
         _ => Err(format!("{name:?} names several jobs; `tailcar jobs {name:?}` lists their ids").into()),
     }
 }

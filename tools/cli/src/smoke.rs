@@ -29,12 +29,15 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
     );
     let jobs = wait_for(stack, &job_ids).await?;
     stack.invoke_operator(&json!({ "action": "end_smoke", "run": run, "job_ids": job_ids })).await?;
+    let problems = problems(stack).await.unwrap_or_default();
     for destination in destinations {
+        let is_paused =
+            problems.iter().any(|each| each["kind"] == "paused" && each["destination"] == destination);
         let left = jobs.iter().find(|seen| seen["job"]["destination"] == destination && !has_succeeded(seen));
         let verdict = match left {
             None => "ok".to_owned(),
             Some(seen) if seen["events"][0]["status"] == "NEW" => {
-                "not sent; read the log of the relay".to_owned()
+                format!("not sent; {}", if is_paused { "it is paused" } else { "read the log of the relay" })
             }
             Some(_) if stack.output(&format!("{}WorkerPolicyArn", logical(destination))).is_ok() => {
                 "not finished; check that a worker with its queue runs".to_owned()

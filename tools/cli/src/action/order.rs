@@ -4,6 +4,7 @@ use std::io::{IsTerminal, stdin};
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use tailcar::repair::operator::order::JOBS_MAX;
 use tailcar::repair::operator::wire::{Action, Outcome, Report, Request};
 
@@ -19,7 +20,7 @@ const PACED_SECONDS: f64 = 10.0;
 #[derive(Args)]
 pub struct Consent {
     /// The reason, for the record.
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     why: String,
     /// Go on after the first 1,000 jobs, until none is left that matches now. You can interrupt it and run it again.
     #[arg(long)]

@@ -46,6 +46,30 @@ async fn reason_in_place_of_a_key_leads_to_its_flag(db: PgPool) {
     assert!(!tailcar(&url, "redrive 5f1c0e9a77d2b3c4 --why back --yes").1.contains("--reason"));
 }
 
+#[sqlx::test(migrations = false)]
+async fn mistaken_argument_is_answered_with_the_flag_that_fits(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    for (command, code, words) in [
+        ("redrive mail --why back --yes", 1, "--destination"),
+        ("run-now mail --why back --yes", 2, "--destination"),
+        ("show ada@example.com", 2, "--contains"),
+        ("dismiss ada --rate 3 --why gone --yes", 2, "--rate is only for redrive"),
+        ("pause mail --why=", 2, "--why"),
+        ("dismiss ada --why= --yes", 2, "--why"),
+    ] {
+        assert_says(tailcar(&url, command), code, words);
+    }
+}
+
+#[sqlx::test(migrations = false)]
+async fn search_by_text_says_what_it_passes_over_whether_or_not_it_finds_a_job(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    for text in ["ada", "-17"] {
+        assert_says(tailcar(&url, &format!("jobs --contains {text}")), 0, "payloads over 2 kB");
+    }
+    assert!(!tailcar(&url, "jobs ada").1.contains("2 kB"));
+}
+
 #[test]
 fn missing_stack_or_module_is_asked_for() {
     assert_says(tailcar("", "smoke"), 2, "name yours with --stack");

@@ -95,7 +95,7 @@ async fn pause_and_a_redrive_of_thousands_look_as_in_the_manual(db: PgPool) {
 }
 
 #[test]
-fn flags_in_the_manual_exist() {
+fn flags_in_the_manual_exist_and_each_action_has_its_reason() {
     let files = fs::read_dir("../../docs").unwrap().map(|entry| entry.unwrap().path());
     let pages = files.filter(|file| file.extension().is_some_and(|extension| extension == "md"));
     let manual: String = pages.map(|file| fs::read_to_string(file).unwrap()).collect();
@@ -104,6 +104,7 @@ fn flags_in_the_manual_exist() {
 
     for command in with_flags.captures_iter(&manual) {
         let (code, help) = tailcar("", &format!("{} --help", &command[1]));
+        assert_eq!(command[2].contains("--why"), help.contains("--why"), "{}", &command[0]);
         for flag in command[2].split(' ').filter(|word| word.starts_with("--")) {
             assert_says((code, help.replace('\n', " ")), 0, &format!("{flag} "));
         }
