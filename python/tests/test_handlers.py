@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import django.db
 import pytest
+import sqlalchemy
 import tailcar
 from subject import DRIVERS, WORK, DjangoEffect, Work
 
@@ -60,14 +61,14 @@ def test_rows_commit_once_with_the_completion_however_often_the_message_comes(ou
 def test_log_of_a_failure_has_its_attempt_and_only_the_handlers_frames(outbox, driver, caplog):
     outbox.deliver(handling(driver, raising(ValueError("no mailbox"))), outbox.add("odd"))
 
-    assert "ValueError: no mailbox (attempt 1 of " in caplog.text
+    assert re.search(r"job \w+ \(attempt 1 of \d+\): ValueError: no mailbox", caplog.text)
     assert re.findall(r"line \d+, in (\w+)", caplog.text) == ["handle", "misbehave"]
 
 
 def test_log_of_a_permanent_failure_has_its_reason_and_promises_no_attempt(outbox, driver, caplog):
     outbox.deliver(handling(driver, raising(tailcar.Permanent("GONE", "410"))), outbox.add("odd"))
 
-    assert re.search(r"410 \(permanent: GONE\)\n.* is dead\n", caplog.text)
+    assert re.search(r"\(permanent: GONE\): .*410\n.* is dead\n", caplog.text)
 
 
 def test_log_of_an_async_failure_has_no_frames_of_the_event_loop(outbox, caplog):
@@ -162,6 +163,16 @@ def test_commit_of_a_session_waits_for_the_job(outbox):
     job = between_neighbours(outbox, handling(DRIVERS["sqlalchemy"], commit_and_fail))
 
     assert (job.status, job.effects) == ("RETRY", 0)
+
+
+def test_stored_error_of_a_session_has_no_parameters(outbox):
+    def divide(session):
+        session.execute(sqlalchemy.text("select length(:mail) / 0"), {"mail": "ada@example.com"})
+
+    job = between_neighbours(outbox, handling(DRIVERS["sqlalchemy"], divide))
+
+    assert "division by zero" in job.last_error
+    assert "ada@" not in job.last_error
 
 
 def test_django_s_silent_rollback_is_no_success(outbox):

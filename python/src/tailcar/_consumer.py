@@ -140,7 +140,7 @@ class Consumer:
             note, traceback = f"permanent: {failure.reason}", None
         else:
             note, traceback = failure.kind, None
-        log.log(level, "%s job %s: %s (%s)", claim.job_type, claim.job_id, failure.text, note, exc_info=traceback, extra=fields)
+        log.log(level, "%s job %s (%s): %s", claim.job_type, claim.job_id, note, failure.text, exc_info=traceback, extra=fields)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
         if state == "dead":

@@ -31,7 +31,9 @@ class _Connection(Connection[Session]):
     def __init__(self, raw: Any, sessions: Callable[..., Session]) -> None:
         super().__init__(raw)
         url = f"postgresql+{libpq().__name__}://"
-        self._connection = create_engine(url, creator=lambda: raw, poolclass=NullPool, isolation_level="AUTOCOMMIT").connect()
+        # An error's text is stored and shown, and its parameters would be the users' data.
+        engine = create_engine(url, creator=lambda: raw, poolclass=NullPool, isolation_level="AUTOCOMMIT", hide_parameters=True)
+        self._connection = engine.connect()
         self._sessions = sessions
 
     @contextmanager
