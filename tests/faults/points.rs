@@ -24,7 +24,7 @@ use subjects::{Blow, Subjects};
 pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 20] = [
+const NOT_PASSED: [(&str, &str); 21] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -34,6 +34,10 @@ const NOT_PASSED: [(&str, &str); 20] = [
     ("pipeline::", "only reads"),
     ("pages::", "only reads"),
     ("news::reread::", "one transaction, repeated at each start of a watch list"),
+    (
+        "explanation::gather::former_names.",
+        "only reads, in a transaction that is struck just before and after it",
+    ),
     ("select::previewed.", "only reads, and what it reads never changes"),
     ("select::dismissed.", "only reads"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),

@@ -25,7 +25,7 @@ def run(*symbols: str) -> int:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise Failed("the market is already running") from None
+            raise Failed("the market is already running; its terminal has the address") from None
         build(["market"], FOLDER / "logs/build.log")
         return _serve(listed)
 

@@ -44,11 +44,11 @@ impl Statuses {
     }
 
     pub(super) fn get(&self, source: &InputSource) -> Option<&Status> {
-        self.0.get(&source.name)
+        self.named(&source.name)
     }
 
-    pub(super) fn has(&self, source: &str) -> bool {
-        self.0.contains_key(source)
+    pub(super) fn named(&self, source: &str) -> Option<&Status> {
+        self.0.get(source)
     }
 
     pub(super) fn is_due(&self, source: &InputSource, now: DateTime<Utc>) -> bool {

@@ -8,7 +8,7 @@ use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
 use super::causes::{Found, Move, most_telling};
-use super::evidence::{Market, News, Price, Prices, TriggerEvidence};
+use super::evidence::{Market, News, Price, Prices, TAGGED, TriggerEvidence};
 use super::market::{Moves, Sample};
 use super::relevance::{Period, Role};
 use super::tone::Tone;
@@ -48,11 +48,16 @@ pub async fn evidence(
         after: after.into_iter().map(Price::from).collect(),
     };
     let instrument = dataset.instruments.iter().find(|instrument| instrument.symbol == key.symbol);
-    let names = instrument.map_or(&[][..], |instrument| &instrument.names);
+    let period = Period::around(dataset, key.at);
+    let names = match instrument {
+        Some(instrument) => instrument.names.clone(),
+        None if key.is_market() => Vec::new(),
+        None => former_names(tx, &key.symbol, &period).await?,
+    };
     let of = Move {
         key,
-        names,
-        period: Period::around(dataset, key.at),
+        names: &names,
+        period,
         moving: values.reference_at..key.at + WINDOW,
         follows_market: market.accounts_for(prices.change, threshold),
     };
@@ -63,6 +68,35 @@ pub async fn evidence(
         has_name: !names.is_empty(),
         market,
     })
+}
+
+/// The names by which the rules found a symbol that has since left the configuration. Without them, a revision of
+/// its explanation would not recognise the company in its headlines, and lose the cause.
+async fn former_names(
+    tx: &mut PgConnection,
+    symbol: &str,
+    period: &Period,
+) -> Result<Vec<String>, sqlx::Error> {
+    sqlx::query_scalar!(
+        r#"
+        -- explanation::gather::former_names
+        select distinct name as "name!"
+          from news_finding
+          join news_item using (item_id, revision)
+          join news_revision as text using (item_id, revision)
+         cross join split_part(matched, ', ', 1) as name
+         where symbol = $1 and text.published_at >= $2 and text.published_at < $3
+           and coalesce(read_by, 'rules') = 'rules' and not starts_with(matched, $4) and ltrim(name, '$') <> symbol
+         order by 1
+        "#,
+        symbol,
+        period.published.start,
+        period.published.end,
+        TAGGED,
+    )
+    .fetch_all(tx)
+    .fault_point("explanation::gather::former_names")
+    .await
 }
 
 async fn before(

@@ -200,13 +200,14 @@ mod tests {
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
-    async fn first_catch_up_records_a_failing_feed_but_leaves_a_working_one_to_the_schedule(
+    async fn catch_up_records_a_first_failure_and_its_end_but_leaves_a_working_feed_to_the_schedule(
         db: sqlx::PgPool,
     ) {
         let (market, _bars, news) = market(&db).await;
         let schedule = Schedule::new(&market.config().datasets[0]);
 
-        for (feed, failures) in [(&*feed(at(1)), &[][..]), ("<html>Too many requests</html>", &[true])] {
+        let (bad, good) = ("<html>Too many requests</html>", &*feed(at(1)));
+        for (feed, failures) in [(good, &[][..]), (bad, &[true]), (good, &[false])] {
             news.write("a.xml", feed);
             schedule.catch_up(&market.collector, at(0), at(2)).await.unwrap();
 

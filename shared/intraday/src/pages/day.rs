@@ -179,7 +179,7 @@ impl<'s> Day<'s> {
 
     fn headlines(&self) -> Markup {
         html! {
-            @if self.session.name(&self.symbol).is_empty() {
+            @if self.session.name(&self.symbol).is_empty() && !self.session.is_unlisted(&self.symbol) {
                 p.quiet { "No company's name is known for " (self.symbol) ", so only news with the ticker is found." }
             }
             @if self.news.is_empty() {

@@ -85,7 +85,7 @@ async fn overview(
     days: &[(&Dataset, NaiveDate)],
 ) -> Result<Markup, Problem> {
     let Dataset { name, instruments, .. } = session.dataset;
-    let status = session.status(db, None).await?;
+    let mut status = session.status(db, None).await?;
     let mut moves = largest_moves(db, session).await?;
     let has_more = moves.len() > MOVES_MAX.into();
     moves.truncate(MOVES_MAX.into());
@@ -96,6 +96,10 @@ async fn overview(
         .map(|trigger| trigger.symbol.as_str())
         .filter(|symbol| *symbol != MARKET && !listed.contains(symbol));
     let quotes = Quotes::read(db, session, &moved.chain(listed.iter().copied()).collect::<Vec<_>>()).await?;
+    // A symbol that was added later leaves the day complete, even if its source fails.
+    if !listed.iter().all(|symbol| quotes.has(symbol)) {
+        status.warnings = session.warnings(db, true).await?;
+    }
     quotes.rank(&mut listed);
     moves.sort_by_key(|one| {
         (one.symbol != MARKET, Reverse(quotes.change(&one.symbol).unwrap_or(one.change).abs()))
@@ -122,7 +126,7 @@ async fn overview(
     Ok(session.page("Market", None, &status, &body))
 }
 
-/// Draws the symbols that moved most, and others if there are too few.
+/// Draws the symbols that moved most, and others if there are too few. Those that have left the list come last.
 async fn chart(
     db: &PgPool,
     session: &Session<'_>,
@@ -143,6 +147,7 @@ async fn chart(
             .filter(|symbol| moves.iter().all(|trigger| trigger.symbol != *symbol))
             .take(LINES_MAX),
     );
+    symbols.sort_by_key(|symbol| session.is_unlisted(symbol) || !quotes.has(symbol));
     symbols.truncate(LINES_MAX);
     let mut bars = Vec::new();
     for symbol in &symbols {

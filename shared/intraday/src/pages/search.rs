@@ -37,7 +37,11 @@ pub async fn show(
     let (dataset, text) = (dataset(&config, &search.dataset)?, search.symbol.trim());
     let session = Session::read(&db, dataset, search.date).await?;
     let found = matches(&dataset.instruments, text);
-    let only = dataset.symbol(text).or_else(|| (found.len() == 1).then(|| found[0].symbol.as_str()));
+    let ticker = text.to_uppercase();
+    // A symbol that has left the list keeps its days.
+    let is_stored = !text.contains(char::is_control) && !session.bars(&db, &ticker).await?.is_empty();
+    let exact = dataset.symbol(text).or_else(|| is_stored.then_some(&*ticker));
+    let only = exact.or_else(|| (found.len() == 1).then(|| found[0].symbol.as_str()));
     if text.is_empty() || only.is_some() {
         return Ok(Redirect::to(&session.address(only.filter(|_| !text.is_empty()))).into_response());
     }

@@ -17,6 +17,7 @@ use super::sources;
 use super::text::counted;
 use crate::config::Dataset;
 use crate::config::calendar::{WINDOW, covers};
+use crate::explain::trigger::MARKET;
 
 /// At least one for each minute of a day.
 const ENTRIES_MAX: i64 = 1_500;
@@ -27,7 +28,7 @@ const LIVE_GAPS_MAX: i64 = 6;
 #[derive(Default)]
 pub(super) struct Status {
     badge: Markup,
-    warnings: Markup,
+    pub warnings: Markup,
     pub has_open_jobs: bool,
     /// When it was read, if the page should refresh itself.
     live_at: Option<DateTime<Utc>>,
@@ -95,7 +96,9 @@ impl<'d> Session<'d> {
         let usual_gaps = if as_of < self.span.end { LIVE_GAPS_MAX } else { 0 };
         let has_gaps = missing_minutes > usual_gaps;
         let badge = html! {
-            @if complete {
+            @if symbol.is_some_and(|symbol| self.is_unlisted(symbol)) {
+                span.badge { "Not on the list of symbols" }
+            } @else if complete {
                 span.badge.good title="Only a correction can change this day." { "Complete" }
             } @else if has_gaps {
                 span.badge.warn { "Incomplete: " (counted(missing_minutes, "minute")) " with gaps" }
@@ -104,19 +107,25 @@ impl<'d> Session<'d> {
             }
             @if open_jobs > 0 { a href="/pipeline" { (counted(open_jobs, "open job")) } }
         };
-        // That a source fails now says nothing about earlier days.
-        let warnings = if self.is_newest() {
-            let whole_until = self.minutes.last().filter(|_| !has_gaps).map(|newest| *newest + WINDOW);
-            sources::warnings(db, self.dataset, whole_until).await?
-        } else {
-            html! {}
-        };
         Ok(Status {
             badge,
-            warnings,
+            warnings: self.warnings(db, has_gaps).await?,
             has_open_jobs: open_jobs > 0,
             live_at: (self.is_newest() || open_jobs > 0).then_some(as_of),
         })
+    }
+
+    pub(super) async fn warnings(&self, db: &PgPool, lacks_prices: bool) -> Result<Markup, sqlx::Error> {
+        // That a source fails now says nothing about earlier days.
+        if !self.is_newest() {
+            return Ok(html! {});
+        }
+        let whole_until = self.minutes.last().filter(|_| !lacks_prices).map(|newest| *newest + WINDOW);
+        sources::warnings(db, self.dataset, whole_until).await
+    }
+
+    pub(super) fn is_unlisted(&self, symbol: &str) -> bool {
+        symbol != MARKET && self.dataset.symbol(symbol).is_none()
     }
 
     pub(super) fn is_newest(&self) -> bool {

@@ -66,7 +66,6 @@ impl<'s> Story<'s> {
     /// The move and its cause at a glance. It leads with the symbol's `change` since the previous close, if that is known.
     pub fn summary(&self, change: Option<Decimal>) -> Markup {
         let href = self.mark(&self.session.address(Some(self.symbol))).href;
-        let is_removed = self.symbol != MARKET && self.session.dataset.symbol(self.symbol).is_none();
         html! {
             article.card.mover {
                 h3 {
@@ -75,7 +74,7 @@ impl<'s> Story<'s> {
                 }
                 p.row {
                     (self.verdict())
-                    @if is_removed { span.badge { "No longer collected" } }
+                    @if self.session.is_unlisted(self.symbol) { span.badge { "No longer collected" } }
                     small { @if change.is_some() { "Sharp move: " (percent(self.trigger.change)) " " } (self.when()) }
                 }
                 (self.cause())

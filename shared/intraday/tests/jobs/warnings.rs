@@ -64,3 +64,19 @@ async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_ha
 
     assert_eq!([warns(1_440).await, warns(1_441).await], [false, true]);
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn market_of_a_whole_day_warns_of_a_failing_source_only_if_a_symbol_has_no_prices(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    for minute in 0..=390 {
+        pipeline.backfill(minute, &[("AAPL", "100")]).await;
+    }
+    let failed =
+        sqlx::query("insert into source_status values ('us8', 'bars', $1, $1, 'returned status 404', 0)");
+    failed.bind(at(400)).execute(&pipeline.db).await.unwrap();
+
+    for (symbols, warns) in [(2, true), (1, false)] {
+        pipeline.config.datasets[0].instruments.truncate(symbols);
+        assert_eq!(get(&pipeline, "/").await.1.contains("Prices may be missing"), warns);
+    }
+}

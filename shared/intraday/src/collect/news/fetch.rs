@@ -72,14 +72,18 @@ impl<A: ObjectWriter> Run<'_, A> {
         (fetched, i32::try_from((first + sent) % batches).unwrap_or_default())
     }
 
-    /// Stores the failures of sources that the schedule has never asked, so that the pages warn during the first catch-up.
-    pub(super) async fn record_first_failures(&self, asked: &[Status]) -> Result<(), CollectError> {
+    /// Tells the pages of a first failure and of a recovery in a catch-up, long before the schedule would ask the source.
+    pub(super) async fn record_catch_up(&self, asked: &[Status]) -> Result<(), CollectError> {
         let (db, dataset) = (&self.collector.db, &self.dataset.name);
         let mut stored = Statuses::read(db, dataset).await?;
         for status in asked {
-            if status.failure.is_some() && !stored.has(&status.source) {
-                stored.write(db, dataset, status.clone()).await?;
-            }
+            let changed = match (stored.named(&status.source), &status.failure) {
+                (None, Some(_)) => status.clone(),
+                // With its old time, so that the schedule keeps its turn.
+                (Some(last), None) if last.failure.is_some() => Status { failure: None, ..last.clone() },
+                _ => continue,
+            };
+            stored.write(db, dataset, changed).await?;
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let Some(until) = self.plan.news_until else { return Ok(()) };
         let (items, statuses) = self.fetch_news(until).await;
         if self.is_catching_up {
-            self.record_first_failures(&statuses).await?;
+            self.record_catch_up(&statuses).await?;
         }
         if !self.time.allows(TIME_NEEDED) {
             self.report.items.left = items.len();
