@@ -44,11 +44,7 @@ impl Statuses {
     }
 
     pub(super) fn get(&self, source: &InputSource) -> Option<&Status> {
-        self.named(&source.name)
-    }
-
-    pub(super) fn named(&self, source: &str) -> Option<&Status> {
-        self.0.get(source)
+        self.0.get(&source.name)
     }
 
     pub(super) fn is_due(&self, source: &InputSource, now: DateTime<Utc>) -> bool {

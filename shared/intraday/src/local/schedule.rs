@@ -200,19 +200,21 @@ mod tests {
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
-    async fn catch_up_records_a_first_failure_and_its_end_but_leaves_a_working_feed_to_the_schedule(
-        db: sqlx::PgPool,
-    ) {
-        let (market, _bars, news) = market(&db).await;
+    async fn catch_up_records_when_a_feed_fails_and_makes_it_due_when_it_recovers(db: sqlx::PgPool) {
+        let (mut market, _bars, news) = market(&db).await;
+        market.collector.config.datasets[0].news[0].pace.interval = TimeDelta::hours(1);
         let schedule = Schedule::new(&market.config().datasets[0]);
-
         let (bad, good) = ("<html>Too many requests</html>", &*feed(at(1)));
-        for (feed, failures) in [(good, &[][..]), (bad, &[true]), (good, &[false])] {
+        let (failing, due) = (Some((true, false)), Some((false, true)));
+
+        for (feed, status) in [(good, None), (bad, failing), (good, due), (bad, failing)] {
             news.write("a.xml", feed);
             schedule.catch_up(&market.collector, at(0), at(2)).await.unwrap();
 
-            let stored = sqlx::query_scalar::<_, bool>("select failure is not null from source_status");
-            assert_eq!(stored.fetch_all(&db).await.unwrap(), failures);
+            let stored = sqlx::query_as(
+                "select failure is not null, asked_at < now() - interval '1 hour' from source_status",
+            );
+            assert_eq!(stored.fetch_optional(&db).await.unwrap(), status);
         }
     }
 

@@ -97,7 +97,7 @@ impl<'d> Session<'d> {
         let has_gaps = missing_minutes > usual_gaps;
         let badge = html! {
             @if symbol.is_some_and(|symbol| self.is_unlisted(symbol)) {
-                span.badge { "Not on the list of symbols" }
+                span.badge { "Not on the list" }
             } @else if complete {
                 span.badge.good title="Only a correction can change this day." { "Complete" }
             } @else if has_gaps {

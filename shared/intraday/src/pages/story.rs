@@ -74,7 +74,7 @@ impl<'s> Story<'s> {
                 }
                 p.row {
                     (self.verdict())
-                    @if self.session.is_unlisted(self.symbol) { span.badge { "No longer collected" } }
+                    @if self.session.is_unlisted(self.symbol) { span.badge { "Not on the list" } }
                     small { @if change.is_some() { "Sharp move: " (percent(self.trigger.change)) " " } (self.when()) }
                 }
                 (self.cause())

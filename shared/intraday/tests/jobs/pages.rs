@@ -310,11 +310,11 @@ async fn move_of_a_symbol_that_has_left_the_list_is_marked(db: PgPool) {
     pipeline.collect(0, &[("AAPL", "100")]).await;
     pipeline.collect(30, &[("AAPL", "102")]).await;
     pipeline.settle().await;
-    assert!(!get(&pipeline, "/").await.1.contains("No longer collected"));
+    assert!(!get(&pipeline, "/").await.1.contains("Not on the list"));
 
     pipeline.config.datasets[0].instruments.retain(|instrument| instrument.symbol != "AAPL");
 
-    assert!(get(&pipeline, "/").await.1.contains("No longer collected"));
+    assert!(get(&pipeline, "/").await.1.contains("Not on the list"));
     let (_, own) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
     assert!(own.contains("Not on the list") && !own.contains("name is known"), "{own}");
     assert!(!get(&pipeline, "/day/us8/2018-04-04/AMD").await.1.contains("Not on the list"));

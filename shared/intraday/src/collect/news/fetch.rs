@@ -72,17 +72,24 @@ impl<A: ObjectWriter> Run<'_, A> {
         (fetched, i32::try_from((first + sent) % batches).unwrap_or_default())
     }
 
-    /// Tells the pages of a first failure and of a recovery in a catch-up, long before the schedule would ask the source.
+    /// Tells the pages that a source has begun or ceased to fail in a catch-up, long before the schedule would ask it.
     pub(super) async fn record_catch_up(&self, asked: &[Status]) -> Result<(), CollectError> {
         let (db, dataset) = (&self.collector.db, &self.dataset.name);
         let mut stored = Statuses::read(db, dataset).await?;
-        for status in asked {
-            let changed = match (stored.named(&status.source), &status.failure) {
-                (None, Some(_)) => status.clone(),
-                // With its old time, so that the schedule keeps its turn.
-                (Some(last), None) if last.failure.is_some() => Status { failure: None, ..last.clone() },
-                _ => continue,
+        for source in &self.dataset.news {
+            let Some(status) = asked.iter().find(|status| status.source == source.name) else { continue };
+            let last = stored.get(source);
+            if status.failure.is_some() == last.is_some_and(|last| last.failure.is_some()) {
+                continue;
+            }
+            // A catch-up ends at the last close. So a source that works again is due at once, for the news since then.
+            let asked_at = if status.failure.is_some() {
+                status.asked_at
+            } else {
+                status.asked_at - source.pace.interval
             };
+            let changed =
+                Status { asked_at, failure: status.failure.clone(), ..last.unwrap_or(status).clone() };
             stored.write(db, dataset, changed).await?;
         }
         Ok(())
