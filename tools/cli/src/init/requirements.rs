@@ -29,7 +29,7 @@ fn mistakes(text: &str) -> Vec<String> {
     let is_whole = !has(|line| line.starts_with('-') && !line.starts_with("--hash"));
     let of_list = [
         (is_whole && !has(is_library), NO_LIBRARY),
-        (is_whole && !has(|line| line.contains("psycopg")), NO_DRIVER),
+        (is_whole && !has(is_driver), NO_DRIVER),
         (has(is_command), COMMAND),
     ];
     let absent = lines.iter().map(Path::new).filter(|line| is_absent_wheel(line));
@@ -40,6 +40,11 @@ fn mistakes(text: &str) -> Vec<String> {
         .map(|(_, mistake)| (*mistake).to_owned())
         .chain(absent)
         .collect()
+}
+
+/// `psycopg-binary` and `psycopg-pool` do not bring psycopg itself.
+fn is_driver(line: &str) -> bool {
+    line.contains("psycopg") && !line.replace('_', "-").starts_with("psycopg-")
 }
 
 fn is_command(line: &str) -> bool {
@@ -73,6 +78,7 @@ mod tests {
             ("--find-links vendor\ntailcar\n", &[]),
             ("", &[NO_LIBRARY, NO_DRIVER]),
             ("./vendor/tailcar\nsqlalchemy # psycopg\n", &[NO_DRIVER]),
+            ("./vendor/tailcar\npsycopg-binary\npsycopg_pool\n", &[NO_DRIVER]),
             ("tailcar==0.1.1\npsycopg \\\n    --hash=sha256:0\n", &[NO_LIBRARY]),
             ("git+https://example.com/tailcar#subdirectory=python\npsycopg\n", &[NO_LIBRARY]),
             ("tailcar-cli @ file:///w/tailcar_cli-1.whl\npsycopg\n", &[NO_LIBRARY, COMMAND]),
