@@ -94,7 +94,7 @@ impl Chart {
                 figcaption.legend {
                     span.info { (total(|bar| bar.succeeded)) " succeeded" }
                     span.bad { (plural(total(|bar| bar.failed), "failed attempt")) }
-                    @if self.bars.iter().any(|bar| !bar.is_recorded) { span.quiet { "shaded: not recorded" } }
+                    @if self.bars.iter().any(|bar| !bar.is_recorded) { span.quiet.unknown { "not recorded yet" } }
                 }
             }
         }
