@@ -95,13 +95,15 @@ impl<'d> Session<'d> {
             Finality::read(db, self.dataset, self.span.start, self.span.end, Needs::Bars(symbol)).await?;
         let usual_gaps = if as_of < self.span.end { LIVE_GAPS_MAX } else { 0 };
         let has_gaps = missing_minutes > usual_gaps;
+        let is_unlisted = symbol.is_some_and(|symbol| self.is_unlisted(symbol));
         let badge = html! {
-            @if symbol.is_some_and(|symbol| self.is_unlisted(symbol)) {
-                span.badge { "Not on the list" }
+            @if is_unlisted { span.badge { "Not on the list" } }
+            @if has_gaps {
+                span.badge.warn { "Incomplete: " (counted(missing_minutes, "minute")) " with gaps" }
+            } @else if is_unlisted {
+                // Nobody has looked for its gaps.
             } @else if complete {
                 span.badge.good title="Only a correction can change this day." { "Complete" }
-            } @else if has_gaps {
-                span.badge.warn { "Incomplete: " (counted(missing_minutes, "minute")) " with gaps" }
             } @else {
                 span.badge.info { "In progress" }
             }
