@@ -15,6 +15,7 @@ mod pages_cost;
 mod pipeline;
 mod price;
 mod probe;
+mod removed_symbols;
 mod s3_source;
 mod samples;
 mod warnings;

@@ -11,9 +11,9 @@ use tower::ServiceExt;
 use crate::pipeline::{Pipeline, at};
 
 /// 2018-04-04 from 09:30 to 10:15 in New York.
-const SPAN: &str = "dataset=us8&from=2018-04-04T13:30:00Z&to=2018-04-04T14:15:00Z";
+pub const SPAN: &str = "dataset=us8&from=2018-04-04T13:30:00Z&to=2018-04-04T14:15:00Z";
 
-async fn request(pipeline: &Pipeline, request: Request<Body>) -> (StatusCode, HeaderMap, String) {
+pub async fn request(pipeline: &Pipeline, request: Request<Body>) -> (StatusCode, HeaderMap, String) {
     let router = tailcar::api::router(pages::routes(pipeline.config.clone()), pipeline.db.clone());
     let (head, body) = router.oneshot(request).await.unwrap().into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap().to_vec();
@@ -25,7 +25,7 @@ pub async fn get(pipeline: &Pipeline, address: &str) -> (StatusCode, String) {
     (status, body)
 }
 
-async fn json(pipeline: &Pipeline, address: &str) -> Value {
+pub async fn json(pipeline: &Pipeline, address: &str) -> Value {
     let (status, body) = get(pipeline, address).await;
     assert_eq!(status, StatusCode::OK, "{address}: {body}");
     serde_json::from_str(&body).unwrap()
@@ -302,57 +302,6 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
     assert!(card.split("</h3>").next().unwrap().contains("-27.90 %") && card.contains("-20.00 %"), "{card}");
     assert!(!card.contains("median"), "one other symbol is no market: {card}");
     assert!(list.find("+0.00 %").unwrap() < list.find("-27.90 %").unwrap(), "{list}");
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn move_of_a_symbol_that_has_left_the_list_is_marked(db: PgPool) {
-    let mut pipeline = Pipeline::new(db);
-    pipeline.collect(0, &[("AAPL", "100")]).await;
-    pipeline.collect(30, &[("AAPL", "102")]).await;
-    pipeline.settle().await;
-    assert!(!get(&pipeline, "/").await.1.contains("Not on the list"));
-
-    pipeline.config.datasets[0].instruments.retain(|instrument| instrument.symbol != "AAPL");
-
-    assert!(get(&pipeline, "/").await.1.contains("Not on the list"));
-    let (_, own) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
-    assert!(own.contains("Not on the list") && !own.contains("name is known"), "{own}");
-    assert!(!get(&pipeline, "/day/us8/2018-04-04/AMD").await.1.contains("Not on the list"));
-    let search = Request::get("/search?dataset=us8&date=2018-04-04&symbol=aapl").body(Body::empty()).unwrap();
-    assert_eq!(request(&pipeline, search).await.1[header::LOCATION], "/day/us8/2018-04-04/AAPL");
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn symbol_that_has_left_the_list_keeps_its_cause_when_it_is_explained_again(db: PgPool) {
-    let mut pipeline = Pipeline::new(db);
-    pipeline.publish("1", "Apple soars on a harbour contract", at(29)).await;
-    pipeline.collect(0, &[("AAPL", "100")]).await;
-    pipeline.collect(30, &[("AAPL", "102")]).await;
-    pipeline.settle().await;
-
-    pipeline.config.datasets[0].instruments.retain(|instrument| instrument.symbol != "AAPL");
-    pipeline.collect(30, &[("AAPL", "103")]).await;
-    pipeline.settle().await;
-
-    let trigger = &json(&pipeline, &format!("/v1/triggers?{SPAN}")).await["data"][0];
-    assert!(trigger["explanation"].as_str().unwrap().contains("rose 3 %"), "{trigger}");
-    assert_eq!(trigger["verdict"], "NEWS");
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn chart_draws_the_listed_symbols_before_those_that_have_left(db: PgPool) {
-    let mut pipeline = Pipeline::new(db);
-    let left = ["AAPL", "AMZN", "INTC", "MSFT", "NVDA"];
-    for (minute, close) in [(0, "100"), (30, "105")] {
-        pipeline.collect(minute, &[&left.map(|symbol| (symbol, close))[..], &[("AMD", "10")]].concat()).await;
-    }
-    pipeline.settle().await;
-
-    pipeline.config.datasets[0].instruments.retain(|instrument| !left.contains(&&*instrument.symbol));
-
-    let (_, page) = get(&pipeline, "/").await;
-    let chart = page.split_once("<figure").unwrap().1.split_once("</figure>").unwrap().0;
-    assert!(chart.contains("AMD"), "{chart}");
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
