@@ -93,7 +93,7 @@ impl DeadJobs {
                     // Not `looks_like_cause`, which misses the rare short ones.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
                         eprintln!(
-                            "{name:?} is not a key, an id or a cause. To choose jobs otherwise, use --reason, --destination, --type or --group."
+                            "{name:?} is not a key, an id or a cause. To filter the dead jobs, use --reason, --destination, --type or --group."
                         );
                     }
                     selection.filter = Some(RequestFilter { cause: Some(name.clone()), ..self.scope.into() });

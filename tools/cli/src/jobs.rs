@@ -104,7 +104,7 @@ pub fn only(name: &str, candidates: &[String]) -> Result<String, Error> {
     match candidates {
         [id] => Ok(id.clone()),
         [] => Err(format!(
-            "no job has the id or key {name:?}; `tailcar jobs` searches, also by --contains or --destination"
+            "no job has the id or key {name:?}; to search, use `tailcar jobs` with --contains or --destination"
         )
         .into()),
         _ => Err(format!("{name:?} names several jobs; `tailcar jobs {name:?}` lists their ids").into()),

@@ -62,7 +62,7 @@ impl Init {
         let lost = old.as_ref().map(|old| new.keep_regions_of(old)).transpose()?.unwrap_or_default();
         if !lost.is_empty() && !self.force {
             return Err(self.would_lose(&format!(
-                "no longer has a place for your {}: note those settings and remove them",
+                "no longer has a place for your {}: copy those settings elsewhere and delete them here",
                 lost.join(", ")
             )));
         }
@@ -183,7 +183,8 @@ impl Init {
     }
 }
 
-/// It ends in the template's folder, so that the deploy finds neither the build nor the stack of another application.
+/// The command leaves the user in the template's folder, so that `sam deploy` does not take another application's
+/// build or stack.
 fn build_command(template: &Path, is_python: bool) -> String {
     let (folder, file) =
         (template.parent().unwrap_or(template).display(), template.file_name().unwrap_or_default());
