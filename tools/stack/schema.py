@@ -13,6 +13,7 @@ from typing import Any
 from . import sql
 from .paths import MIGRATIONS, PROJECT
 from .say import Failed, say
+from .schema_layout import break_lines, folder_of
 
 FOLDER = PROJECT / "schema"
 QUERY = Path(__file__).with_suffix(".sql")
@@ -39,12 +40,13 @@ def describe(server: dict[str, Any], *, own: str, shared: str) -> Files:
     """The files for a database with only the outbox, and one that also has the market."""
     outbox, both = _objects(server, own, "tailcar_outbox"), _objects(server, shared, "public")
     market = {name: text for name, text in both.items() if name not in outbox}
-    parts = {"outbox": outbox, "market": market}
+    parts = {"outbox": {_in_its_folder(name): text for name, text in outbox.items()}, "market": market}
     return {Path(part, name): text for part, objects in parts.items() for name, text in objects.items()}
 
 
 def write(files: Files) -> None:
-    shutil.rmtree(FOLDER, ignore_errors=True)
+    for part in {name.parts[0] for name in files}:
+        shutil.rmtree(FOLDER / part, ignore_errors=True)
     for name, text in files.items():
         (FOLDER / name).parent.mkdir(parents=True, exist_ok=True)
         (FOLDER / name).write_text(text)
@@ -82,8 +84,12 @@ def _objects(server: dict[str, Any], database: str, schema: str) -> Files:
         else:
             body = statement
         file, head = Path(folder, f"{name}.sql"), f"{_wrap('-- ', comment)}\n" if comment else ""
-        files[file] = f"{files.get(file, HEADER)}\n{head}{body};\n"
+        files[file] = f"{files.get(file, HEADER)}\n{head}{break_lines(body)};\n"
     return files
+
+
+def _in_its_folder(file: Path) -> Path:
+    return file.parent / folder_of(file.stem) / file.name if file.parent.name == "functions" else file
 
 
 def _wrap(start: str, comment: str) -> str:

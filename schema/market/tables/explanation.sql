@@ -14,6 +14,7 @@ CREATE TABLE explanation (
     evidence jsonb NOT NULL,
     written_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
     CONSTRAINT explanation_pkey PRIMARY KEY (dataset, symbol, rule, direction, window_start),
-    CONSTRAINT explanation_trigger_fkey FOREIGN KEY (dataset, symbol, rule, direction, window_start) REFERENCES price_trigger(dataset, symbol, rule, direction, window_start),
+    CONSTRAINT explanation_trigger_fkey FOREIGN KEY (dataset, symbol, rule, direction, window_start)
+        REFERENCES price_trigger(dataset, symbol, rule, direction, window_start),
     CONSTRAINT explanation_verdict_is_known CHECK (verdict = ANY (ARRAY['NEWS'::text, 'MARKET_MOVE'::text, 'NO_CAUSE_FOUND'::text]))
 );

@@ -14,7 +14,8 @@ CREATE TABLE news_finding (
     -- "rules", or the id of a language model. Null if an earlier release wrote the row.
     read_by text,
     CONSTRAINT news_finding_pkey PRIMARY KEY (item_id, revision, segment_index, finding_index),
-    CONSTRAINT news_finding_segment_fkey FOREIGN KEY (item_id, revision, segment_index) REFERENCES news_segment(item_id, revision, segment_index),
+    CONSTRAINT news_finding_segment_fkey FOREIGN KEY (item_id, revision, segment_index)
+        REFERENCES news_segment(item_id, revision, segment_index),
     CONSTRAINT news_finding_confidence_in_range CHECK (confidence >= 0::numeric AND confidence <= 1::numeric),
     CONSTRAINT news_finding_index_not_negative CHECK (finding_index >= 0)
 );

@@ -9,5 +9,6 @@ CREATE TABLE price_checkpoint (
     fingerprint text NOT NULL,
     state bytea NOT NULL,
     CONSTRAINT price_checkpoint_pkey PRIMARY KEY (dataset, session_date),
-    CONSTRAINT price_checkpoint_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date) ON DELETE CASCADE
+    CONSTRAINT price_checkpoint_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date)
+        ON DELETE CASCADE
 );

@@ -8,5 +8,6 @@ CREATE TABLE price_checkpoint_window (
     generation integer NOT NULL,
     closes json NOT NULL,
     CONSTRAINT price_checkpoint_window_pkey PRIMARY KEY (dataset, session_date, window_start),
-    CONSTRAINT price_checkpoint_window_fkey FOREIGN KEY (dataset, session_date) REFERENCES price_checkpoint(dataset, session_date) ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED
+    CONSTRAINT price_checkpoint_window_fkey FOREIGN KEY (dataset, session_date) REFERENCES price_checkpoint(dataset, session_date)
+        ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED
 );

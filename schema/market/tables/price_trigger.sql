@@ -35,7 +35,9 @@ CREATE TABLE price_trigger (
     CONSTRAINT price_trigger_prices_positive CHECK (reference_close > 0::numeric AND close > 0::numeric),
     CONSTRAINT price_trigger_reference_is_earlier CHECK (reference_window < window_start),
     CONSTRAINT price_trigger_revision_positive CHECK (revision >= 1),
-    CONSTRAINT price_trigger_rule_is_known CHECK (rule = ANY (ARRAY['THIRTY_MINUTES'::text, 'SESSION_OPEN'::text, 'PREVIOUS_CLOSE'::text])) NOT VALID
+    CONSTRAINT price_trigger_rule_is_known
+        CHECK (rule = ANY (ARRAY['THIRTY_MINUTES'::text, 'SESSION_OPEN'::text, 'PREVIOUS_CLOSE'::text])) NOT VALID
 );
 
-CREATE INDEX price_trigger_in_session ON price_trigger USING btree (dataset, session_date, window_start) WHERE session_date IS NOT NULL;
+CREATE INDEX price_trigger_in_session ON price_trigger USING btree (dataset, session_date, window_start)
+    WHERE session_date IS NOT NULL;

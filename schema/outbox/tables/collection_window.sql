@@ -13,7 +13,8 @@ CREATE TABLE collection_window (
     -- The raw input of this generation; null for a minute without data.
     artifact_key text COLLATE "C",
     -- Makes the foreign key refuse an artifact that is PENDING or RECLAIMED, whoever writes the row.
-    artifact_state text COLLATE "C" GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
+    artifact_state text COLLATE "C"
+        GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
     -- Stored by a backfill, without jobs.
     backfilled boolean NOT NULL DEFAULT false,
     -- When the first generation was committed.
@@ -27,7 +28,9 @@ CREATE TABLE collection_window (
     CONSTRAINT collection_window_digest_is_hex CHECK (octet_length(content_digest) = 64 AND content_digest !~ '[^0-9a-f]'::text),
     CONSTRAINT collection_window_generation_positive CHECK (generation >= 1),
     CONSTRAINT collection_window_on_the_minute CHECK (date_trunc('minute'::text, window_start, 'UTC'::text) = window_start),
-    CONSTRAINT collection_window_start_is_readable CHECK (window_start >= '1677-09-22 00:00:00+00'::timestamp with time zone AND window_start <= '2262-04-11 00:00:00+00'::timestamp with time zone)
+    CONSTRAINT collection_window_start_is_readable
+        CHECK (window_start >= '1677-09-22 00:00:00+00'::timestamp with time zone
+        AND window_start <= '2262-04-11 00:00:00+00'::timestamp with time zone)
 );
 
 CREATE INDEX collection_window_by_artifact ON collection_window USING btree (artifact_key) WHERE artifact_key IS NOT NULL;

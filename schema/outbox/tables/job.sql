@@ -32,7 +32,8 @@ CREATE TABLE job (
     artifact_key text COLLATE "C",
     artifact_offset bigint,
     artifact_length bigint,
-    artifact_state text COLLATE "C" GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
+    artifact_state text COLLATE "C"
+        GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
     dataset text COLLATE "C",
     window_start timestamp with time zone,
     -- The generation of the window that the job was made for. If the window has a newer one, the job is STALE. Null,
@@ -74,10 +75,15 @@ CREATE TABLE job (
     ready_at timestamp with time zone,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
-    CONSTRAINT job_is_valid CHECK (tailcar_check_job(job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, deferred_count, redrive_generation, requeue_count, claimed_by, lease_until, dead_reason, finished_at, dismissed_at, enqueued_at, next_attempt_at, max_age, artifact_key, artifact_offset, artifact_length, dataset, window_start, window_generation)) NOT VALID
+    CONSTRAINT job_is_valid
+        CHECK (tailcar_check_job(job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, deferred_count,
+        redrive_generation, requeue_count, claimed_by, lease_until, dead_reason, finished_at, dismissed_at, enqueued_at,
+        next_attempt_at, max_age, artifact_key, artifact_offset, artifact_length, dataset, window_start,
+        window_generation)) NOT VALID
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 
-CREATE INDEX job_awaits_operator ON job USING btree (destination, finished_at, job_id) WHERE dead_reason <> 'STALE'::text AND dismissed_at IS NULL;
+CREATE INDEX job_awaits_operator ON job USING btree (destination, finished_at, job_id) WHERE dead_reason <> 'STALE'::text
+    AND dismissed_at IS NULL;
 
 CREATE INDEX job_by_artifact ON job USING btree (artifact_key) WHERE artifact_key IS NOT NULL;
 
@@ -85,28 +91,40 @@ CREATE INDEX job_by_key ON job USING btree (job_key) WHERE job_key IS NOT NULL;
 
 CREATE INDEX job_dead ON job USING btree (finished_at, job_id) WHERE dead_reason IS NOT NULL;
 
-CREATE INDEX job_finished ON job USING btree (COALESCE(dismissed_at, finished_at)) WHERE finished_at IS NOT NULL AND (dead_reason IS NULL OR dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL);
+CREATE INDEX job_finished ON job USING btree (COALESCE(dismissed_at, finished_at)) WHERE finished_at IS NOT NULL
+    AND (dead_reason IS NULL OR dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL);
 
 CREATE INDEX job_settled ON job USING btree (finished_at, job_id) WHERE dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL;
 
 CREATE INDEX job_unfinished ON job USING btree (destination, enqueued_at) WHERE finished_at IS NULL;
 
-CREATE CONSTRAINT TRIGGER job_cancelled AFTER UPDATE OF dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (old.finished_at IS NULL AND new.dead_reason = 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
+CREATE CONSTRAINT TRIGGER job_cancelled AFTER UPDATE OF dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (old.finished_at IS NULL AND new.dead_reason = 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
 
-CREATE TRIGGER job_deleted AFTER DELETE ON job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT EXECUTE FUNCTION tailcar_delete_events();
+CREATE TRIGGER job_deleted AFTER DELETE ON job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT
+    EXECUTE FUNCTION tailcar_delete_events();
 
-CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
+CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
 
-CREATE TRIGGER job_failed AFTER UPDATE ON job FOR EACH ROW WHEN (old.claimed_by IS DISTINCT FROM new.claimed_by AND old.status = 'CLAIMED'::text AND (new.status = ANY (ARRAY['CLAIMED'::text, 'RETRY'::text, 'DEAD'::text])) AND new.attempt_count >= old.attempt_count AND new.dead_reason IS DISTINCT FROM 'STALE'::text) EXECUTE FUNCTION tailcar_keep_failure();
+CREATE TRIGGER job_failed AFTER UPDATE ON job FOR EACH ROW
+    WHEN (old.claimed_by IS DISTINCT FROM new.claimed_by AND old.status = 'CLAIMED'::text
+    AND (new.status = ANY (ARRAY['CLAIMED'::text, 'RETRY'::text, 'DEAD'::text])) AND new.attempt_count >= old.attempt_count
+    AND new.dead_reason IS DISTINCT FROM 'STALE'::text) EXECUTE FUNCTION tailcar_keep_failure();
 
 CREATE TRIGGER job_groups_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_line_up();
 
-CREATE CONSTRAINT TRIGGER job_leaves_group AFTER DELETE ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (old.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
+CREATE CONSTRAINT TRIGGER job_leaves_group AFTER DELETE ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (old.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
 
-CREATE CONSTRAINT TRIGGER job_lines_up AFTER INSERT OR UPDATE OF next_attempt_at, dead_reason, finished_at, dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (new.group_name IS NOT NULL AND COALESCE(new.ready_at, new.finished_at) IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
+CREATE CONSTRAINT TRIGGER job_lines_up AFTER INSERT OR UPDATE OF next_attempt_at, dead_reason, finished_at,
+    dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
+    WHEN (new.group_name IS NOT NULL AND COALESCE(new.ready_at, new.finished_at) IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
 
-CREATE TRIGGER job_parked BEFORE UPDATE OF next_attempt_at, dead_reason ON job FOR EACH ROW WHEN (new.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_park();
+CREATE TRIGGER job_parked BEFORE UPDATE OF next_attempt_at, dead_reason ON job FOR EACH ROW WHEN (new.group_name IS NOT NULL)
+    EXECUTE FUNCTION tailcar_park();
 
-CREATE TRIGGER job_redriven BEFORE UPDATE OF redrive_generation ON job FOR EACH ROW WHEN (new.redrive_generation > old.redrive_generation) EXECUTE FUNCTION tailcar_carry_workflow();
+CREATE TRIGGER job_redriven BEFORE UPDATE OF redrive_generation ON job FOR EACH ROW
+    WHEN (new.redrive_generation > old.redrive_generation) EXECUTE FUNCTION tailcar_carry_workflow();
 
 CREATE TRIGGER job_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_delete_events();

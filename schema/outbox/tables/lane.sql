@@ -26,6 +26,9 @@ CREATE TABLE lane (
     CONSTRAINT lane_pause_has_end CHECK ((pause_count = 0) = (paused_until IS NULL))
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=100);
 
-CREATE TRIGGER lane_taken BEFORE UPDATE OF lease_token ON lane FOR EACH ROW WHEN (new.lease_token IS NOT NULL AND current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();
+CREATE TRIGGER lane_taken BEFORE UPDATE OF lease_token ON lane FOR EACH ROW
+    WHEN (new.lease_token IS NOT NULL AND current_setting('application_name'::text) <> 'tailcar local run'::text)
+    EXECUTE FUNCTION tailcar_note_relay();
 
-CREATE TRIGGER lane_watched BEFORE UPDATE OF watched_until ON lane FOR EACH ROW WHEN (current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();
+CREATE TRIGGER lane_watched BEFORE UPDATE OF watched_until ON lane FOR EACH ROW
+    WHEN (current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();

@@ -38,7 +38,9 @@ CREATE TABLE outbox_event (
     -- How often its message has reached the dead-letter queue; null for never. Each time doubles the wait for the next.
     return_count integer,
     CONSTRAINT outbox_event_pkey PRIMARY KEY (event_id),
-    CONSTRAINT outbox_event_is_valid CHECK (tailcar_check_event(event_id, job_id, event_type, redrive_generation, attributes, status, attempt_count, send_round, dead_reason, created_at, next_attempt_at, published_at)) NOT VALID
+    CONSTRAINT outbox_event_is_valid
+        CHECK (tailcar_check_event(event_id, job_id, event_type, redrive_generation, attributes, status, attempt_count, send_round,
+        dead_reason, created_at, next_attempt_at, published_at)) NOT VALID
 ) WITH (fillfactor=45, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 
 CREATE INDEX outbox_event_dead ON outbox_event USING btree (destination) WHERE dead_reason IS NOT NULL;
@@ -47,8 +49,11 @@ CREATE UNIQUE INDEX outbox_event_external_id ON outbox_event USING btree (destin
 
 CREATE INDEX outbox_event_new ON outbox_event USING btree (destination, next_attempt_at, sequence) WHERE status = 'NEW'::text;
 
-CREATE INDEX outbox_event_ordered ON outbox_event USING btree (destination, COALESCE(ordering_key, event_id), sequence) WHERE status = 'NEW'::text AND destination ~~ '%.fifo'::text;
+CREATE INDEX outbox_event_ordered ON outbox_event USING btree (destination, COALESCE(ordering_key, event_id), sequence)
+    WHERE status = 'NEW'::text AND destination ~~ '%.fifo'::text;
 
 CREATE INDEX outbox_event_retirable ON outbox_event USING btree (published_at) WHERE published_at IS NOT NULL AND job_id IS NULL;
 
-CREATE TRIGGER outbox_event_sent AFTER UPDATE ON outbox_event FOR EACH ROW WHEN (new.status = 'PUBLISHED'::text AND new.event_type = 'tailcar-event'::text AND new.job_id IS NOT NULL) EXECUTE FUNCTION tailcar_finish_event();
+CREATE TRIGGER outbox_event_sent AFTER UPDATE ON outbox_event FOR EACH ROW
+    WHEN (new.status = 'PUBLISHED'::text AND new.event_type = 'tailcar-event'::text AND new.job_id IS NOT NULL)
+    EXECUTE FUNCTION tailcar_finish_event();

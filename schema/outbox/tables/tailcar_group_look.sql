@@ -9,4 +9,5 @@ CREATE TABLE tailcar_group_look (
     CONSTRAINT tailcar_group_look_pkey PRIMARY KEY (destination, group_name)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 
-CREATE INDEX tailcar_group_look_due ON tailcar_group_look USING btree (destination, look_at) WHERE look_at > '-infinity'::timestamp with time zone;
+CREATE INDEX tailcar_group_look_due ON tailcar_group_look USING btree (destination, look_at)
+    WHERE look_at > '-infinity'::timestamp with time zone;

@@ -14,7 +14,7 @@ DEFINED_BY_AWS = {"AWS_ENDPOINT_URL", "AWS_LAMBDA_RUNTIME_API"}
 LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
-    "a payload as PostgreSQL writes it": ("schema/outbox/functions/tailcar_payload_text.sql", r"octet_length\(written\) <= "),
+    "a payload as PostgreSQL writes it": ("schema/outbox/functions/common", r"octet_length\(written\) <= "),
     "the searchable part of a key": ("schema", r"left\(coalesce\(key, identity ->> 'key'\), "),
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),

@@ -2,7 +2,22 @@
 
 -- Claims the job of a message. The action is RUN, or else what to do with the message: DELETE or KEEP. docs/protocol.md
 -- explains it.
-CREATE FUNCTION tailcar_claim(destination text, message text, lease interval, job_types text[] DEFAULT NULL::text[], OUT action text, OUT job_id text, OUT token uuid, OUT job_type text, OUT payload jsonb, OUT key text, OUT attempt integer, OUT max_attempts integer, OUT deferrals integer, OUT enqueued_at timestamp with time zone)
+CREATE FUNCTION tailcar_claim(
+    destination text,
+    message text,
+    lease interval,
+    job_types text[] DEFAULT NULL::text[],
+    OUT action text,
+    OUT job_id text,
+    OUT token uuid,
+    OUT job_type text,
+    OUT payload jsonb,
+    OUT key text,
+    OUT attempt integer,
+    OUT max_attempts integer,
+    OUT deferrals integer,
+    OUT enqueued_at timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,7 +1,18 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- tailcar_enqueue_job, for a job of this group.
-CREATE FUNCTION tailcar_enqueue_in_group(group_name text, job_type text, payload jsonb DEFAULT '{}'::jsonb, key text DEFAULT NULL::text, destination text DEFAULT NULL::text, max_attempts integer DEFAULT NULL::integer, max_age interval DEFAULT NULL::interval, run_at timestamp with time zone DEFAULT NULL::timestamp with time zone, OUT job_id text, OUT outcome text)
+CREATE FUNCTION tailcar_enqueue_in_group(
+    group_name text,
+    job_type text,
+    payload jsonb DEFAULT '{}'::jsonb,
+    key text DEFAULT NULL::text,
+    destination text DEFAULT NULL::text,
+    max_attempts integer DEFAULT NULL::integer,
+    max_age interval DEFAULT NULL::interval,
+    run_at timestamp with time zone DEFAULT NULL::timestamp with time zone,
+    OUT job_id text,
+    OUT outcome text
+)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -2,7 +2,16 @@
 
 -- Ends a claim whose job was not done. The action says whether to DELETE or KEEP the message. docs/protocol.md explains
 -- it.
-CREATE FUNCTION tailcar_fail(job_id text, token uuid, kind text, error text, wait interval DEFAULT NULL::interval, reason text DEFAULT NULL::text, OUT action text, OUT state text)
+CREATE FUNCTION tailcar_fail(
+    job_id text,
+    token uuid,
+    kind text,
+    error text,
+    wait interval DEFAULT NULL::interval,
+    reason text DEFAULT NULL::text,
+    OUT action text,
+    OUT state text
+)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -56,7 +65,8 @@ begin
     end if;
     error := left(coalesce(error, 'unknown'), 2000);
     if kind = 'group_busy' then
-        ended := tailcar_pause_group(job_id collate "C", token, held.attempt_count, held.redrive_generation, wait, error collate "C");
+        ended := tailcar_pause_group(job_id collate "C", token, held.attempt_count, held.redrive_generation, wait,
+            error collate "C");
     else
         ended := tailcar_give_back(job_id, token, held.attempt_count, held.redrive_generation, ending, wait, error,
                                    case when reason collate "C" ~ '^[A-Z][A-Z0-9_]*$' then reason else 'UNNAMED' end);

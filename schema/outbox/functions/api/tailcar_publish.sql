@@ -2,7 +2,13 @@
 
 -- Writes an event for others in the caller's transaction and returns its id. The same id for the same destination again
 -- writes nothing. docs/events.md explains it.
-CREATE FUNCTION tailcar_publish(destination text, body text, attributes json DEFAULT NULL::json, ordering_key text DEFAULT NULL::text, id text DEFAULT NULL::text)
+CREATE FUNCTION tailcar_publish(
+    destination text,
+    body text,
+    attributes json DEFAULT NULL::json,
+    ordering_key text DEFAULT NULL::text,
+    id text DEFAULT NULL::text
+)
  RETURNS text
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -31,15 +37,18 @@ begin
         when coalesce(destination, '') = '' then 'destination is empty'
         when coalesce(body, '') = '' then 'body is empty'
         when body ~ refused
-        then pg_catalog.format('body contains U+%s, which SQS refuses', lpad(upper(to_hex(ascii(substring(body from refused)))), 4, '0'))
+        then pg_catalog.format('body contains U+%s, which SQS refuses',
+            lpad(upper(to_hex(ascii(substring(body from refused)))), 4, '0'))
         when json_typeof(attributes) <> 'object' then 'attributes is not a JSON object'
         when count > 8 then pg_catalog.format('attributes has %s fields, and may have 8', count)
-        when wrong is not null then pg_catalog.format('SQS refuses the name or the value of the attribute %s', pg_catalog.to_json(wrong))
+        when wrong is not null
+            then pg_catalog.format('SQS refuses the name or the value of the attribute %s', pg_catalog.to_json(wrong))
         when bytes > 1048576 then pg_catalog.format('body and attributes have %s bytes, and SQS takes 1048576', bytes)
         when octet_length(id) not between 1 and 1024 then 'id is empty or has more than 1024 bytes'
         when octet_length(ordering_key) not between 1 and 1024 then 'ordering_key is empty or has more than 1024 bytes'
         when ordering_key is not null and destination not like '%.fifo'
-        then pg_catalog.format('the queue %s has no order: leave out ordering_key, or use a FIFO queue, whose name ends with .fifo', destination)
+        then pg_catalog.format('the queue %s has no order: leave out ordering_key, or use a FIFO queue, whose name ends with .fifo',
+            destination)
     end;
     if error is not null then
         raise exception '%', error using errcode = 'invalid_parameter_value';
@@ -47,7 +56,8 @@ begin
 
     perform tailcar_advance_sequence();
     loop
-        insert into outbox_event (event_id, event_type, destination, redrive_generation, body, attributes, ordering_key, external_id)
+        insert into outbox_event (event_id, event_type, destination, redrive_generation, body, attributes, ordering_key,
+            external_id)
         values (event_id, 'tailcar-event', destination, 0, body, texts, ordering_key, id)
             on conflict do nothing;
         if found then

@@ -2,7 +2,17 @@
 
 -- Like tailcar_enqueue_job, but a known key with another payload or destination is no error: the outcome is CONFLICT,
 -- and nothing is written.
-CREATE FUNCTION tailcar_try_enqueue_job(job_type text, payload jsonb DEFAULT '{}'::jsonb, key text DEFAULT NULL::text, destination text DEFAULT NULL::text, max_attempts integer DEFAULT NULL::integer, max_age interval DEFAULT NULL::interval, run_at timestamp with time zone DEFAULT NULL::timestamp with time zone, OUT job_id text, OUT outcome text)
+CREATE FUNCTION tailcar_try_enqueue_job(
+    job_type text,
+    payload jsonb DEFAULT '{}'::jsonb,
+    key text DEFAULT NULL::text,
+    destination text DEFAULT NULL::text,
+    max_attempts integer DEFAULT NULL::integer,
+    max_age interval DEFAULT NULL::interval,
+    run_at timestamp with time zone DEFAULT NULL::timestamp with time zone,
+    OUT job_id text,
+    OUT outcome text
+)
  RETURNS record
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

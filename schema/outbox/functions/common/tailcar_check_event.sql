@@ -1,7 +1,20 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- Fails with the name of the first rule that an event breaks.
-CREATE FUNCTION tailcar_check_event(event_id text, job_id text, event_type text, redrive_generation integer, attributes jsonb, status text, attempt_count integer, send_round integer, dead_reason text, created_at timestamp with time zone, next_attempt_at timestamp with time zone, published_at timestamp with time zone)
+CREATE FUNCTION tailcar_check_event(
+    event_id text,
+    job_id text,
+    event_type text,
+    redrive_generation integer,
+    attributes jsonb,
+    status text,
+    attempt_count integer,
+    send_round integer,
+    dead_reason text,
+    created_at timestamp with time zone,
+    next_attempt_at timestamp with time zone,
+    published_at timestamp with time zone
+)
  RETURNS boolean
  LANGUAGE plpgsql
  IMMUTABLE PARALLEL SAFE

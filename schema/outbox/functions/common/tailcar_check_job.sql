@@ -1,7 +1,32 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- Fails with the name of the first rule that a job breaks.
-CREATE FUNCTION tailcar_check_job(job_id text, job_type text, destination text, status text, attempt_count integer, max_attempts integer, blocked_count integer, deferred_count integer, redrive_generation integer, requeue_count integer, claimed_by uuid, lease_until timestamp with time zone, dead_reason text, finished_at timestamp with time zone, dismissed_at timestamp with time zone, enqueued_at timestamp with time zone, next_attempt_at timestamp with time zone, max_age interval, artifact_key text, artifact_offset bigint, artifact_length bigint, dataset text, window_start timestamp with time zone, window_generation integer)
+CREATE FUNCTION tailcar_check_job(
+    job_id text,
+    job_type text,
+    destination text,
+    status text,
+    attempt_count integer,
+    max_attempts integer,
+    blocked_count integer,
+    deferred_count integer,
+    redrive_generation integer,
+    requeue_count integer,
+    claimed_by uuid,
+    lease_until timestamp with time zone,
+    dead_reason text,
+    finished_at timestamp with time zone,
+    dismissed_at timestamp with time zone,
+    enqueued_at timestamp with time zone,
+    next_attempt_at timestamp with time zone,
+    max_age interval,
+    artifact_key text,
+    artifact_offset bigint,
+    artifact_length bigint,
+    dataset text,
+    window_start timestamp with time zone,
+    window_generation integer
+)
  RETURNS boolean
  LANGUAGE plpgsql
  IMMUTABLE PARALLEL SAFE

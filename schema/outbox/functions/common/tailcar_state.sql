@@ -2,7 +2,12 @@
 
 -- A job's state as people see it. Scheduled and cancelled are no values of status, since older releases read the rows
 -- too.
-CREATE FUNCTION tailcar_state(status text, enqueued_at timestamp with time zone, dead_reason text, dismissed_at timestamp with time zone)
+CREATE FUNCTION tailcar_state(
+    status text,
+    enqueued_at timestamp with time zone,
+    dead_reason text,
+    dismissed_at timestamp with time zone
+)
  RETURNS text
  LANGUAGE sql
  STABLE PARALLEL SAFE

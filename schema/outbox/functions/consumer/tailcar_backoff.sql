@@ -6,5 +6,6 @@ CREATE FUNCTION tailcar_backoff(base interval, cap interval, doublings integer)
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE
 AS $function$
-    select pg_catalog.make_interval(secs => least(date_part('epoch', base) * power(2, least(doublings, 30)), date_part('epoch', cap)))
+    select pg_catalog.make_interval(secs => least(date_part('epoch', base) * power(2, least(doublings, 30)),
+        date_part('epoch', cap)))
 $function$;

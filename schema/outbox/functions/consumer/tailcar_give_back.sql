@@ -2,7 +2,18 @@
 
 -- Ends a claim whose job was not done. With the ending retry the attempt counts; with block, defer and skip it does
 -- not; with bury the job is DEAD of reason. The outcome is waiting, in_outbox, dead or lost.
-CREATE FUNCTION tailcar_give_back(id text, holder uuid, attempt integer, generation integer, ending text, delay interval, error text, reason text, OUT outcome text, OUT due timestamp with time zone)
+CREATE FUNCTION tailcar_give_back(
+    id text,
+    holder uuid,
+    attempt integer,
+    generation integer,
+    ending text,
+    delay interval,
+    error text,
+    reason text,
+    OUT outcome text,
+    OUT due timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

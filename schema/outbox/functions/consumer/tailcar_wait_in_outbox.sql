@@ -12,7 +12,8 @@ begin
     -- `make smoke` needs the messages of its jobs in the queue, to purge them.
     if (due <= clock_timestamp() + interval '1 minute' or job_type = 'tailcar-smoke')
        and not exists (select from lane where destination = queue and paused_until > now())
-       and (job_type = 'tailcar-smoke' or not exists (select from tailcar_limit where destination = queue and rate is not null)) then
+       and (job_type = 'tailcar-smoke'
+           or not exists (select from tailcar_limit where destination = queue and rate is not null)) then
         return false;
     end if;
     return tailcar_resend(job_type, job_id, generation, due);

@@ -2,7 +2,26 @@
 
 -- Jobs as rows, in order.
 CREATE FUNCTION tailcar_job_rows(jobs json)
- RETURNS TABLE(job_id text, job_type text, destination text, payload jsonb, dataset text, window_start timestamp with time zone, window_generation integer, artifact_key text, artifact_offset bigint, artifact_length bigint, max_attempts integer, max_age interval, trace_header text, ordering_key text, place bigint, key text, run_at timestamp with time zone, group_name text)
+ RETURNS TABLE(
+    job_id text,
+    job_type text,
+    destination text,
+    payload jsonb,
+    dataset text,
+    window_start timestamp with time zone,
+    window_generation integer,
+    artifact_key text,
+    artifact_offset bigint,
+    artifact_length bigint,
+    max_attempts integer,
+    max_age interval,
+    trace_header text,
+    ordering_key text,
+    place bigint,
+    key text,
+    run_at timestamp with time zone,
+    group_name text
+)
  LANGUAGE sql
  STABLE
 AS $function$

@@ -2,7 +2,18 @@
 
 -- What tailcar_write_jobs does, for one job without a window or an artifact. Its callers check the job and compute its
 -- id. Without a destination or attempts it takes those of the type.
-CREATE FUNCTION tailcar_write_job(job_id text, job_type text, destination text, payload jsonb, max_attempts integer, max_age interval, key text, run_at timestamp with time zone, ordering_key text, trace_header text)
+CREATE FUNCTION tailcar_write_job(
+    job_id text,
+    job_type text,
+    destination text,
+    payload jsonb,
+    max_attempts integer,
+    max_age interval,
+    key text,
+    run_at timestamp with time zone,
+    ordering_key text,
+    trace_header text
+)
  RETURNS text
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

@@ -2,7 +2,14 @@
 
 -- Does a bounded part of what the groups of a destination need, and says how long to wait before the next call unless
 -- something changes. Nothing is to be sent without may_send, and with has_rate only through tailcar_hold_back.
-CREATE FUNCTION tailcar_admit(queue text, OUT admitted integer, OUT wait interval, OUT may_send boolean, OUT has_rate boolean, OUT is_used boolean)
+CREATE FUNCTION tailcar_admit(
+    queue text,
+    OUT admitted integer,
+    OUT wait interval,
+    OUT may_send boolean,
+    OUT has_rate boolean,
+    OUT is_used boolean
+)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER

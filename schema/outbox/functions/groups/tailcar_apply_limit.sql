@@ -26,7 +26,8 @@ begin
         insert into tailcar_group_note (destination, group_name)
         select distinct rule.destination, group_name from asked where ready_at is not null
     )
-    select count(*) as jobs, max(enqueued_at) as last_time, (array_agg(job_id order by enqueued_at desc, job_id desc))[1] as last_id,
+    select count(*) as jobs, max(enqueued_at) as last_time,
+        (array_agg(job_id order by enqueued_at desc, job_id desc))[1] as last_id,
            array_agg(job_id) filter (where rule.rate is not null or rule.is_limited and group_name is not null) as limited
       into page
       from asked;

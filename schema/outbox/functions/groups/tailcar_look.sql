@@ -2,7 +2,17 @@
 
 -- The rules: which jobs of a group may run now, or what it waits for and which job holds it. Also when to look again,
 -- unless a note will say so.
-CREATE FUNCTION tailcar_look(queue text, name text, rule tailcar_limit, most integer, moment timestamp with time zone, OUT job_ids text[], OUT waits_for text, OUT holder text, OUT look_at timestamp with time zone)
+CREATE FUNCTION tailcar_look(
+    queue text,
+    name text,
+    rule tailcar_limit,
+    most integer,
+    moment timestamp with time zone,
+    OUT job_ids text[],
+    OUT waits_for text,
+    OUT holder text,
+    OUT look_at timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
  STABLE
@@ -45,7 +55,8 @@ begin
                           order by place
                           limit room + 1);
     else
-        select array[(select job_id from tailcar_turn where (destination, state, group_name, place) = (queue, 'waiting', name, newest))],
+        select array[(select job_id from tailcar_turn
+            where (destination, state, group_name, place) = (queue, 'waiting', name, newest))],
                quiet_at
           into job_ids, look_at
           from (select max(place), least(max(enqueued_at) + rule.quiet, min(enqueued_at) + rule.at_most)

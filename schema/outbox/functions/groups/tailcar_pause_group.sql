@@ -1,7 +1,16 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- Defers a job as tailcar_give_back does. While it waits, no other job of its group starts.
-CREATE FUNCTION tailcar_pause_group(id text, holder uuid, attempt integer, generation integer, delay interval, error text, OUT outcome text, OUT due timestamp with time zone)
+CREATE FUNCTION tailcar_pause_group(
+    id text,
+    holder uuid,
+    attempt integer,
+    generation integer,
+    delay interval,
+    error text,
+    OUT outcome text,
+    OUT due timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,7 +1,15 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- How many jobs a rate admits now for a group or, with an empty name, for the destination. If none, when to ask again.
-CREATE FUNCTION tailcar_rate_room(queue text, name text, rate integer, period interval, moment timestamp with time zone, OUT room integer, OUT look_at timestamp with time zone)
+CREATE FUNCTION tailcar_rate_room(
+    queue text,
+    name text,
+    rate integer,
+    period interval,
+    moment timestamp with time zone,
+    OUT room integer,
+    OUT look_at timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
  STABLE

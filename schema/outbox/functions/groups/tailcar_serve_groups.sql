@@ -2,7 +2,12 @@
 
 -- Admits jobs of the groups that are due for a look, the same number of each. One with more goes to the back. If the
 -- rate of the destination is used up, says until when.
-CREATE FUNCTION tailcar_serve_groups(rule tailcar_limit, moment timestamp with time zone, OUT admitted integer, OUT look_at timestamp with time zone)
+CREATE FUNCTION tailcar_serve_groups(
+    rule tailcar_limit,
+    moment timestamp with time zone,
+    OUT admitted integer,
+    OUT look_at timestamp with time zone
+)
  RETURNS record
  LANGUAGE plpgsql
 AS $function$

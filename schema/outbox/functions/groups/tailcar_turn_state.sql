@@ -1,7 +1,14 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- What a job is to its group. Null if it can never run again.
-CREATE FUNCTION tailcar_turn_state(status text, dead_reason text, dismissed_at timestamp with time zone, ready_at timestamp with time zone, enqueued_at timestamp with time zone, moment timestamp with time zone)
+CREATE FUNCTION tailcar_turn_state(
+    status text,
+    dead_reason text,
+    dismissed_at timestamp with time zone,
+    ready_at timestamp with time zone,
+    enqueued_at timestamp with time zone,
+    moment timestamp with time zone
+)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

@@ -10,7 +10,8 @@ AS $function$
                coalesce(' ' || destination, '') || coalesce(' ' || dead_reason, '')
                || coalesce(' ' || regexp_replace(left(error, 500),
                                                  -- Looking for an address is slower, so only where there can be one.
-                                                 case when strpos(error, '@') > 0 then '[[:alnum:]._%+-]+@[[:alnum:].-]+|' else '' end
+                                                 case when strpos(error, '@') > 0
+                                                     then '[[:alnum:]._%+-]+@[[:alnum:].-]+|' else '' end
                                                  || '[0-9A-Fa-f]{8,}(?:-[0-9A-Fa-f]{4,})*|[0-9]+', '#', 'g'), ''),
                2), 0))
 $function$;

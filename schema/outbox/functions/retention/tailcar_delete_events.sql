@@ -14,7 +14,8 @@ begin
         delete from job_failure;
     else
         delete from outbox_event
-         where event_id = any(array(select tailcar_event_id(job_type, job_id, generate_series(0, redrive_generation)) from deleted));
+         where event_id = any(array(select tailcar_event_id(job_type, job_id,
+             generate_series(0, redrive_generation)) from deleted));
         delete from job_failure where job_id = any(array(select job_id from deleted));
     end if;
     return null;

@@ -1,0 +1,76 @@
+"""Where a function stands in `schema/`, and where a long line is broken. Only white space changes."""
+
+import re
+from collections.abc import Iterator
+
+from .say import Failed
+
+FOLDERS = {
+    "api": """cancel_job claim enqueue enqueue_in_group enqueue_job event_id fail finish job_id job_state publish reschedule_job
+        role try_enqueue_job""",
+    "enqueue": """due_at enqueue_error group_error insert_jobs insert_jobs_as_owner job_rows payload_is_too_long random_id
+        refuse_writer with_groups write_job write_job_as_owner write_jobs write_request""",
+    "relay": """advance_sequence bury delete_unsent_event due_destinations finish_event mark_published note_relay ordered_events
+        postpone""",
+    "consumer": """backoff claim_jobs claim_new complete complete_or_fail complete_unless_locked give_back hide keep_failure pause
+        read_message receive renew resend wait_in_outbox""",
+    "groups": """admit apply_limit forget_groups hold_back let_in line_up long_groups look merge park park_jobs parked pause_group
+        rate_room serve_groups turn_of turn_state wake""",
+    "retention": "delete_events remove_jobs trim_events",
+    "operations": "carry_workflow cause end_smoke forget_job_types oldest_snapshot start_smoke",
+    "common": "check_event check_job event_ids message payload_text schema state",
+}
+"""The outbox's functions, without their prefix. schema/README.md says what each folder is for."""
+
+LINE_MAX = 132
+INDENT = "    "
+SIGNATURE = re.compile(r"(CREATE FUNCTION \w+\(| RETURNS TABLE\()(.*)\)")
+CLAUSE = re.compile(r"(?i)(after|and|before|check|execute|for each|generated|on delete|or|references|then|when|where) ")
+
+
+def folder_of(function: str) -> str:
+    for folder, names in FOLDERS.items():
+        if function.removeprefix("tailcar_") in names.split():
+            return folder
+    raise Failed(f"schema/ has no folder for {function}: add it to FOLDERS in tools/stack/schema_layout.py")
+
+
+def break_lines(statement: str) -> str:
+    return "\n".join(part for line in statement.split("\n") for part in _parts(line))
+
+
+def _parts(line: str) -> Iterator[str]:
+    if len(line) > LINE_MAX and (signature := SIGNATURE.fullmatch(line)):
+        yield signature[1]
+        yield from (INDENT + argument for argument in _arguments(signature[2]))
+        yield ")"
+        return
+    indent = " " * (len(line) - len(line.lstrip())) + INDENT
+    while len(line) > LINE_MAX and (space := _best_space(line, len(indent))):
+        yield line[:space]
+        line = indent + line[space + 1 :]
+    yield line
+
+
+def _arguments(text: str) -> list[str]:
+    cuts = [at for at, depth in _spaces(text) if depth == 0 and text[at - 1] == ","]
+    return [text[start:end].strip() for start, end in zip([0, *cuts], [*cuts, len(text)], strict=True)]
+
+
+def _best_space(line: str, start: int) -> int | None:
+    """Prefers one before a clause or after a comma, then one in few brackets, then the last that fits."""
+    ranked = [
+        (bool(CLAUSE.match(line, at + 1)) or line[at - 1] == ",", -depth, at)
+        for at, depth in _spaces(line)
+        if start < at <= LINE_MAX
+    ]
+    return max(ranked)[-1] if ranked else None
+
+
+def _spaces(line: str) -> Iterator[tuple[int, int]]:
+    """The position of each space outside quotes and comments, and how many brackets are open there."""
+    depth = 0
+    for token in re.finditer(r"""'[^']*'?|"[^"]*"?|--.*|[][() ]""", line):
+        depth += (token[0] in ("(", "[")) - (token[0] in (")", "]"))
+        if token[0] == " ":
+            yield token.start(), depth
