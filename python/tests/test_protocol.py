@@ -19,6 +19,11 @@ def claim(outbox, message, lease=LEASE, job_types=None, destination="work"):
     return outbox.db.execute("select * from tailcar_outbox.tailcar_claim(%s, %s, %s, %s)", arguments).fetchone()
 
 
+def details(outbox, message):
+    told = "json_strip_nulls(current_setting('tailcar.job')::json)"
+    return outbox.value(f"select {told} from tailcar_outbox.tailcar_claim('work', %s, %s, %s)", message, LEASE, ["work"])
+
+
 def fail(outbox, claimed, kind):
     arguments = [claimed.job_id, claimed.token, kind]
     return tuple(outbox.db.execute("select * from tailcar_outbox.tailcar_fail(%s, %s, %s, 'why')", arguments).fetchone())
@@ -45,6 +50,32 @@ def test_one_grant_lets_a_user_consume_and_read_no_table(outbox):
     assert outbox.value(f"{readable} and has_any_column_privilege(oid, 'select')") == 0
     outbox.db.execute("reset role")
     assert outbox.job(job_id).status == "SUCCEEDED"
+
+
+def test_grant_on_the_claim_is_enough_to_read_group_and_trace_of_each_job(outbox):
+    grouped = outbox.value("select job_id from tailcar_outbox.tailcar_enqueue_in_group(%s, 'work')", 'a "b" é')
+    outbox.db.execute("select tailcar_outbox.tailcar_admit('work'); update tailcar_outbox.job set trace_header = 'Root=1'")
+    role, messages = f"consumer_{uuid.uuid4().hex}", [outbox.message(grouped), "text", outbox.message(outbox.add())]
+    outbox.db.execute(f"create role {role}; grant execute on function tailcar_outbox.tailcar_claim to {role}; set role {role}")
+
+    with outbox.db.transaction():
+        told = [details(outbox, message) for message in messages]
+
+    assert told == [{"job_type": "work", "group": 'a "b" é', "trace_header": "Root=1"}, {}, {"job_type": "work"}]
+    assert outbox.value("select current_setting('tailcar.job')") == ""
+
+
+def test_claim_that_makes_a_job_dead_says_why_once(outbox):
+    crashed = outbox.message(outbox.add(job_type=tailcar.JobType("work", Work, max_attempts=1)))
+    unknown = outbox.message(outbox.add(job_type=tailcar.JobType("fax", Work, destination="work")))
+    claim(outbox, crashed, timedelta(microseconds=1))
+    outbox.db.execute("update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 hour'")
+
+    for message, reason, cause in [(crashed, "ATTEMPTS_EXHAUSTED", "never ended"), (unknown, "UNKNOWN_JOB_TYPE", "no handler")]:
+        told = details(outbox, message)
+        assert told["dead_reason"] == reason
+        assert cause in told["last_error"]
+        assert details(outbox, message) == {}
 
 
 def test_finish_raises_outside_the_transaction_that_was_opened_for_its_claim(outbox):

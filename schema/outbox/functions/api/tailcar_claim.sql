@@ -59,10 +59,14 @@ begin
         action := (tailcar_fail(won.job_id, won.claimed_by, case when age < interval '1 hour' then 'later' else 'permanent' end,
                                 pg_catalog.format('the pipeline has no handler for %s jobs in %s', won.job_type, won.destination),
                                 least(greatest(age, interval '10 seconds'), interval '5 minutes'), 'UNKNOWN_JOB_TYPE')).action;
+        select * into won from job where job.job_id = asked.job_id;
     else
         select 'RUN', won.claimed_by, won.job_type, won.payload, won.job_key, won.attempt_count, won.max_attempts,
                won.deferred_count, won.enqueued_at
           into action, token, job_type, payload, key, attempt, max_attempts, deferrals, enqueued_at;
     end if;
+    perform set_config('tailcar.job', pg_catalog.json_build_object(
+        'job_type', won.job_type, 'group', nullif(won.group_name, ''), 'trace_header', won.trace_header,
+        'dead_reason', won.dead_reason, 'last_error', won.last_error)::text, true);
 end
 $function$;

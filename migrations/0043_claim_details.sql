@@ -1,0 +1,61 @@
+-- tailcar_claim says more about its job in the setting tailcar.job, which lasts until the transaction ends.
+--
+-- A new column would break consumers that read the row with `select *`, and a new function would need a new grant.
+
+create or replace function tailcar_claim(
+    destination text, message text, lease interval, job_types text[] default null,
+    out action text, out job_id text, out token uuid, out job_type text, out payload jsonb, out key text,
+    out attempt integer, out max_attempts integer, out deferrals integer, out enqueued_at timestamptz)
+language plpgsql security definer set enable_seqscan = off as $$
+declare
+    asked    constant record := tailcar_read_message(message);
+    answered record;
+    won      job;
+    age      interval;
+begin
+    if lease not between interval '1 microsecond' and interval '1 day' then
+        raise invalid_parameter_value using message = 'lease is not above zero and at most a day';
+    end if;
+    select * into answered from tailcar_claim_jobs(destination, array[asked.job_id], array[asked.generation], lease, true);
+    job_id := asked.job_id;
+    won := answered.claimed;
+    age := now() - won.enqueued_at;
+
+    if answered.answer = 'early' then
+        -- `make smoke` needs the messages of its jobs in the queue, to purge them.
+        select case when job.job_type = 'tailcar-smoke' then 'KEEP'
+                    when tailcar_resend(job.job_type, job.job_id, redrive_generation, next_attempt_at) then 'DELETE'
+                    else 'KEEP'
+               end
+          into action
+          from job
+         where job.job_id = asked.job_id;
+    elsif answered.answer in ('unmatched', 'held') then
+        action := 'KEEP';
+    elsif answered.answer <> 'won' then
+        action := 'DELETE';
+    elsif won.job_type = 'tailcar-smoke' then
+        perform tailcar_complete(array[won.job_id], array[won.claimed_by], array[won.attempt_count], array[won.redrive_generation]);
+        action := 'DELETE';
+    elsif won.job_type <> all(job_types) then
+        -- A deploy that knows the type may be on its way.
+        action := (tailcar_fail(won.job_id, won.claimed_by, case when age < interval '1 hour' then 'later' else 'permanent' end,
+                                pg_catalog.format('the pipeline has no handler for %s jobs in %s', won.job_type, won.destination),
+                                least(greatest(age, interval '10 seconds'), interval '5 minutes'), 'UNKNOWN_JOB_TYPE')).action;
+        select * into won from job where job.job_id = asked.job_id;
+    else
+        select 'RUN', won.claimed_by, won.job_type, won.payload, won.job_key, won.attempt_count, won.max_attempts,
+               won.deferred_count, won.enqueued_at
+          into action, token, job_type, payload, key, attempt, max_attempts, deferrals, enqueued_at;
+    end if;
+    perform set_config('tailcar.job', pg_catalog.json_build_object(
+        'job_type', won.job_type, 'group', nullif(won.group_name, ''), 'trace_header', won.trace_header,
+        'dead_reason', won.dead_reason, 'last_error', won.last_error)::text, true);
+end
+$$;
+
+do $$
+begin
+    execute format('alter function tailcar_claim set search_path = pg_catalog, %I, pg_temp', current_schema());
+end
+$$;
