@@ -10,7 +10,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use sqlx::types::Uuid;
 use sqlx::{PgExecutor, PgPool};
-use tracing::warn;
+use tracing::{error, info, warn};
 
 use super::Answer;
 use crate::Error;
@@ -35,6 +35,7 @@ pub struct Claim {
     deferred_count: i32,
     job_age: Duration,
     group: Option<String>,
+    key: Option<String>,
 }
 
 impl Claim {
@@ -75,6 +76,10 @@ impl Claim {
 
     pub(super) fn group(&self) -> Option<&str> {
         self.group.as_deref()
+    }
+
+    pub(super) fn key(&self) -> Option<&str> {
+        self.key.as_deref()
     }
 
     pub(super) fn workflow_generation(&self) -> i32 {
@@ -267,7 +272,7 @@ async fn claim(
     asked.iter().zip(rows).map(|(asked, row)| row.answered(asked)).collect()
 }
 
-/// One row of the answer. The columns from `claimed_by` on are null unless the job was claimed.
+/// One row of the answer. The columns from `claimed_by` on are null unless the job was claimed or made DEAD.
 struct Row {
     job_id: String,
     answer: String,
@@ -292,16 +297,36 @@ struct Row {
     lease_until: Option<DateTime<Utc>>,
     trace_header: Option<String>,
     group_name: Option<String>,
+    job_key: Option<String>,
+    dead_reason: Option<String>,
+    last_error: Option<String>,
 }
 
 impl Row {
     fn answered(self, asked: &JobRef) -> Result<Answered, Error> {
         let answer = Answer::parse(&self.answer).ok_or_else(unreadable)?;
+        self.log_death(answer);
         let waits = matches!(answer, Answer::Held | Answer::Early);
         let wait = self.wait_ms.filter(|_| waits).map(milliseconds);
         let won = answer == Answer::Won;
         let job = if won { Some(self.job(&asked.job_id).ok_or_else(unreadable)?) } else { None };
         Ok(Answered { answer, wait, job })
+    }
+
+    /// No attempt follows that could say why.
+    fn log_death(&self, answer: Answer) {
+        match answer {
+            Answer::Stale => info!(job.id = self.job_id, "the job is DEAD: stale"),
+            Answer::Expired | Answer::Exhausted => error!(
+                error = self.last_error.as_deref().unwrap_or("it was not done within its max_age"),
+                job.id = self.job_id,
+                job.type = self.job_type,
+                job.dead_reason = self.dead_reason,
+                "the job is DEAD: {}",
+                answer.as_str()
+            ),
+            _ => {}
+        }
     }
 
     fn job(self, job_id: &JobId) -> Option<ClaimedJob> {
@@ -315,6 +340,7 @@ impl Row {
             deferred_count: self.deferred_count?,
             job_age: milliseconds(self.age_ms?),
             group: self.group_name,
+            key: self.job_key,
         };
         let window = match (self.dataset, self.window_start, self.window_generation) {
             (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),

@@ -8,6 +8,7 @@ use sqlx::PgPool;
 use super::delivery::EventError;
 use super::dispatch::Dispatch;
 use super::unrecorded::Unrecorded;
+use crate::database::pool::Pools;
 
 /// The invocation fails as a whole: the poller backs off, and every message comes back.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +49,8 @@ impl Default for Limits {
 #[derive(Debug)]
 pub struct Engine<H, Q> {
     pub(super) db: PgPool,
+    /// `db`, and those that handlers have been given.
+    pub(super) pools: Pools,
     pub(super) queue: Q,
     pub(super) handler: H,
     pub(super) limits: Limits,
@@ -59,8 +62,13 @@ pub struct Engine<H, Q> {
 impl<H: Dispatch, Q> Engine<H, Q> {
     /// One for the life of the process, since it remembers completions that the database has yet to record.
     pub fn new(db: PgPool, queue: Q, handler: H, limits: Limits) -> Self {
+        Self::with_pools(Pools::of(db), queue, handler, limits)
+    }
+
+    pub(crate) fn with_pools(pools: Pools, queue: Q, handler: H, limits: Limits) -> Self {
         Self {
-            db,
+            db: pools.main.clone(),
+            pools,
             queue,
             handler,
             limits,

@@ -5,7 +5,7 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use crate::job::DeadReason;
+use crate::job::{DeadReason, bad_write};
 use crate::process::Failed;
 
 /// Why a handler did not do its job.
@@ -16,8 +16,8 @@ use crate::process::Failed;
 pub enum Failure {
     /// It may succeed later: RETRY after the back-off, until no attempts are left.
     ///
-    /// A lock, a deadlock, a serialization failure or a missing connection says nothing about the job. Only
-    /// every 20th of those counts as an attempt.
+    /// A lock, a deadlock, a serialization failure or a missing connection to the job's database says nothing about
+    /// the job. Only every 20th of those counts as an attempt.
     Transient(Box<dyn Error + Send + Sync>),
     /// It will never succeed: DEAD with `reason`.
     Permanent {
@@ -133,7 +133,8 @@ impl Error for Failure {
 }
 
 impl From<Failed> for Failure {
-    /// Transient, unless the error or one of its causes is a `Failure`. The outermost decides.
+    /// Transient, unless the error or one of its causes is a `Failure`, or that of a bad follow-up job or event. The
+    /// outermost decides.
     fn from(error: Failed) -> Self {
         let error = match error.downcast::<Self>() {
             Ok(failure) => return *failure,
@@ -141,7 +142,8 @@ impl From<Failed> for Failure {
         };
         LAST_ASKED.take();
         let mut causes = std::iter::successors(Some(&*error as &dyn Error), |cause| (*cause).source());
-        match causes.find_map(|_| LAST_ASKED.take()) {
+        let of_bad_write = |cause| Some(Self::permanent(bad_write::dead_reason(cause)?, ""));
+        match causes.find_map(|cause| LAST_ASKED.take().or_else(|| of_bad_write(cause))) {
             Some(carried) => carried.because(error),
             None => Self::Transient(error),
         }
@@ -157,18 +159,13 @@ impl From<crate::Error> for Failure {
     /// Transient, except for a bad follow-up job: DEAD(`JOB_CONFLICT`) when it exists with other content,
     /// DEAD(`BAD_PAYLOAD`) when its payload is invalid. A bad integration event makes it DEAD(`BAD_EVENT`).
     fn from(error: crate::Error) -> Self {
-        match error {
-            crate::Error::Conflict(_) => Self::permanent("JOB_CONFLICT", error),
-            crate::Error::Payload(_) => Self::permanent("BAD_PAYLOAD", error),
-            crate::Error::Event(_) => Self::permanent("BAD_EVENT", error),
-            _ => Self::Transient(Box::new(error)),
-        }
+        Failed::from(error).into()
     }
 }
 
 impl From<sqlx::Error> for Failure {
     fn from(error: sqlx::Error) -> Self {
-        Self::Transient(Box::new(error))
+        Failed::from(error).into()
     }
 }
 

@@ -1,10 +1,11 @@
 //! A job as its handler sees it.
 
+use chrono::{DateTime, Utc};
 use serde::de::DeserializeOwned;
 
 use super::claim::ClaimedJob;
 use super::failure::Failure;
-use crate::job::{JobId, JobType, Part, WindowRef, payload};
+use crate::job::{JobId, JobType, Part, WindowRef, payload, tick};
 
 /// A claimed job with its payload.
 ///
@@ -60,6 +61,16 @@ impl<P> Job<P> {
     /// How often its handler returned [`Failure::Later`] or [`Failure::Busy`] in this redrive generation.
     pub fn deferrals(&self) -> u32 {
         self.claimed.claim.deferred_count()
+    }
+
+    /// The [key](crate::Payload::key) that it was enqueued with. Only its first 256 characters are stored.
+    pub fn key(&self) -> Option<&str> {
+        self.claimed.claim.key()
+    }
+
+    /// The time that a periodic job stands for, however late it runs, and also after a redrive.
+    pub fn tick(&self) -> Option<DateTime<Utc>> {
+        tick::of_key(self.key()?)
     }
 
     /// The [group](crate::JobRequest::group) that it was enqueued in.

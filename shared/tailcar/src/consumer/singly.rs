@@ -3,7 +3,6 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use sqlx::PgPool;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -14,6 +13,7 @@ use super::claim::{self, Answered, ClaimedJob, JobRef};
 use super::delivery::Delivery;
 use super::leases::Leases;
 use super::{Answer, Dispatch, Engine, Limits};
+use crate::database::pool::Pools;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 use crate::{Error, JobState, job_state};
@@ -34,9 +34,9 @@ pub(crate) struct Singly<H> {
 pub(crate) type Ended = (MessageAction, Option<&'static str>);
 
 impl<H: Dispatch> Singly<H> {
-    pub fn new(db: PgPool, handler: H, takeover_time: Duration) -> Self {
+    pub fn new(pools: Pools, handler: H, takeover_time: Duration) -> Self {
         Self {
-            engine: Engine::new(db, (), handler, Limits::default()),
+            engine: Engine::with_pools(pools, (), handler, Limits::default()),
             takeover: Mutex::new(()),
             takeover_time,
         }

@@ -19,6 +19,7 @@ use super::failure::Failure;
 use super::give_back::{self, ClaimEnd};
 use super::patience::Patience;
 use super::pause;
+use crate::job::error::Obstacle;
 use crate::job::{Backoff, DeadReason};
 use crate::process::telemetry::Chain;
 
@@ -27,6 +28,9 @@ const BLOCKED: Backoff = Backoff { base: Duration::from_secs(2), cap: Duration::
 
 /// The end of an invocation is kept for telling the queue.
 const RESERVE: Duration = Duration::from_millis(400);
+
+/// A database that gives no connection in this time counts as unavailable.
+const CONNECT_TIME: Duration = Duration::from_secs(3);
 
 /// A statement that ends a claim.
 #[derive(Clone, Copy)]
@@ -74,6 +78,10 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
                 }
                 Undone::Skipped(why) => self.give_back(attempt, End::Skip, why).await,
                 Undone::Failed(stage, failure) => self.fail(attempt, stage, failure).await,
+                Undone::Unconnected { obstacle, why, .. } if self.own_database_explains(obstacle).await => {
+                    self.release(attempt, &why).await
+                }
+                Undone::Unconnected { stage, why, .. } => self.retry(attempt, stage, &why).await,
                 Undone::Lost => self.lost(attempt),
                 Undone::Unrecorded(why) => {
                     self.engine.unrecorded.add(attempt.claim.clone());
@@ -87,6 +95,13 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
             }
         };
         end.instrument(attempt.span.clone()).await
+    }
+
+    /// An error does not say which database it is from. Any but the job's is a service, whose outage uses attempts.
+    async fn own_database_explains(&self, obstacle: Obstacle) -> bool {
+        let (pools, limit) = (&self.engine.pools, CONNECT_TIME.min(self.deadline.remaining()));
+        (obstacle == Obstacle::PoolTimeout && pools.any_is_exhausted())
+            || !matches!(timeout(limit, pools.ping()).await, Ok(Ok(())))
     }
 
     async fn fail(&self, attempt: &Attempt<'_>, stage: &'static str, failure: Failure) -> MessageAction {
@@ -175,7 +190,8 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
             Ok(ClaimEnd::InOutbox) => (end.word(), MessageAction::Delete),
             Ok(ClaimEnd::Dead) => {
                 if !matches!(end, End::Bury(_)) {
-                    error!("that was the last attempt: the job is DEAD");
+                    let reason = DeadReason::AttemptsExhausted;
+                    error!(error = why, job.dead_reason = %reason, "that was the last attempt: the job is DEAD");
                 }
                 ("dead", MessageAction::Delete)
             }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{PgConnection, PgPool, Row};
+use sqlx::{Connection, PgConnection, PgPool, Row};
 
 use crate::Error;
 
@@ -94,6 +94,26 @@ impl Pools {
         let pool = like_main.connect_lazy_with((*self.main.connect_options()).clone());
         self.others.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
         pool
+    }
+
+    /// Whether one of them has all its connections in use.
+    pub fn any_is_exhausted(&self) -> bool {
+        self.all()
+            .iter()
+            .any(|pool| pool.num_idle() == 0 && pool.size() >= pool.options().get_max_connections())
+    }
+
+    /// Fails unless each of them can give a connection that works.
+    pub async fn ping(&self) -> sqlx::Result<()> {
+        for pool in self.all() {
+            pool.acquire().await?.ping().await?;
+        }
+        Ok(())
+    }
+
+    fn all(&self) -> Vec<PgPool> {
+        let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        others.iter().chain([&self.main]).cloned().collect()
     }
 
     /// Has the others open new connections as the main pool now does; returns how that is.

@@ -4,8 +4,9 @@ use std::fmt;
 
 use sqlx::error::DatabaseError;
 use sqlx::migrate::MigrateError;
+use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
-use super::JobId;
+use super::{JobId, bad_write};
 
 const NO_MIGRATION: &str = "none";
 
@@ -13,34 +14,21 @@ const NO_MIGRATION: &str = "none";
 ///
 /// An expected refusal (a lost claim, a corrected window) is a value, not an error. If only the answer was
 /// lost, the statement may have been carried out.
-#[derive(thiserror::Error)]
 pub enum Error {
     /// PostgreSQL refused or could not be reached. [`Error::is_transient`] says whether to try again.
-    #[error("a database statement failed")]
-    Database(#[from] sqlx::Error),
+    Database(sqlx::Error),
     /// The transaction came too late. Write the object again under a new key.
-    #[error("the sweeper has reclaimed the artifact")]
     ArtifactReclaimed,
     /// Two contents with the same identity: a bug of the caller. Roll back.
-    #[error(
-        "job {0} already exists with another type, destination, payload or window; put what differs into its key or identity"
-    )]
     Conflict(JobId),
     /// The payload is no object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX), or would not reach
     /// its handler as it is, or its group has no valid name; the text says which. A bug of the caller. No statement was sent.
-    #[error("job {} cannot be enqueued: {}", .0, .0.remark().unwrap_or("its payload is invalid"))]
     Payload(JobId),
     /// SQS could not take the event, or its id stands for another one. A bug of the caller. Nothing was written.
-    #[error("the event cannot be published")]
-    Event(#[source] sqlx::Error),
+    Event(sqlx::Error),
     /// The schema is not what this release expects. A person has to look.
-    #[error("the migrations could not be applied")]
-    Migration(#[source] MigrateError),
+    Migration(MigrateError),
     /// Run the migrator first.
-    #[error(
-        "{}; run the migrator (`tailcar migrate`, `tailcar::migrate` in Rust, or a deploy)",
-        too_old(needed, there)
-    )]
     SchemaTooOld {
         /// The first migration that is missing.
         needed: String,
@@ -48,13 +36,59 @@ pub enum Error {
         there: String,
     },
     /// The database to migrate is missing, and could not be created.
-    #[error(
-        "the database \"{0}\" does not exist, and this user may not create it: create it, or name one that exists"
-    )]
-    NoDatabase(String, #[source] sqlx::Error),
+    NoDatabase(String, sqlx::Error),
     /// A role does not exist or cannot be granted. A person has to look.
-    #[error("the login users could not be created")]
-    Logins(#[source] sqlx::Error),
+    Logins(sqlx::Error),
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Database(_) => f.write_str("a database statement failed"),
+            Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
+            Self::Conflict(id) => write!(
+                f,
+                "job {id} already exists with another type, destination, payload or window; put what differs into its key or identity"
+            ),
+            Self::Payload(id) => {
+                write!(f, "job {id} cannot be enqueued: {}", id.remark().unwrap_or("its payload is invalid"))
+            }
+            Self::Event(_) => f.write_str("the event cannot be published"),
+            Self::Migration(_) => f.write_str("the migrations could not be applied"),
+            Self::SchemaTooOld { needed, there } => write!(
+                f,
+                "{}; run the migrator (`tailcar migrate`, `tailcar::migrate` in Rust, or a deploy)",
+                too_old(needed, there)
+            ),
+            Self::NoDatabase(name, _) => write!(
+                f,
+                "the database \"{name}\" does not exist, and this user may not create it: create it, or name one that exists"
+            ),
+            Self::Logins(_) => f.write_str("the login users could not be created"),
+        }
+    }
+}
+
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        bad_write::note_asked(self);
+        match self {
+            Self::Database(source)
+            | Self::Event(source)
+            | Self::NoDatabase(_, source)
+            | Self::Logins(source) => Some(source),
+            Self::Migration(source) => Some(source),
+            Self::ArtifactReclaimed | Self::Conflict(_) | Self::Payload(_) | Self::SchemaTooOld { .. } => {
+                None
+            }
+        }
+    }
+}
+
+impl From<sqlx::Error> for Error {
+    fn from(error: sqlx::Error) -> Self {
+        Self::Database(error)
+    }
 }
 
 /// A `main` that returns the error prints this, so it has to say what to do as well.
@@ -128,17 +162,51 @@ pub fn is_locked(error: &sqlx::Error) -> bool {
 /// Whether `error` or one of its causes was an obstacle: a lock, a deadlock, a serialization failure, or no
 /// connection. Such an error says nothing about the work itself.
 pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
-    // The refusal is looked for by itself, since `anyhow` hides the `sqlx::Error` around it.
-    let found = match error.downcast_ref::<Box<dyn DatabaseError>>() {
+    Obstacle::of(error).is_some()
+}
+
+/// What was in the way of a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// The server has refused it for the moment, and the connection is still good.
+    Refusal,
+    /// A connection could not be made, or was lost.
+    Connection,
+    /// A pool gave no connection in time. sqlx does not say whether all were in use or the server is down.
+    PoolTimeout,
+}
+
+impl Obstacle {
+    /// That of `error` or of one of its causes.
+    pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        // `anyhow` hides an `sqlx::Error` from a downcast. What is left is the refusal inside it, or else its text.
+        let found = match error.downcast_ref::<Box<dyn DatabaseError>>() {
+            Some(refusal) => refusal.try_downcast_ref().and_then(Self::of_refusal),
+            None => Self::of_text(&error.to_string()),
+        };
+        found.or_else(|| Self::of(error.source()?))
+    }
+
+    fn of_refusal(refusal: &PgDatabaseError) -> Option<Self> {
         // A statement that ran for too long may succeed later, but the work itself caused that.
-        Some(refusal) => {
-            refusal.code().is_some_and(|code| is_passing(&code) && !matches!(&*code, "57014" | "25P03"))
-        }
-        None => error
-            .downcast_ref::<sqlx::Error>()
-            .is_some_and(|error| error.as_database_error().is_none() && is_transient(error)),
-    };
-    found || error.source().is_some_and(is_obstacle)
+        let passes = is_passing(refusal.code()) && !matches!(refusal.code(), "57014" | "25P03");
+        passes.then_some(if refusal.severity() == PgSeverity::Error {
+            Self::Refusal
+        } else {
+            Self::Connection
+        })
+    }
+
+    fn of_text(text: &str) -> Option<Self> {
+        let known = [
+            (sqlx::Error::Io(std::io::Error::other("")), Self::Connection),
+            (sqlx::Error::PoolClosed, Self::Connection),
+            (sqlx::Error::PoolTimedOut, Self::PoolTimeout),
+        ];
+        known
+            .into_iter()
+            .find_map(|(error, obstacle)| text.starts_with(&error.to_string()).then_some(obstacle))
+    }
 }
 
 fn is_transient(error: &sqlx::Error) -> bool {

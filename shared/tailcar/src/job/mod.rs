@@ -11,6 +11,7 @@
 //! A reschedule only moves the time of a PENDING job, or else is a cancellation and a redrive in one.
 
 pub mod backoff;
+pub(crate) mod bad_write;
 mod cancel;
 pub mod enqueue;
 pub mod error;
@@ -24,6 +25,7 @@ pub mod publish;
 mod remark;
 mod reschedule;
 pub mod state;
+pub(crate) mod tick;
 mod typed;
 pub(crate) mod values;
 pub mod window;

@@ -67,7 +67,7 @@ pub(crate) async fn consumer<D: Dispatch>(
             tracing::error!(error = %Chain(&**error), "the handler could not be created");
         })?;
     let settings = start.settings;
-    let engine = Engine::new(postgres.pool().clone(), queue, handler, settings.limits);
+    let engine = Engine::with_pools(start.pools, queue, handler, settings.limits);
     Box::pin(consume(&postgres, &engine, settings.function_timeout)).await
 }
 

@@ -9,12 +9,13 @@ mod schedule;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use chrono::{DateTime, FixedOffset, SecondsFormat, TimeDelta, Utc};
+use chrono::{DateTime, FixedOffset, TimeDelta, Utc};
 use sqlx::PgPool;
 
 use self::progress::Progress;
 pub use self::schedule::Schedule;
 use crate::job::payload::Refusal;
+use crate::job::tick;
 use crate::process::telemetry::panic_message;
 use crate::{Error, JobRequest, JobType, Payload};
 
@@ -39,9 +40,9 @@ impl PeriodicJobs {
         make: impl Fn(DateTime<FixedOffset>, &str) -> JobRequest + 'static,
     ) {
         let schedules = self.0.entry(job_type.name).or_default();
-        let suffix = if schedules.is_empty() { String::new() } else { format!("#{}", schedules.len() + 1) };
+        let number = schedules.len() + 1;
         let make = Box::new(move |tick, key: &str| make(tick, key).run_at(tick));
-        schedules.push(Periodic { job_type, schedule, suffix, make });
+        schedules.push(Periodic { job_type, schedule, number, make });
     }
 
     pub fn job_types(&self) -> impl Iterator<Item = &'static str> {
@@ -71,7 +72,7 @@ struct Periodic {
     job_type: JobType,
     schedule: Schedule,
     /// Tells its keys from those of the type's other schedules.
-    suffix: String,
+    number: usize,
     make: MakeJob,
 }
 
@@ -94,7 +95,7 @@ impl Periodic {
 
     /// The job of `tick`, if it can be enqueued.
     fn job(&self, tick: DateTime<FixedOffset>) -> Result<JobRequest, Error> {
-        let key = format!("cron:{}{}", tick.to_utc().to_rfc3339_opts(SecondsFormat::Secs, true), self.suffix);
+        let key = tick::key(tick.to_utc(), self.number);
         let job = catch_unwind(AssertUnwindSafe(|| (self.make)(tick, &key))).map_err(|panic| {
             let why = format!(
                 "making the {} payload for {key} panicked: {}",

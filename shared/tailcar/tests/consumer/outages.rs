@@ -123,3 +123,25 @@ async fn connections_that_were_dropped_in_silence_cost_no_batch(db: PgPool) {
 
     assert_eq!((kept.unwrap(), consumer.calls()), (0, 1));
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn query_of_a_handler_that_fails_in_the_outage_of_its_own_database_uses_no_attempt(db: PgPool) {
+    let ((network, pool), failed) = (behind_network(&db).await, Notify::new());
+    let mail = jobs(&db, 1, 8).await;
+    let consumer = Consumer::new(&pool, async |_| {
+        let mut connection = pool.acquire().await?;
+        network.go_down();
+        loop {
+            sqlx::query("select").execute(&mut *connection).await.inspect_err(|_| failed.notify_one())?;
+        }
+    });
+    let outage = async {
+        failed.notified().await;
+        sleep(4 * OUTAGE).await;
+        network.come_up();
+    };
+
+    tokio::join!(consumer.consume(&mail, MINUTE), outage).0.unwrap();
+
+    assert_eq!(outcomes(&db, &mail).await, ["RETRY 0"]);
+}

@@ -4,6 +4,7 @@
 
 mod beside_stack;
 mod leases;
+mod like_lambda;
 mod refusals;
 mod routes;
 mod sharing;

@@ -115,3 +115,23 @@ async fn paused_destination_starts_nothing_and_an_integration_event_is_never_mar
     assert_eq!(text(&db, &format!("select finished_at > '{end}' from job")).await, "true");
     assert_eq!(text(&db, "select status || send_round from outbox_event where job_id is null").await, "NEW0");
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    let jobs = || {
+        Pipeline::new().handler_from(async |start| {
+            let only_connection = Arc::new(start.connections(1).acquire().await?);
+            Ok(tailcar::external(async move |_: Job<Call>| -> anyhow::Result<()> {
+                let _in_use = only_connection;
+                Err(sqlx::Error::PoolTimedOut)?
+            }))
+        })
+    };
+    let worker = Running::spawn(Worker::new(pool(&db, 8), jobs));
+
+    until_true(&db, "select last_error is not null from job").await;
+
+    worker.stop().await;
+    assert_eq!(text(&db, "select attempt_count from job").await, "0");
+}

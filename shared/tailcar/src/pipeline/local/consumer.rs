@@ -31,7 +31,7 @@ impl Consumer {
             return Ok(Self::Foreign { consumers, destination, queue });
         }
         let router = pipeline.router(destination, start).await?;
-        Ok(Self::Rust(Engine::new(start.pools.main.clone(), queue, router, start.settings.limits)))
+        Ok(Self::Rust(Engine::with_pools(start.pools.clone(), queue, router, start.settings.limits)))
     }
 
     pub fn queue(&self) -> &MemoryQueue {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
-use sqlx::PgPool;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -19,6 +18,7 @@ use crate::consumer::delivery::Delivery;
 use crate::consumer::leases::Leases;
 use crate::consumer::singly::Singly;
 use crate::consumer::source::Source;
+use crate::database::pool::Pools;
 use crate::job::Backoff;
 use crate::pipeline::router::Router;
 use crate::process::Failed;
@@ -46,7 +46,7 @@ pub(super) struct Destination {
 
 impl Destination {
     pub fn new(
-        db: &PgPool,
+        pools: &Pools,
         router: Router,
         source: Box<dyn Source>,
         concurrency: usize,
@@ -56,7 +56,7 @@ impl Destination {
         status.note(router.destination, |_| {});
         // So that all jobs of a dead worker have started after a third of a lease.
         let takeover_time = leases.length / 3 / u32::try_from(concurrency).unwrap_or(u32::MAX);
-        let engine = Singly::new(db.clone(), router, takeover_time);
+        let engine = Singly::new(pools.clone(), router, takeover_time);
         Self { engine, source, concurrency, leases: Arc::clone(leases), status: Arc::clone(status) }
     }
 

@@ -71,7 +71,7 @@ pub(super) async fn start(
             Err(error) => start_failure::record(db, name, &Chain(&**error).to_string()).await,
         };
         destinations.push(Destination::new(
-            db,
+            &start.pools,
             router?,
             source,
             options.concurrency_of(name),

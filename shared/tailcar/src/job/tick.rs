@@ -1,0 +1,36 @@
+//! The key of a periodic job. Only that keeps its tick: an outage or a redrive moves the job's times.
+
+use chrono::{DateTime, SecondsFormat, Utc};
+
+/// `schedule` counts the schedules of the job's type, from 1.
+pub(crate) fn key(tick: DateTime<Utc>, schedule: usize) -> String {
+    let time = tick.to_rfc3339_opts(SecondsFormat::Secs, true);
+    if schedule == 1 { format!("cron:{time}") } else { format!("cron:{time}#{schedule}") }
+}
+
+/// The tick from which [`key`] has made `text`, if it has.
+pub(crate) fn of_key(text: &str) -> Option<DateTime<Utc>> {
+    let (start, schedule) = text.split_once('#').unwrap_or((text, "1"));
+    let tick = start.strip_prefix("cron:")?.parse().ok()?;
+    (key(tick, schedule.parse().ok()?) == text).then_some(tick)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_that_only_resembles_that_of_a_tick_has_none() {
+        assert!(of_key("cron:2030-01-31T03:00:00Z#12").is_some());
+        for rest in [
+            "",
+            "daily",
+            "2030-01-31",
+            "2030-02-31T03:00:00Z",
+            "2030-01-31T03:00:00+01:00",
+            "2030-01-31T03:00:00Z#x",
+        ] {
+            assert_eq!(of_key(&format!("cron:{rest}")), None, "{rest}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What holds in a worker as it does in Lambda. Each test runs in both.
+
+use tailcar::consumer::{Engine, Limits};
+use tailcar::process::time_left::TimeLeft;
+use tailcar::{Handler, JobId, JobRequest};
+use testkit::{Inbox, inbox};
+
+use super::*;
+
+/// Makes two tests of each `async fn(PgPool, Host)`.
+macro_rules! in_each_host {
+    ($($test:ident),+ $(,)?) => {$(
+        mod $test {
+            #[sqlx::test(migrator = "testkit::MIGRATOR")]
+            async fn in_lambda(db: sqlx::PgPool) {
+                Box::pin(super::$test(db, super::Host::Lambda)).await;
+            }
+
+            #[sqlx::test(migrator = "testkit::MIGRATOR")]
+            async fn in_a_worker(db: sqlx::PgPool) {
+                Box::pin(super::$test(db, super::Host::Worker)).await;
+            }
+        }
+    )+};
+}
+
+mod failures;
+mod job;
+mod log;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Host {
+    Lambda,
+    Worker,
+}
+
+impl Host {
+    /// Runs the jobs of `handler` until `test` has ended, and then lets those end that have begun.
+    async fn during(self, db: &PgPool, handler: impl Handler + 'static, test: impl Future<Output = ()>) {
+        if self == Self::Worker {
+            let worker =
+                Running::spawn(Worker::new(pool(db, 8), || Pipeline::new().handler(handler)).lease(LEASE));
+            test.await;
+            return worker.stop().await;
+        }
+        let (destination, is_over) = (handler.job_type().destination, std::cell::Cell::new(false));
+        let engine = Engine::new(pool(db, 8), Inbox::default(), handler, Limits::default());
+        let deliver = async {
+            while !is_over.get() {
+                for body in due_messages(db, destination).await {
+                    engine.consume(inbox::event(&[("m", body)]), TimeLeft::lasting(PATIENCE)).await.unwrap();
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::join!(deliver, async {
+            test.await;
+            is_over.set(true);
+        });
+    }
+}
+
+async fn due_messages(db: &PgPool, destination: &str) -> Vec<String> {
+    sqlx::query("select tailcar_outbox.tailcar_admit($1)").bind(destination).execute(db).await.unwrap();
+    let due = "select body from job join outbox_event using (job_id, redrive_generation)
+                where finished_at is null and job.next_attempt_at <= now()";
+    sqlx::query_scalar(due).fetch_all(db).await.unwrap()
+}
+
+async fn enqueue(db: &PgPool, job: impl Into<JobRequest>) -> JobId {
+    job.into().enqueue(&mut db.acquire().await.unwrap()).await.unwrap().id
+}
