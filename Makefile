@@ -1,6 +1,7 @@
-# `make help` lists the targets. cargo and `python3 -m tools.stack` do the work.
+# `make help` lists the targets. cargo, pytest and `python3 -m tools.stack` do the work.
 
 TOOL := python3 -m tools.stack
+E2E := $(TOOL) pytest tests/e2e
 
 # The crates are compiled in two ways: by default, and so, with the clients of workflow services and the fault points.
 ALL_FEATURES := --workspace --features tailcar/fault-points
@@ -79,17 +80,18 @@ test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 .PHONY: check
 check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, builds without AWS, and the compiler's advice
 	cargo fmt --all --check
-	rustfmt --check --edition 2024 tools/compat/ledger/src/main.rs tools/adoption/drivers.rs
+	rustfmt --check --edition 2024 tests/e2e/compat/*/src/main.rs tests/e2e/adoption/*.rs
 	$(TOOL) prepare --check
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
-	python3 -m tools.checks
-	python3 -m tools.python types
+	$(TOOL) lint
+	$(E2E)/manual tests/e2e/crate -m "not slow"
+	python3 -m tools.stack.python types
 
 .PHONY: prepare
 prepare: ## Update schema/ and .sqlx/ after editing SQL or a migration
 	$(TOOL) prepare
-	python3 -m tools.compat.checksums
+	python3 -m tools.stack.checksums
 
 .PHONY: proofs
 proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
@@ -107,7 +109,7 @@ faults: ## Kill, freeze or cut off components at every fault point and check for
 chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
 	MINUTES=$(or $(MINUTES),5) SEED=$(SEED) \
 		$(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos
-	JOBS=5000 SEED=$(SEED) python3 -m tools.python test -k chaos --capture=no
+	JOBS=5000 SEED=$(SEED) python3 -m tools.stack.python test -k chaos --capture=no
 
 .PHONY: test-samples
 test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
@@ -117,27 +119,27 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 
 .PHONY: test-own-schema
 test-own-schema: ## Run the store's short tests on an outbox in its own schema; `make test` uses the market's layout
-	python3 -m tools.database own-schema $(SKIP_LONG)
+	$(TOOL) test --store -- $(SKIP_LONG)
 
 .PHONY: proofs-own-schema
 proofs-own-schema: ## Run its long tests there
-	python3 -m tools.database own-schema $(LONG_TESTS)
+	$(TOOL) test --store -- $(LONG_TESTS)
 
 .PHONY: database-tls
 database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
-	python3 -m tools.database tls
+	$(E2E)/database --capture=no -m "not slow"
 
 .PHONY: test-deploy
 test-deploy: ## Deploy the orders example to the emulator, and run jobs through it over TLS
-	python3 -m tools.deployed test_orders
+	$(E2E)/deploy -m "not slow"
 
 .PHONY: test-python
 test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
-	python3 -m tools.python test $(if $(ONLY),-k "$(ONLY)")
+	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
 
 .PHONY: test-wheels
 test-wheels: ## Install debug wheels without cargo, and follow the Python tutorial to a deploy
-	python3 -m tools.python.installed Debug
+	$(E2E)/wheels -m "not slow"
 
 .PHONY: test-pages
 test-pages: ## Test the pages in Chromium (apt-get install chromium npm; ONLY="words")
@@ -149,7 +151,7 @@ test-workflows: ## Test the clients of workflow services, with a real Temporal s
 
 .PHONY: compat-quick
 compat-quick: ## Upgrade from the last release and roll back; check its programs, templates and commands (ONLY="words")
-	python3 -m tools.compat --quick $(ONLY)
+	$(E2E)/compat -m "not slow" --only="$(ONLY)"
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
 FUZZ_TRIPLE = $(shell rustc -vV | sed -n 's/^host: //p')
@@ -182,7 +184,7 @@ test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of comp
 
 .PHONY: compat
 compat: ## Do what compat-quick does for every release, and run cargo-semver-checks (ONLY="words")
-	python3 -m tools.compat $(ONLY)
+	$(E2E)/compat --only="$(ONLY)"
 
 .PHONY: rehearse
 rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
@@ -190,15 +192,15 @@ rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
 
 .PHONY: test-adoption
 test-adoption: ## Use the last commit from a service outside the workspace: package, git, tutorial, kills, drivers, deploy (needs npm; ONLY="words")
-	python3 -m tools.adoption $(ONLY)
+	$(E2E)/adoption --only="$(ONLY)"
 
 .PHONY: wheels
 wheels: ## Build the two wheels for Python into target/wheels
-	python3 -m tools.python wheels
+	python3 -m tools.stack.python wheels
 
 .PHONY: test-python-adoption
 test-python-adoption: ## Deploy the Django example and a stack that only publishes; check the recipes for Terraform and CDK; build optimised wheels from the last commit's git URL (ONLY="words")
-	python3 -m tools.python.installed $(or $(ONLY),More)
+	$(E2E)/wheels $(if $(ONLY),--only="$(ONLY)",-m slow)
 
 .PHONY: test-extending
 test-extending: ## Run all commands of the example's README
@@ -210,31 +212,31 @@ watch-test: ## Invoke every function under cargo lambda watch with its event fro
 
 .PHONY: test-aws-tools
 test-aws-tools: ## Try templates and functions with AWS's own validator and runtime interface emulator (Linux)
-	python3 -m tools.deployed test_validator test_runtime
+	$(E2E)/deploy -m slow
 
 .PHONY: test-postgres
 test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge (POSTGRES="other versions or bin folders")
-	python3 -m tools.database versions $(POSTGRES)
+	$(E2E)/database --capture=no --only=version
 
 .PHONY: database-pooler
 database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
-	python3 -m tools.database pooler
+	$(E2E)/database --capture=no --only=pooler
 
 .PHONY: test-citus
 test-citus: ## Crash the nodes of a Citus cluster and check for losses (POSTGRES_BIN=folder of a PostgreSQL with Citus, ONLY="words")
-	python3 -m tools.database citus $(ONLY)
+	$(E2E)/database --capture=no --only=test_citus
 
 .PHONY: test-model
 test-model: ## Test the deployed functions with llama.cpp and a small language model, both downloaded once (ONLY="words")
-	python3 -m tools.model $(ONLY)
+	$(E2E)/model --only="$(ONLY)"
 
 .PHONY: test-oldest-rust
 test-oldest-rust: ## Check that the lock file builds with the oldest supported Rust, from conda-forge
-	python3 -m tools.versions oldest-rust
+	$(E2E)/crate --capture=no --only=oldest_rust
 
 .PHONY: test-newest-crates
 test-newest-crates: ## Run the tests with the newest crates, which users get, in place of the lock file
-	python3 -m tools.versions newest-crates
+	$(E2E)/crate --capture=no --only=newest_crates
 
 .PHONY: fuzz-short
 fuzz-short: ## Fuzz each parser for ten seconds
@@ -250,7 +252,7 @@ bench-build: ## Only compile that benchmark
 
 .PHONY: bench-python
 bench-python: ## Measure handlers in Python beside Procrastinate, with fsync on (JOBS=4000, ROUNDS=3)
-	python3 -m tools.python bench
+	python3 -m tools.stack.python bench
 
 .PHONY: bench-market
 bench-market: ## Measure the market's functions late in a session and in a drop of all prices (SYMBOLS="80 800 8000"; Linux)
@@ -272,7 +274,7 @@ measure-functions: ## Measure the size, start-up time and memory of each built f
 calendars: ## Generate the built-in exchange calendars again, from the newest exchange_calendars
 	python3 -m venv .tailcar/calendars
 	.tailcar/calendars/bin/pip install --quiet --upgrade exchange_calendars
-	.tailcar/calendars/bin/python -m tools.calendars
+	.tailcar/calendars/bin/python -m tools.stack.calendars
 
 .PHONY: picture
 picture: ## Take the README's screenshot of the console (needs Chromium)

@@ -15,6 +15,8 @@ Usage: python3 -m tools.stack COMMAND
   smoke [STACK]            try the local stack, or STACK in your AWS account, with jobs that have no effect; leave no traces
   down                     stop both servers; their data remains in .tailcar/
   run -- COMMAND …         run a command against temporary servers, then remove them
+  test [ARGUMENT …]        run tests in Rust, each on the database layout that it needs; `test --help` explains the arguments
+  pytest [ARGUMENT …]      run the tests of tests/e2e
   with-temporal COMMAND …  run a command with a Temporal server, whose address is in TEMPORAL_ADDRESS
   experiment               show what the outbox is for, with processes that die at the wrong moment
   demo [ARGUMENT …]        replay a session on a separate stack; `demo --help` explains the arguments
@@ -30,7 +32,7 @@ Usage: python3 -m tools.stack COMMAND
   tailcar ARGUMENT …       run the command `tailcar` for the running stack; `tailcar --help` explains it
   bootstraps [FOLDER]      check that each built function can start on AWS, and measure its size and start-up time
   rehearse [NAME …]        deploy, upgrade, roll back and delete on separate emulators, with authorization on
-  selftest                 run the tests of this package
+  selftest                 run the tests of this package and of the templates
 """
 
 import inspect
@@ -41,13 +43,16 @@ import sys
 from . import tools
 from .say import Failed, say
 
-WITH_SAM = {"watch", "watch-test", "check-template", "rehearse"}
-"""Commands that need SAM, cargo-lambda or the linters."""
+WITH_SAM = {"watch", "watch-test", "check-template", "rehearse", "pytest", "selftest", "test-pages", "picture"}
+"""Commands that need SAM, cargo-lambda, the linters or pytest."""
+
+INTERNAL = ["lint", "server", "cluster"]
+"""Commands that only the Makefile and the tests call. Unlike those above, they may change."""
 
 
 def main(name="help", *arguments):
     """Runs one command; returns the exit code."""
-    if name not in re.findall(r"^  ([a-z-]+)", __doc__, flags=re.MULTILINE):
+    if name not in re.findall(r"^  ([a-z-]+)", __doc__, flags=re.MULTILINE) + INTERNAL:
         print(__doc__.strip())
         return 0 if name in ("help", "-h", "--help") else 2
     # Treated like Ctrl-C, so that the servers are stopped too.

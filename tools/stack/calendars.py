@@ -1,4 +1,4 @@
-"""Writes each calendar in the syntax of a session in tailcar.toml. Run it with `make calendars`."""
+"""Writes each built-in exchange calendar in the syntax of a session in tailcar.toml. Run it with `make calendars`."""
 
 from datetime import UTC, date, datetime, timedelta
 from importlib.metadata import version

@@ -8,8 +8,8 @@ import re
 import sys
 from pathlib import Path
 
-from tools.stack.paths import MIGRATIONS
-from tools.stack.say import Failed
+from .paths import MIGRATIONS
+from .say import Failed
 
 LIST = "SHA256SUMS"
 

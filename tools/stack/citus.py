@@ -3,7 +3,6 @@
 import os
 import secrets
 import signal
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -11,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tools.stack import postgres, process, sql
-from tools.stack.say import Failed
+from . import postgres, process, sql
+from .say import Failed
 
 NODES = 3
 SETTINGS = {
@@ -27,18 +26,6 @@ SETTINGS = {
     # The tests decide when prepared transactions are recovered.
     "citus.recover_2pc_interval": "-1",
 }
-
-
-def test(*only: str) -> int:
-    """Runs the tests that need a cluster. Each starts its own."""
-    installation = postgres.programs().parent
-    if not any(installation.glob("lib/**/citus.*")):
-        raise Failed(
-            f"the PostgreSQL in {installation} has no Citus. Install Citus 14 from https://github.com/citusdata/citus, "
-            "and name the bin folder of its PostgreSQL: make test-citus POSTGRES_BIN=folder"
-        )
-    options = ["--ignored", "--test-threads=2", *(only or ["citus::"])]
-    return subprocess.call(["cargo", "test", "--test", "database", "--", *options])
 
 
 def serve() -> int:

@@ -6,21 +6,22 @@ import os
 import shutil
 import subprocess
 import sys
-import unittest
 from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
 
 from . import aws, pages, postgres, prepare as statements, process, scaffold, servers, sql as database, state, temporal, template
-from . import tools, watched
+from . import watched
 from .bootstraps import report as bootstraps  # noqa: F401, used as a command, like those below
+from .cargo_test import main as test  # noqa: F401
+from .citus import serve as cluster  # noqa: F401
 from .deploy import build, deploy as deploy_template, program
 from .experiment import run as experiment  # noqa: F401
+from .lint import check as lint  # noqa: F401
 from .market import run as market  # noqa: F401
 from .parameters import write as parameters  # noqa: F401
-from .paths import HOME, PROJECT, REQUIREMENTS_BROWSER
-from .rehearse import run as rehearse  # noqa: F401
-from .say import Failed, say, step
+from .paths import HOME, PROJECT
+from .say import Failed, say
 from .smoke import run as smoke_test
 from .walk import walk  # noqa: F401
 from .watched import check as watch_test  # noqa: F401
@@ -123,6 +124,19 @@ def run(*command):
     return servers.run(command[1:] if command[:1] == ("--",) else command)
 
 
+def server():
+    """Prints the URL of a new PostgreSQL and the folder of its programs; removes it when standard input ends."""
+    with servers.temporary(["postgres"]) as (now, _):
+        print(postgres.url(now["postgres"], "postgres"), postgres.programs(), sep="\n", flush=True)
+        sys.stdin.read()
+
+
+def pytest(*arguments):
+    from pytest import main  # imported late: it is installed only for the commands that need it
+
+    return main(list(arguments))
+
+
 def with_temporal(*command):
     return temporal.run(command)
 
@@ -167,26 +181,15 @@ def check_template():
 
 
 def test_pages(*words):
-    _install_browser()
-    from .browser import site
+    return pytest("tests/e2e/pages", f"--only={' '.join(words)}")
 
-    with site.opened() as site.PageTest.site:
-        return _test("tools/stack/browser", words)
+
+def rehearse(*words):
+    return pytest("tests/e2e/rehearsal", f"--only={' '.join(words)}")
 
 
 def picture():
-    _install_browser()
-    from .browser.picture import take
-
-    take()
-
-
-def _install_browser():
-    packages = HOME / "browser"
-    if not packages.exists():
-        with step("Installing the browser's driver"):
-            tools.install(["--no-deps", "--target", packages, "-r", REQUIREMENTS_BROWSER], HOME / "logs/browser-pip.log")
-    sys.path.append(str(packages))
+    return subprocess.call([sys.executable, "-m", "e2e.pages.picture"], cwd=PROJECT / "tests")
 
 
 def tailcar(*arguments):
@@ -196,14 +199,7 @@ def tailcar(*arguments):
 
 
 def selftest():
-    return _test("tools/stack/tests")
-
-
-def _test(folder, words=()):
-    loader = unittest.TestLoader()
-    loader.testNamePatterns = [f"*{word}*" for word in words] or None
-    found = loader.discover(str(PROJECT / folder), top_level_dir=str(PROJECT))
-    return not unittest.TextTestRunner().run(found).wasSuccessful()
+    return pytest("--quiet", "tests/e2e/stack", "tests/e2e/template")
 
 
 def _running():

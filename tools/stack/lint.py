@@ -3,9 +3,9 @@
 import subprocess
 from pathlib import Path
 
-from tools.stack import tools
-from tools.stack.paths import HOME, PROJECT
-from tools.stack.say import Failed, run_logged, step
+from . import tools
+from .paths import HOME, PROJECT, REQUIREMENTS_LINT, VENV
+from .say import Failed, run_logged, step
 
 BEFORE_THE_CHECK = "ff18eb1"
 """The files of this commit are left alone, wherever they have moved."""
@@ -16,12 +16,12 @@ HERE = Path(__file__).parent
 def check() -> None:
     files = set(_git("ls-files", "--cached", "--others", "--exclude-standard")) - _older_files()
     new = sorted(file for file in files if file.suffix == ".py" and (PROJECT / file).exists())
-    # The library's types are checked where its drivers are installed: see tools/python.
+    # The library's types are checked where its drivers are installed: see tools/stack/python.
     typed = (file for file in new if file.parts[0] != "python")
     sources = [file for file in typed if not file.name.startswith("test_") and "tests" not in file.parts]
+    tools.ensure(VENV, REQUIREMENTS_LINT, "Installing ruff and mypy")
     log = HOME / "logs/python.log"
     with step(f"ruff on {len(new)} files, mypy on {len(sources)}"):
-        tools.install(["--no-deps", "-r", HERE / "requirements.txt"], log)
         run_logged([tools.tool("ruff"), "check", "--config", HERE / "ruff.toml", *new], log, cwd=PROJECT)
         run_logged([tools.tool("mypy"), "--config-file", HERE / "mypy.ini", *sources], log, cwd=PROJECT)
 

@@ -2,7 +2,7 @@
 
 `sam validate --lint` checks only the template before its translation. It misses mistakes in what SAM generates (such as a
 queue whose visibility timeout is shorter than its function's timeout), so the translation is linted too. Further rules are
-tested in tests/template/.
+tested in tests/e2e/template/.
 """
 
 import functools

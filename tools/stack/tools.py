@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 from . import preflight
-from .paths import HOME, PROJECT, REQUIREMENTS, REQUIREMENTS_CHECKOV, REQUIREMENTS_SAM, VENV, VENV_CHECKOV
+from .paths import HOME, PROJECT, REQUIREMENTS, REQUIREMENTS_CHECKOV, REQUIREMENTS_E2E, REQUIREMENTS_SAM, VENV, VENV_CHECKOV
 from .say import run_logged, step
 
 
@@ -23,6 +23,7 @@ def enter(module, arguments, with_sam=False):
         ensure(VENV, REQUIREMENTS, "Downloading Python packages and crates")
         if with_sam:
             ensure(VENV, REQUIREMENTS_SAM, "Installing SAM, cargo-lambda and the linters")
+            ensure(VENV, REQUIREMENTS_E2E, "Installing pytest and the browser's driver")
         inside = tool("python")
         os.execve(inside, [inside, "-m", module, *arguments], {**os.environ, "PYTHONPATH": str(PROJECT)})
 
@@ -51,7 +52,7 @@ def ensure(venv, requirements, title):
             return
         # The first command also needs the crates, so Cargo fetches them at the same time.
         with step(title), subprocess.Popen(["cargo", "fetch", "--quiet"], cwd=PROJECT, stderr=subprocess.DEVNULL):
-            if requirements != REQUIREMENTS_SAM:
+            if venv != VENV or requirements == REQUIREMENTS:  # the other files add to that one
                 shutil.rmtree(venv, ignore_errors=True)
                 run_logged([sys.executable, "-m", "venv", venv], HOME / "logs/venv.log")
             install(["--no-deps", "-r", requirements], HOME / "logs/pip.log", venv)

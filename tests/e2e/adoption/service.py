@@ -1,22 +1,17 @@
 """A service that existed before Tailcar came: a crate outside the workspace, and its database."""
 
-import atexit
-import functools
 import os
 import shutil
 import subprocess
-import tarfile
-import tempfile
 import uuid
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from tools.stack import postgres, servers, sql
+from tools.stack import postgres, sql
 from tools.stack.paths import PROJECT
 
+TUTORIAL = PROJECT / "docs/extending.md"
 TARGET = PROJECT / "target/adoption"
-CRATES = ("tailcar", "tailcar-testkit", "tailcar-cli")
 FILES = {
     "Cargo.toml": """\
 [package]
@@ -41,52 +36,17 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 """,
 }
 
-CLEANUP = ExitStack()
-atexit.register(CLEANUP.close)
-
-
-@functools.cache
-def server() -> dict[str, Any]:
-    now, _ = CLEANUP.enter_context(servers.temporary(["postgres"]))
-    return dict(now["postgres"])
-
-
-def scratch() -> Path:
-    """A folder outside the project, so that Cargo finds none of its settings."""
-    folder = Path(CLEANUP.enter_context(tempfile.TemporaryDirectory(prefix="tailcar-adoption-")))
-    folder.chmod(0o755)  # pgbouncer may have to run as another user
-    return folder
-
-
-@functools.cache
-def clone() -> Path:
-    folder = scratch()
-    subprocess.check_call(["git", "clone", "--quiet", PROJECT, folder])
-    return folder
-
-
-@functools.cache
-def packages() -> dict[str, Path]:
-    """Each crate as a registry would deliver it."""
-    folder = scratch()
-    package = ["cargo", "package", "--quiet", "--no-verify", f"--target-dir={folder}", *(f"-p{name}" for name in CRATES)]
-    subprocess.check_call(package, cwd=clone())
-    for archive in folder.glob("package/*.crate"):
-        with tarfile.open(archive) as packed:
-            packed.extractall(folder)
-    return {name: next(folder.glob(f"{name}-[0-9]*")) for name in CRATES}
-
 
 class Service:
-    def __init__(self) -> None:
-        self.folder, self.database = scratch(), f"shop_{uuid.uuid4().hex[:8]}"
+    def __init__(self, folder: Path, server: dict[str, Any], clone: Path) -> None:
+        self.folder, self.server, self.database = folder, server, f"shop_{uuid.uuid4().hex[:8]}"
         for name, text in FILES.items():
             self.write(name, text)
-        sql.execute(server(), f"create database {self.database}")
-        self.url: str = postgres.url(server(), self.database)
+        sql.execute(self.server, f"create database {self.database}")
+        self.url: str = postgres.url(self.server, self.database)
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "SQLX_"))} | {
             "DATABASE_URL": self.url,
-            "TAILCAR": clone().as_uri(),
+            "TAILCAR": clone.as_uri(),
             "TAILCAR_PORT": "0",
             "CARGO_TARGET_DIR": str(TARGET),
             "CARGO_PROFILE_DEV_DEBUG": "false",
@@ -108,4 +68,4 @@ class Service:
         return Path(shutil.copy(TARGET / "debug" / binary, self.folder))
 
     def value(self, query: str) -> Any:
-        return sql.execute(server(), query, self.database)[0][0]
+        return sql.execute(self.server, query, self.database)[0][0]

@@ -1,16 +1,17 @@
 """The manual's examples for other drivers, languages and migration tools, with the real drivers."""
 
-import functools
 import hashlib
 import re
 import subprocess
 import sys
-import unittest
 from pathlib import Path
 
-from tools.adoption.service import FILES, Service, scratch, server
+import pytest
+
 from tools.stack import sql, tools, walk
 from tools.stack.paths import HOME, PROJECT
+
+from .service import FILES
 
 USER_ID = 2**53 + 1  # more than a number in JavaScript holds
 
@@ -61,40 +62,38 @@ with connection.schema_editor() as editor:
 }
 
 
-@functools.cache
-def python():
+@pytest.fixture(scope="module")
+def python(scratch):
     folder = scratch()
     subprocess.check_call([sys.executable, "-m", "venv", folder])
     tools.install(["-r", Path(__file__).with_name("requirements.txt")], HOME / "logs/drivers.log", folder)
     return folder / "bin/python"
 
 
-@functools.cache
+@pytest.fixture(scope="module")
 def printed():
     return subprocess.check_output(["cargo", "run", "--quiet", "--bin=tailcar", "migrate", "--print"], cwd=PROJECT, text=True)
 
 
-class Drivers(unittest.TestCase):
-    def test_every_driver_writes_the_same_job_with_the_one_grant(self):
-        service = Service()
+class TestDrivers:
+    def test_every_driver_writes_the_same_job_with_the_one_grant(self, service, printed, python, subtests):
         grants = f"create role app login in role tailcar_{service.database}_writer; grant insert on account to app"
-        sql.execute(server(), FILES["migrations/0001_shop.sql"] + printed() + grants, service.database)
+        sql.execute(service.server, FILES["migrations/0001_shop.sql"] + printed + grants, service.database)
         service.environment["DATABASE_URL"] = service.url.replace("//postgres", "//app")
         walk.follow(PROJECT / "docs/jobs.md", service.folder, service.environment)
         service.run("npm", "install", "--silent", "--ignore-scripts", "--prefix=.", "pg@8")
         job_id = hashlib.sha256(f'{{"job_type":"welcome","key":"user:{USER_ID}"}}'.encode()).hexdigest()
 
         for driver, script in WRITERS.items():
-            with self.subTest(driver):
-                sql.execute(server(), "delete from account; delete from tailcar_outbox.job", service.database)
-                interpreter = ["node", "--input-type=module", "-e"] if driver == "pg" else [python(), "-c"]
+            with subtests.test(driver):
+                sql.execute(service.server, "delete from account; delete from tailcar_outbox.job", service.database)
+                interpreter = ["node", "--input-type=module", "-e"] if driver == "pg" else [python, "-c"]
                 service.run(*interpreter, script.replace("USER_ID", str(USER_ID)))
                 jobs = service.value("select json_object_agg(job_id, payload) from tailcar_outbox.job, account")
-                self.assertEqual(jobs, {job_id: {"user_id": USER_ID}})
+                assert jobs == {job_id: {"user_id": USER_ID}}
 
-    def test_every_rust_driver_enqueues_a_typed_job_in_its_own_transaction(self):
-        service = Service()
-        sql.execute(server(), printed() + f"create role rust login in role tailcar_{service.database}_writer", service.database)
+    def test_every_rust_driver_enqueues_a_typed_job_in_its_own_transaction(self, service, printed):
+        sql.execute(service.server, printed + f"create role rust login in role tailcar_{service.database}_writer", service.database)
         service.environment["DATABASE_URL"] = service.url.replace("//postgres", "//rust")
         service.write("Cargo.toml", RUST_DRIVERS)
         walk.follow(PROJECT / "docs/jobs.md", service.folder, service.environment)
@@ -106,13 +105,11 @@ class Drivers(unittest.TestCase):
 
         jobs = "select json_object_agg(job_key, json_build_array(payload, destination, max_attempts)) from tailcar_outbox.job"
         job = [{"user_id": USER_ID}, "mail", 3]
-        self.assertEqual(service.value(jobs), dict.fromkeys(("sqlx", "tokio-postgres", "sea-orm", "diesel"), job))
+        assert service.value(jobs) == dict.fromkeys(("sqlx", "tokio-postgres", "sea-orm", "diesel"), job)
 
-    def test_migration_tools_apply_the_printed_sql_as_documented(self):
-        for tool, script in MIGRATORS.items():
-            with self.subTest(tool):
-                service = Service()
-                service.write("tailcar.sql", printed())
-                documented = re.search(rf"\| {tool} \| `(.*)` \|", (PROJECT / "docs/database.md").read_text())[1]
-                service.run(python(), "-c", "sql = open('tailcar.sql').read()" + script.replace("DOCUMENTED", documented))
-                self.assertEqual(service.value("select outcome from tailcar_outbox.tailcar_enqueue_job('welcome')"), "CREATED")
+    @pytest.mark.parametrize("tool", MIGRATORS)
+    def test_migration_tools_apply_the_printed_sql_as_documented(self, service, printed, python, tool):
+        service.write("tailcar.sql", printed)
+        documented = re.search(rf"\| {tool} \| `(.*)` \|", (PROJECT / "docs/database.md").read_text())[1]
+        service.run(python, "-c", "sql = open('tailcar.sql').read()" + MIGRATORS[tool].replace("DOCUMENTED", documented))
+        assert service.value("select outcome from tailcar_outbox.tailcar_enqueue_job('welcome')") == "CREATED"

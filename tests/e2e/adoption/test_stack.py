@@ -2,56 +2,56 @@
 
 import json
 import subprocess
-import unittest
 
-from tools.adoption.service import Service
-from tools.adoption.test_rust import TUTORIAL, until
-from tools.stack import aws, deploy, process, servers, sql, tools, walk, watched
+import pytest
+
+from e2e.support import alarms
+from e2e.support.programs import until
+from tools.stack import aws, deploy, process, sql, tools, walk, watched
 from tools.stack.paths import HOME
-from tools.stack.rehearsal import alarms
+
+from .service import TUTORIAL
 
 BONUS = """select job_id from tailcar_outbox.tailcar_enqueue_job('bonus', '{"user_id": 17}', destination => 'accounts')"""
 
 
-class Stack(unittest.TestCase):
-    def setUp(self):
-        service = self.service = Service()
+class TestStack:
+    @pytest.fixture(autouse=True)
+    def tutorial(self, service):
+        self.service = service
         service.run(service.build("migrate"))
         walk.follow(TUTORIAL, service.folder, service.environment)
         service.environment |= {"PATH": tools.path_first(), "SAM_CLI_TELEMETRY": "0"}
 
-    def test_cargo_lambda_watch_runs_the_pipeline_and_answers_as_its_operator(self):
-        service = self.service
+    def test_cargo_lambda_watch_runs_the_pipeline_and_answers_as_its_operator(self, service, request):
         job, port = service.value("select job_id from tailcar_outbox.job"), process.free_port(service.folder)
         options = {"cwd": service.folder, "env": service.environment}
         command = watched.command(port, "--bin=worker", "--ignore-changes")
-        self.addCleanup(
-            process.end, process.serve("watch", service.folder, port, lambda: process.listens(port), command, **options)
-        )
+        watch = process.serve("watch", service.folder, port, lambda: process.listens(port), command, **options)
+        request.addfinalizer(lambda: process.end(watch))
         invoke = ["cargo", "lambda", "invoke", "--invoke-address=127.0.0.1", f"--invoke-port={port}", "--data-ascii"]
 
         until(lambda: "SUCCEEDED" in service.run(*invoke, json.dumps({"action": "inspect", "job_ids": [job]})))
 
-        self.assertEqual(service.value("select cents from account"), 500)
+        assert service.value("select cents from account") == 500
 
-    def test_two_stacks_beside_the_market_alarm_are_repaired_and_refuse_other_code(self):
+    def test_two_stacks_beside_the_market_alarm_are_repaired_and_refuse_other_code(self, servers):
         self.edit("src/jobs.rs", "Pipeline::new()", "static M: sqlx::migrate::Migrator = sqlx::migrate!();\nPipeline::new()")
         self.edit("src/jobs.rs", "Pipeline::new()", "Pipeline::new().migrations(&M)")
         self.edit("src/jobs.rs", ".migrations(&M)", '.migrations(&M).every_with("* * * * *", |_| BonusMail { user_id: 0 })')
         deploy.build(["tailcar"], HOME / "logs/build.log")
         self.tailcar("init", "--bin=worker")
-        with servers.temporary() as (now, path):
-            self.now = now
-            self.service.environment |= now["aws"]
-            self.service.run("sam", "build")
-            deploy.deploy(path.parent, now, {"Profile": "manual"})
-            self.deploy("production")
-            self.deploy("staging", "--stack-name=staging")
+        self.now = servers.now
+        self.service.environment |= servers.now["aws"]
+        self.service.run("sam", "build")
+        deploy.deploy(servers.folder, servers.now, {"Profile": "manual"})
+        self.deploy("production")
+        self.deploy("staging", "--stack-name=staging")
 
-            self.dead_job_is_reported_and_redriven()
-            self.periodic_job_runs()
-            self.assertEqual(self.rows("staging", "select count(*) from tailcar_outbox.job where job_type = 'bonus'"), [[0]])
-            self.new_destination_takes_one_line_and_one_command()
+        self.dead_job_is_reported_and_redriven()
+        self.periodic_job_runs()
+        assert self.rows("staging", "select count(*) from tailcar_outbox.job where job_type = 'bonus'") == [[0]]
+        self.new_destination_takes_one_line_and_one_command()
 
     def dead_job_is_reported_and_redriven(self):
         stack = self.now | deploy.describe(self.now, {}, "shop-jobs")
@@ -61,7 +61,7 @@ class Stack(unittest.TestCase):
 
         message = alarms.after_monitor(stack, inbox, "DeadJobs")
 
-        self.assertIn("destination accounts are dead. Run `tailcar dead --stack shop-jobs`", message["AlarmDescription"])
+        assert "destination accounts are dead. Run `tailcar dead --stack shop-jobs`" in message["AlarmDescription"]
         self.rows("production", "insert into account (user_id) values (17)")
         self.tailcar("redrive", job, "--stack=shop-jobs", "--why=repaired", "--yes")
         self.relay_until(stack, "select from account where cents = 500")
@@ -74,17 +74,17 @@ class Stack(unittest.TestCase):
     def new_destination_takes_one_line_and_one_command(self):
         self.edit("src/jobs.rs", '"accounts").retry_for', '"slow-mail").retry_for')
         self.service.run("sam", "build")
-        with self.assertRaises(subprocess.CalledProcessError):
+        with pytest.raises(subprocess.CalledProcessError):
             self.deploy("staging", "--stack-name=staging")
-        self.assertIn("only the code has the destination slow-mail", " ".join(aws.failures(self.now, "staging")))
+        assert "only the code has the destination slow-mail" in " ".join(aws.failures(self.now, "staging"))
 
         self.tailcar("init")
         self.service.run("sam", "build")
         self.deploy("staging", "--stack-name=staging", profile="local")
 
-        self.assertEqual(self.tailcar("smoke", "--stack=staging"), "accounts: ok\nslow-mail: ok\n")
+        assert self.tailcar("smoke", "--stack=staging") == "accounts: ok\nslow-mail: ok\n"
         left = "select from tailcar_outbox.job where job_type <> 'bonus-mail' union select from tailcar_outbox.artifact"
-        self.assertEqual(self.rows("staging", left), [])
+        assert self.rows("staging", left) == []
 
     def relay_until(self, stack, query):
         until(lambda: aws.invoke_or_fail(stack, stack["functions"]["relay"], {}) and self.rows("production", query))

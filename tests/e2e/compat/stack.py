@@ -13,9 +13,9 @@ from unittest.mock import patch
 from pg8000.native import Connection
 from samtranslator.yaml_helper import yaml_parse
 
+from e2e.support.deployment import Deployment
+from e2e.support.release import FIRST
 from tools.stack import aws, deploy, postgres, process, sam, servers
-from tools.stack.rehearsal.deployment import Deployment
-from tools.stack.rehearsal.release import FIRST
 from tools.stack.say import Failed, step
 
 from .workspace import Workspace
@@ -33,7 +33,7 @@ class Stack(Deployment):
     """Where its outbox is."""
 
     def __init__(self, now: dict[str, Any], folder: Path, event_queues: tuple[str, ...]) -> None:
-        super().__init__(now, folder)  # type: ignore[no-untyped-call]
+        super().__init__(now, folder)
         self.sqs = self.client("sqs")
         self.event_queues = {name: self._create_queue(name) for name in event_queues}
         # Neither logs in as the owner, so that a lost permission shows.
@@ -44,7 +44,7 @@ class Stack(Deployment):
         }
 
     def rows(self, statement: str) -> Any:
-        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")  # type: ignore[no-untyped-call]
+        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")
 
     def put(self, code: Workspace, template: str) -> None:
         """Deploys without schedules and event source mappings."""

@@ -5,8 +5,7 @@ import re
 import subprocess
 import sys
 
-from tools.compat.suite import ReleaseTest
-from tools.compat.workspace import TODAY
+from .workspace import TODAY
 
 
 def usage(program, *command):
@@ -18,46 +17,46 @@ def usage(program, *command):
         yield from usage(program, *command, name)
 
 
-class Commands(ReleaseTest):
-    def test_programs_keep_their_subcommands_and_flags(self):
+class TestCommands:
+    def test_programs_keep_their_subcommands_and_flags(self, old):
         programs = ("tailcar", "demo")
-        for workspace in (self.old, TODAY):
+        for workspace in (old, TODAY):
             workspace.build(*programs)
-        self.assert_kept(lambda workspace: (f"{name} {each}" for name in programs for each in usage(workspace.program(name))))
+        self.assert_kept(old, lambda workspace: (f"{name} {each}" for name in programs for each in usage(workspace.program(name))))
 
-    def test_command_tells_its_version_from_the_release_s(self):
+    def test_command_tells_its_version_from_the_release_s(self, old):
         def version(workspace):
             manifest = (workspace.root / "Cargo.toml").read_text()
             return tuple(map(int, re.search(r'(?m)^version = "(\d+)\.(\d+)\.(\d+)', manifest).groups()))
 
         TODAY.build("tailcar")
         printed = subprocess.check_output([TODAY.program("tailcar"), "--version"], text=True)
-        self.assertEqual(printed.split()[-1], "{}.{}.{}".format(*version(TODAY)))
-        self.assertGreater(version(TODAY), version(self.old))
+        assert printed.split()[-1] == "{}.{}.{}".format(*version(TODAY))
+        assert version(TODAY) > version(old)
 
-    def test_crate_keeps_its_features_and_the_workspace_its_functions(self):
+    def test_crate_keeps_its_features_and_the_workspace_its_functions(self, old):
         def offered(workspace):
             command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
             packages = {each["name"]: each for each in json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]}
             return [*packages["tailcar"]["features"], *(f"--bin {each['name']}" for each in packages["functions"]["targets"])]
 
-        self.assert_kept(offered)
+        self.assert_kept(old, offered)
 
-    def test_makefile_keeps_its_targets_and_their_variables(self):
+    def test_makefile_keeps_its_targets_and_their_variables(self, old):
         def targets(workspace):
             for target, description in re.findall(r"(?m)^([\w-]+):.*## (.*)", (workspace.root / "Makefile").read_text()):
                 yield from (f"make {target} {variable}" for variable in ["", *re.findall(r"[A-Z_]+=", description)])
 
-        self.assert_kept(targets)
+        self.assert_kept(old, targets)
 
-    def test_local_stack_keeps_its_commands(self):
+    def test_local_stack_keeps_its_commands(self, old):
         def commands(workspace):
             text = subprocess.check_output([sys.executable, "-Em", "tools.stack", "help"], cwd=workspace.root, text=True)
             return re.findall(r"(?m)^  ([a-z-]+)", text)
 
-        self.assert_kept(commands)
+        self.assert_kept(old, commands)
 
-    def assert_kept(self, offered):
-        released = set(offered(self.old))
-        self.assertTrue(released)
-        self.assertEqual(released - set(offered(TODAY)), set(), "no longer offered")
+    def assert_kept(self, old, offered):
+        released = set(offered(old))
+        assert released
+        assert released - set(offered(TODAY)) == set(), "no longer offered"

@@ -1,10 +1,11 @@
 """A user can name every type in a documented signature by a path that is promised."""
 
 import json
-import unittest
 
-from tools.compat.slow.test_semver import document
-from tools.compat.workspace import TODAY
+import pytest
+
+from .test_semver import document
+from .workspace import TODAY
 
 CLOSURES = {
     ("tailcar::consumer::closure::ExternalClosure", "external"),
@@ -53,6 +54,7 @@ def hidden_types(folder):
     return {(path, user) for path, user in used if path.startswith("tailcar") and path not in shown}
 
 
-class HiddenTypes(unittest.TestCase):
+@pytest.mark.slow
+class TestHiddenTypes:
     def test_no_documented_signature_has_one(self):
-        self.assertEqual(hidden_types(document(TODAY)), CLOSURES)
+        assert hidden_types(document(TODAY)) == CLOSURES

@@ -1,13 +1,14 @@
 """A user's pipeline on its own schema: built with the release and with today's crates, it takes turns on one database."""
 
-from tools.compat import snapshot
-from tools.compat.examples import on_todays_crates
-from tools.compat.pipeline import PipelineStack
-from tools.compat.stack import released_event
-from tools.compat.suite import ReleaseTest
-from tools.compat.workspace import TODAY
-from tools.stack import servers
-from tools.stack.rehearsal.release import RELEASES
+import pytest
+
+from e2e.support.release import RELEASES
+
+from . import snapshot
+from .examples import on_todays_crates
+from .pipeline import PipelineStack
+from .stack import released_event
+from .workspace import TODAY
 
 LEFT = {
     "succeeded": "succeeded",
@@ -24,31 +25,29 @@ LEFT = {
 FINISHED = dict.fromkeys(LEFT, "succeeded") | {"cancelled": "cancelled"}
 
 
-class Pipeline(ReleaseTest):
-    releases = RELEASES[1:]
-
-    def test_upgrade_and_rollback_of_a_pipeline_keep_every_row_and_finish_all_work_once(self):
-        old, new = self.old, on_todays_crates(self.release)
-        with servers.temporary() as (now, path):
-            self.stack = PipelineStack(now, path.parent, old)
-            self.hand_over(1, old, new, template=TODAY)
-            self.hand_over(2, new, old, template=old)
-            # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
-            self.hand_over(3, old, new, template=old)
+@pytest.mark.releases(*RELEASES[1:])
+class TestPipeline:
+    def test_upgrade_and_rollback_of_a_pipeline_keep_every_row_and_finish_all_work_once(self, release, old, servers):
+        self.old, new = old, on_todays_crates(release)
+        self.stack = PipelineStack(servers.now, servers.folder, old)
+        self.hand_over(1, old, new, template=TODAY)
+        self.hand_over(2, new, old, template=old)
+        # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
+        self.hand_over(3, old, new, template=old)
 
     def hand_over(self, turn, writer, reader, template):
         stack, self.keys = self.stack, {name: f"{name} № {turn}" for name in LEFT}
         self.leave_work_in_every_state(writer)
-        self.assertEqual(self.states(), LEFT)
+        assert self.states() == LEFT
         [[dead]] = stack.rows(f"select job_id from job where job_key = '{self.keys['dead']}'")
         tables = snapshot.columns(stack)
         stored, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, dead)
 
         stack.install(reader, template)
 
-        self.assertEqual(stored - snapshot.rows(stack, tables) - snapshot.grants(stack), set(), "lost in the deploy")
+        assert stored - snapshot.rows(stack, tables) - snapshot.grants(stack) == set(), "lost in the deploy"
         if reader is not self.old:
-            self.assertEqual(offered - snapshot.routes(stack, dead), set(), "no longer offered")
+            assert offered - snapshot.routes(stack, dead) == set(), "no longer offered"
         self.take_over(dead)
         self.repeated_input_and_messages_change_nothing((writer, reader), tables)
         self.each_effect_is_there_once()
@@ -74,7 +73,7 @@ class Pipeline(ReleaseTest):
         stack.write(code, "publish", keys["unsent"])
         for name in ("scheduled", "cancelled"):
             stack.write(code, "schedule", keys[name])
-        self.assertEqual(stack.write(code, "cancel", keys["cancelled"]), "Cancelled { was: Scheduled }")
+        assert stack.write(code, "cancel", keys["cancelled"]) == "Cancelled { was: Scheduled }"
 
     def take_over(self, dead):
         stack = self.stack
@@ -85,32 +84,32 @@ class Pipeline(ReleaseTest):
             for function in ("monitor", "reconciler", "janitor"):
                 stack.do(function, released_event(function))
             stack.work()
-            self.assertEqual(self.states(), expected)
+            assert self.states() == expected
 
     def repeated_input_and_messages_change_nothing(self, programs, tables):
         """So both versions compute the same ids."""
         stack = self.stack
         before = snapshot.rows(stack, tables)
         for code in programs:
-            self.assertEqual({stack.write(code, "enqueue", key) for key in self.keys.values()}, {"false"})
-            self.assertEqual(stack.write(code, "state", self.keys["dead"]), "Some(Succeeded)")
+            assert {stack.write(code, "enqueue", key) for key in self.keys.values()} == {"false"}
+            assert stack.write(code, "state", self.keys["dead"]) == "Some(Succeeded)"
             stack.write(code, "publish", self.keys["unsent"])
         stack.deliver("ledger", [body for (body,) in stack.rows("select body from outbox_event where event_type = 'entry'")])
-        self.assertEqual(snapshot.rows(stack, tables), before)
+        assert snapshot.rows(stack, tables) == before
 
     def each_effect_is_there_once(self):
         stack, keys = self.stack, self.keys
         entries = [name for (name,) in stack.rows("select name from entry where cents = -700") if name in keys.values()]
-        self.assertCountEqual(entries, [key for name, key in keys.items() if name != "cancelled"])
+        assert sorted(entries) == sorted(key for name, key in keys.items() if name != "cancelled")
         events = [message["Body"] for batch in stack.take(stack.event_queues["audit.fifo"]) for message in batch]
-        self.assertEqual(events, [keys["succeeded"], keys["unsent"]])
+        assert events == [keys["succeeded"], keys["unsent"]]
         ticks = [key for (key,) in stack.rows("select job_key from job where job_type = 'tick' and status = 'SUCCEEDED'")]
-        self.assertTrue(ticks)
-        self.assertCountEqual(ticks, set(ticks))
+        assert ticks
+        assert len(ticks) == len(set(ticks))
 
     def enqueue(self, code, *names):
         for name in names:
-            self.assertEqual(self.stack.write(code, "enqueue", self.keys[name]), "true")
+            assert self.stack.write(code, "enqueue", self.keys[name]) == "true"
 
     def states(self):
         found = dict(self.stack.rows("select job_key, tailcar_job_state(job_id) from job"))

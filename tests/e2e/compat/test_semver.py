@@ -6,11 +6,13 @@ import shutil
 import subprocess
 from dataclasses import replace
 
-from tools.compat.suite import ReleaseTest
-from tools.compat.workspace import TARGET, TODAY
+import pytest
+
+from e2e.support.release import FIRST
 from tools.stack.paths import HOME
-from tools.stack.rehearsal.release import FIRST
 from tools.stack.say import run_logged, step
+
+from .workspace import TARGET, TODAY
 
 TOOL, VERSION = "cargo-semver-checks", "0.51.0"
 RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow"
@@ -50,13 +52,14 @@ def keep_promised_testkit(file):
     file.with_stem("testkit").write_text(json.dumps(crate))
 
 
-class Semver(ReleaseTest):
-    def test_no_change_needs_a_major_version(self):
-        old, new = document(self.old), document(TODAY)
-        if self.release == FIRST:
+@pytest.mark.slow
+class TestSemver:
+    def test_no_change_needs_a_major_version(self, release, old, subtests):
+        old, new = document(old), document(TODAY)
+        if release == FIRST:
             keep_promised_testkit(old / "testkit.json")
             keep_promised_testkit(new / "tailcar_testkit.json")
-        for crate in ("tailcar", "testkit" if self.release == FIRST else "tailcar_testkit"):
-            with self.subTest(crate):
+        for crate in ("tailcar", "testkit" if release == FIRST else "tailcar_testkit"):
+            with subtests.test(crate):
                 files = ["--baseline-rustdoc", old / f"{crate}.json", "--current-rustdoc", new / f"{crate}.json"]
-                self.assertEqual(subprocess.call([tool(), "semver-checks", "--release-type=minor", *files]), 0, "see above")
+                assert subprocess.call([tool(), "semver-checks", "--release-type=minor", *files]) == 0, "see above"

@@ -4,13 +4,15 @@ import math
 import tempfile
 from pathlib import Path
 
-from tools.compat import pipeline
-from tools.compat.suite import ReleaseTest
-from tools.compat.workspace import TODAY
+import pytest
+
+from e2e.support.release import RELEASES
+from e2e.template.translated import WAYS
 from tools.stack import filled, template
 from tools.stack.paths import PROJECT
-from tools.stack.rehearsal.release import RELEASES
-from tools.stack.tests.template.translated import WAYS
+
+from . import pipeline
+from .workspace import TODAY
 
 REPLACED_BY = {
     "AWS::SQS::Queue": ("QueueName", "FifoQueue"),
@@ -31,12 +33,13 @@ def identities(described, parameters):
     }
 
 
-class Market(ReleaseTest):
+class TestMarket:
     REQUIRED = ()
     """Parameters beside those of WAYS, as pairs."""
 
-    def setUp(self):
-        self.before, self.after = template.translated(self.old.root / "template.yaml"), template.translated()
+    @pytest.fixture(autouse=True)
+    def both(self, old):
+        self.before, self.after = template.translated(old.root / "template.yaml"), template.translated()
 
     def ways(self):
         known = self.before["Parameters"]
@@ -46,58 +49,59 @@ class Market(ReleaseTest):
     def test_no_queue_bucket_topic_log_or_function_is_replaced(self):
         for way, parameters in self.ways().items():
             lost = identities(self.before, parameters) - identities(self.after, parameters)
-            self.assertEqual(lost, set(), f"deleted or replaced ({way})")
+            assert lost == set(), f"deleted or replaced ({way})"
 
-    def test_parameters_keep_their_defaults_and_accept_what_they_did(self):
+    def test_parameters_keep_their_defaults_and_accept_what_they_did(self, subtests):
         for name, old in self.before["Parameters"].items():
-            with self.subTest(name):
+            with subtests.test(name):
                 new = self.after["Parameters"][name]
-                self.assertEqual(new["Type"], old["Type"])
+                assert new["Type"] == old["Type"]
                 if "Default" in old:
-                    self.assertEqual(new.get("Default"), old["Default"])
+                    assert new.get("Default") == old["Default"]
                 if "AllowedValues" in new:
-                    self.assertLessEqual(set(old["AllowedValues"]), set(new["AllowedValues"]))
+                    assert set(old["AllowedValues"]) <= set(new["AllowedValues"])
                 if "AllowedPattern" in new:
                     is_kept = f"{new['AllowedPattern']}|".startswith(f"{old['AllowedPattern']}|")
-                    self.assertTrue(is_kept, "to widen a pattern, append an alternative with |")
+                    assert is_kept, "to widen a pattern, append an alternative with |"
                 for low, high in (("MinValue", "MaxValue"), ("MinLength", "MaxLength")):
-                    self.assertLessEqual(new.get(low, -math.inf), old.get(low, -math.inf))
-                    self.assertGreaterEqual(new.get(high, math.inf), old.get(high, math.inf))
+                    assert new.get(low, -math.inf) <= old.get(low, -math.inf)
+                    assert new.get(high, math.inf) >= old.get(high, math.inf)
 
     def test_alarms_fire_at_the_same_values(self):
         keys = ("MetricName", "Statistic", "Period", "EvaluationPeriods", "DatapointsToAlarm", "ComparisonOperator", "Threshold")
         for name, old in self.before["Resources"].items():
             if old["Type"] == "AWS::CloudWatch::Alarm":
                 new = self.after["Resources"][name]
-                self.assertEqual(*([*map(each["Properties"].get, keys)] for each in (old, new)), name)
+                assert [*map(new["Properties"].get, keys)] == [*map(old["Properties"].get, keys)], name
 
     def test_alarms_of_the_release_still_lead_to_their_sections(self):
         resources = filled.resources(self.before, self.ways()["by IAM in a VPC, with a configuration"]).values()
         alarms = [each["Properties"] for each in resources if each["Type"] == "AWS::CloudWatch::Alarm"]
-        self.assertGreater(len(alarms), 10)
+        assert len(alarms) > 10
         for alarm in alarms:
             page, section = alarm["AlarmDescription"].partition("What to do: ")[2].split(", ")
-            self.assertIn(f"## {section}", (PROJECT / page).read_text().splitlines())
+            assert f"## {section}" in (PROJECT / page).read_text().splitlines()
 
     def test_new_parameters_are_optional(self):
         required = {name for name, parameter in self.after["Parameters"].items() if "Default" not in parameter}
-        self.assertEqual(required - self.before["Parameters"].keys(), set())
+        assert required - self.before["Parameters"].keys() == set()
 
     def test_outputs_keep_their_values(self):
         for name, old in self.before["Outputs"].items():
             for key in ("Value", "Condition"):
-                self.assertEqual(self.after["Outputs"].get(name, {}).get(key), old.get(key), name)
+                assert self.after["Outputs"].get(name, {}).get(key) == old.get(key), name
 
 
-class Pipeline(Market):
+@pytest.mark.releases(*RELEASES[1:])
+class TestPipeline(TestMarket):
     """The same for the template that each version's `tailcar init` writes."""
 
-    releases = RELEASES[1:]
     REQUIRED = (("DatabaseName", "shop"), ("AuditFifoQueueArn", "arn:aws:sqs:us-east-1:123456789012:audit.fifo"))
 
-    def setUp(self):
+    @pytest.fixture(autouse=True)
+    def both(self, old):
         with tempfile.TemporaryDirectory() as folder:
-            files = {workspace: Path(folder, workspace.name) for workspace in (self.old, TODAY)}
+            files = {workspace: Path(folder, workspace.name) for workspace in (old, TODAY)}
             for workspace, file in files.items():
                 file.write_text(pipeline.template_of(workspace, artifacts=True))
             self.before, self.after = map(template.translated, files.values())

@@ -9,8 +9,8 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
+from e2e.support.release import FIRST, Release
 from tools.stack.paths import HOME, PROJECT
-from tools.stack.rehearsal.release import FIRST, Release
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
 TARGET = PROJECT / os.environ.get("CARGO_TARGET_DIR", "target")

@@ -1,4 +1,4 @@
-"""Checks that the compiler answers the usual mistakes briefly, and with what to do.
+"""The compiler answers the usual mistakes briefly, and with what to do.
 
 Only Tailcar's own words are compared, since the rest changes with the compiler.
 """
@@ -8,15 +8,11 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+import pytest
+
+from e2e.support.outside import SERDE_AND_TOKIO, service
 from tools.stack.paths import PROJECT
-from tools.stack.say import Failed, step
 
-from .outside import service
-
-DEPENDENCIES = """
-serde = { version = "1", features = ["derive"] }
-tokio = { version = "1", features = ["rt"] }
-"""
 SOURCE = """
 #![allow(unused)]
 use std::{io, rc::Rc, sync::Arc};
@@ -64,17 +60,28 @@ SPAWNED_RUN = "pub fn start() -> impl Future + Send { tailcar::Pipeline::new().r
 LINES_MAX = 50
 
 
-def check() -> None:
-    with step("Checking the compiler's advice"), service(["worker"], DEPENDENCIES) as outside:
-        outside.require_accepted(SOURCE.replace("EXPRESSION", RIGHT))
-        for mistake, advice in ADVICE.items():
-            require(advice, mistake, outside.complaints(SOURCE.replace("EXPRESSION", mistake)))
-        require("ToSpawnAPipelineUseAWorker", SPAWNED_RUN, complaints_with_aws(SPAWNED_RUN))
+@pytest.fixture(scope="module")
+def outside():
+    with service(["worker"], SERDE_AND_TOKIO) as made:
+        yield made
 
 
-def require(advice: str, mistake: str, said: str) -> None:
-    if advice not in said or len(said.splitlines()) > LINES_MAX:
-        raise Failed(f"`{mistake}` must be answered with {advice!r} in at most {LINES_MAX} lines:\n{said}")
+def test_program_without_a_mistake_is_accepted(outside):
+    outside.require_accepted(SOURCE.replace("EXPRESSION", RIGHT))
+
+
+@pytest.mark.parametrize("mistake", ADVICE)
+def test_mistake_gets_its_advice(outside, mistake):
+    assert_advises(ADVICE[mistake], outside.complaints(SOURCE.replace("EXPRESSION", mistake)))
+
+
+def test_spawned_pipeline_is_told_to_be_a_worker():
+    assert_advises("ToSpawnAPipelineUseAWorker", complaints_with_aws(SPAWNED_RUN))
+
+
+def assert_advises(advice, said):
+    assert advice in said, said
+    assert len(said.splitlines()) <= LINES_MAX, said
 
 
 def complaints_with_aws(source: str) -> str:

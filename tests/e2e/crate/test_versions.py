@@ -1,28 +1,30 @@
-"""Usage: python3 -m tools.versions oldest-rust | newest-crates"""
+"""Builds with what users may have: the oldest Rust that Cargo.toml allows, and the newest crates."""
 
 import os
 import re
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
-from tools.stack import conda, tools, walk
+import pytest
+
+from tools.stack import conda, walk
 from tools.stack.paths import HOME, PROJECT
-from tools.stack.say import Failed
+
+pytestmark = pytest.mark.slow
 
 RUST_VERSION = re.compile(r'(?m)^rust-version = "(\d+\.\d+)"')
 
 
-def oldest_rust() -> int:
+def test_oldest_rust_accepts_the_workspace():
     """Checks every package with the lock file, and with the first release of that Rust."""
     version = f"{RUST_VERSION.findall((PROJECT / 'Cargo.toml').read_text())[0]}.0"
     programs = conda.install(f"rust={version}", HOME / f"rust-{version}", f"run `cargo +{version} check --locked --workspace`")
     environment = {**os.environ, "RUSTC": str(programs / "rustc"), "CARGO_TARGET_DIR": str(PROJECT / "target/oldest-rust")}
-    return subprocess.call([programs / "cargo", "check", "--locked", "--workspace"], cwd=PROJECT, env=environment)
+    subprocess.check_call([programs / "cargo", "check", "--locked", "--workspace"], cwd=PROJECT, env=environment)
 
 
-def newest_crates() -> int:
+def test_newest_crates_pass_the_tests():
     """Runs `make test` in a copy that has the newest crates which this machine's Rust can build."""
     with tempfile.TemporaryDirectory(prefix="tailcar-newest-") as name:
         folder = Path(name)
@@ -33,13 +35,4 @@ def newest_crates() -> int:
         manifest = folder / "Cargo.toml"
         manifest.write_text(RUST_VERSION.sub(f'rust-version = "{rust}"', manifest.read_text()))
         environment = {**os.environ, "CARGO_TARGET_DIR": str(PROJECT / "target/newest-crates"), "PYTHONPATH": ""}
-        return subprocess.call("cargo update && make test", shell=True, cwd=folder, env=environment)
-
-
-if __name__ == "__main__":
-    check = {"oldest-rust": oldest_rust, "newest-crates": newest_crates}.get(" ".join(sys.argv[1:]))
-    try:
-        tools.enter("tools.versions", sys.argv[1:])
-        sys.exit(check() if check else __doc__)
-    except Failed as failed:
-        sys.exit(str(failed))
+        subprocess.check_call("cargo update && make test", shell=True, cwd=folder, env=environment)

@@ -1,1 +1,1 @@
-"""Tests that need a PostgreSQL with TLS or with a pooler in front of it."""
+"""Tests in Rust that need a special PostgreSQL: with TLS, a pooler, Citus, or of another version."""

@@ -2,49 +2,52 @@
 
 import json
 import os
+import re
 import subprocess
-import unittest
 
-from tools.deployed import orders
-from tools.stack import aws, deploy, servers
+import pytest
+
+from tools.stack import aws, deploy
 from tools.stack.say import Failed
+
+from . import orders
 
 ORDERS = 30
 
 
-class Orders(unittest.TestCase):
-    def test_each_order_gets_one_receipt_and_one_webhook_over_tls(self):
-        with orders.deployed() as stack:
-            orders.place(stack, ORDERS)
-            done = {"receipts SUCCEEDED": ORDERS, "webhooks SUCCEEDED": ORDERS}
+class TestOrders:
+    def test_each_order_gets_one_receipt_and_one_webhook_over_tls(self, stack):
+        orders.place(stack, ORDERS)
+        done = {"receipts SUCCEEDED": ORDERS, "webhooks SUCCEEDED": ORDERS}
 
-            stack.until("both jobs of each order are done", lambda: stack.do("relay") and orders.jobs(stack) == done)
+        stack.until("both jobs of each order are done", lambda: stack.do("relay") and orders.jobs(stack) == done)
 
-            effects = stack.rows("select channel, count(*) from outside_effect group by 1")
-            self.assertEqual(dict(effects), {"mail": ORDERS, "webhook": ORDERS})
-            for function in ("reconciler", "janitor", "monitor"):
-                stack.do(function)
-            stack.do("dead-letter", {"Records": []})
-            unfinished = {each["destination"]: each["unfinished"] for each in self.status(stack)["destinations"]}
-            self.assertEqual(unfinished, {"receipts": 0, "webhooks": 0})
-            sessions = "select distinct ssl from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'functions'"
-            self.assertEqual(stack.rows(sessions), [[True]])
+        effects = stack.rows("select channel, count(*) from outside_effect group by 1")
+        assert dict(effects) == {"mail": ORDERS, "webhook": ORDERS}
+        for function in ("reconciler", "janitor", "monitor"):
+            stack.do(function)
+        stack.do("dead-letter", {"Records": []})
+        unfinished = {each["destination"]: each["unfinished"] for each in self.status(stack)["destinations"]}
+        assert unfinished == {"receipts": 0, "webhooks": 0}
+        sessions = "select distinct ssl from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'functions'"
+        assert stack.rows(sessions) == [[True]]
 
-    def test_deploy_refuses_an_empty_database_name_and_says_when_it_creates_the_database(self):
-        with servers.temporary() as (now, path):
+    def test_deploy_refuses_an_empty_database_name_and_says_when_it_creates_the_database(self, servers):
 
-            def deploy_with(name):
-                deploy.deploy(path.parent, now, {"Profile": "manual", "DatabaseName": name}, orders.TEMPLATE, also=["tailcar"])
+        def deploy_with(name):
+            deploy.deploy(
+                servers.folder, servers.now, {"Profile": "manual", "DatabaseName": name}, orders.TEMPLATE, also=["tailcar"]
+            )
 
-            with self.assertRaisesRegex(Failed, "DatabaseName is empty"):
-                deploy_with("")
-            deploy_with("misspelt")
+        with pytest.raises(Failed, match="DatabaseName is empty"):
+            deploy_with("")
+        deploy_with("misspelt")
 
-            named = aws.outputs(now, "orders")["OutboxDatabase"]
-            self.assertRegex(named, "^misspelt at .* did not exist")
-            command = [deploy.program("tailcar"), "status", "--stack=orders"]
-            said = subprocess.run(command, env=os.environ | now["aws"], capture_output=True, text=True, check=True).stderr
-            self.assertEqual(said, f"Using the stack orders in {now['aws']['AWS_REGION']}, with the database {named}\n")
+        named = aws.outputs(servers.now, "orders")["OutboxDatabase"]
+        assert re.search("^misspelt at .* did not exist", named)
+        command = [deploy.program("tailcar"), "status", "--stack=orders"]
+        said = subprocess.run(command, env=os.environ | servers.now["aws"], capture_output=True, text=True, check=True).stderr
+        assert said == f"Using the stack orders in {servers.now['aws']['AWS_REGION']}, with the database {named}\n"
 
     def status(self, stack):
         command = [deploy.program("tailcar"), "status", "--stack=orders", "--json"]

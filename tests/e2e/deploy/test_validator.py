@@ -2,13 +2,13 @@
 
 import json
 import re
-import unittest
 
+import pytest
 from cloudformation_validate import CompositeEngine, ValidateConfig
 
+from e2e.template.translated import SECRET, WAYS
 from tools.stack import template
 from tools.stack.paths import PROJECT, TEMPLATE
-from tools.stack.tests.template.translated import SECRET, WAYS
 
 ENGINE = CompositeEngine()
 UNUSED_SUBNETS = "F3031: '' does not match pattern '^subnet-[0-9a-z]*$'"
@@ -25,15 +25,16 @@ def errors(described, parameters, times):
     return found if "VpcId" in parameters else found - {UNUSED_SUBNETS}
 
 
-class Validator(unittest.TestCase):
-    def test_every_template_is_valid_with_each_network_and_with_each_profile(self):
+@pytest.mark.slow
+class TestValidator:
+    def test_every_template_is_valid_with_each_network_and_with_each_profile(self, subtests):
         for file in (TEMPLATE, *PROJECT.glob("examples/*/template.yaml")):
             described = template.translated(file)
             for (way, parameters), (profile, times) in zip(WAYS.items(), described["Mappings"]["Times"].items(), strict=True):
-                with self.subTest(file=str(file.relative_to(PROJECT)), way=way, profile=profile):
-                    self.assertEqual(errors(described, parameters | {"Profile": profile}, times), set())
+                with subtests.test(file=str(file.relative_to(PROJECT)), way=way, profile=profile):
+                    assert errors(described, parameters | {"Profile": profile}, times) == set()
 
     def test_queue_that_would_deliver_a_running_batch_again_is_refused(self):
         described = template.translated()
         times = described["Mappings"]["Times"]["standard"] | {"Visibility": 1}
-        self.assertIn("visibility timeout (1) is less than", " ".join(errors(described, SECRET, times)))
+        assert "visibility timeout (1) is less than" in " ".join(errors(described, SECRET, times))

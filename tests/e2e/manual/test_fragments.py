@@ -1,18 +1,16 @@
 """Compiles the manual's fragments of Rust, beside stand-ins for the reader's own code.
 
-A block that names its file is a whole program, which tools/adoption runs.
+A block that names its file is a whole program, which test_programs.py or `adoption/` runs.
 """
 
 from pathlib import Path
 
+from e2e.support.outside import SERDE_AND_TOKIO, TESTKIT, service
 from tools.stack.paths import PROJECT
-from tools.stack.say import Failed, step
+from tools.stack.say import Failed
 from tools.stack.walk import BLOCK
 
-from . import features, mistakes
-from .outside import service
-
-DEPENDENCIES = f'{mistakes.DEPENDENCIES}anyhow = "1"\nchrono = {{ version = "0.4", default-features = false }}\n{features.TESTKIT}'
+DEPENDENCIES = f'{SERDE_AND_TOKIO}anyhow = "1"\nchrono = {{ version = "0.4", default-features = false }}\n{TESTKIT}'
 QUOTED = {
     "type Prepared": "examples/orders/src/receipt.rs",
     "Recorder::new": "examples/orders/src/lib.rs",
@@ -31,8 +29,8 @@ let (app, db, job, worker): (axum::Router, PgPool, Job<Receipt>, Worker) = any()
 """
 
 
-def check() -> None:
-    source = Path(__file__).with_suffix(".rs").read_text()
+def test_every_fragment_compiles_or_is_quoted_from_a_file_that_does():
+    source = Path(__file__).with_name("stand_ins.rs").read_text()
     for page in sorted((PROJECT / "docs").glob("*.md")):
         for number, (file, language, text) in enumerate(BLOCK.findall(page.read_text())):
             if language != "rust" or file or any(words in text for words in UNCHECKED):
@@ -41,7 +39,7 @@ def check() -> None:
                 _require_quoted(text, origin)
             else:
                 source += _as_item(f"{page.stem.replace('-', '_')}_{number}", text)
-    with step("Compiling the manual's examples"), service(["worker"], DEPENDENCIES) as outside:
+    with service(["worker"], DEPENDENCIES) as outside:
         outside.require_accepted(source)
 
 

@@ -1,11 +1,9 @@
 """The metrics and outputs in docs/reference.md are those of the code."""
 
 import re
-import unittest
 
 from tools.stack.paths import PROJECT
 
-from .template.test_pipelines import WITH_WORKERS
 from .test_reference_page import BASE, MARKET, code, rows
 
 
@@ -20,15 +18,15 @@ def outputs(template):
     return {re.sub(f"^(?:{destinations})", "NAME", name) for name in re.findall(r"(?m)^  (\w+):", text)}
 
 
-class ManualLists(unittest.TestCase):
+class TestManualLists:
     def test_metrics_are_those_that_are_emitted(self):
         emitted = re.findall(r'\.(?:count|seconds|distribution)\(\s*"([A-Z][a-z]\w+)"', code(BASE, MARKET, "functions/src"))
-        self.assertEqual(documented("Metrics"), set(emitted))
+        assert documented("Metrics") == set(emitted)
 
-    def test_outputs_are_those_of_the_templates(self):
-        found = outputs("examples/orders/template.yaml") | outputs("template.yaml") | outputs(WITH_WORKERS)
-        self.assertEqual(documented("Outputs"), found)
+    def test_outputs_are_those_of_the_templates(self, templates):
+        found = outputs("examples/orders/template.yaml") | outputs("template.yaml") | outputs(templates["workers"])
+        assert documented("Outputs") == found
 
     def test_metrics_of_a_worker_are_those_that_it_serves(self):
         served = re.findall(r'"(tailcar_\w+)"', code(f"{BASE}/pipeline/worker/metrics.rs"))
-        self.assertEqual(re.findall(r"(?m)^\| `(tailcar_\w+)`", (PROJECT / "docs/workers.md").read_text()), served)
+        assert re.findall(r"(?m)^\| `(tailcar_\w+)`", (PROJECT / "docs/workers.md").read_text()) == served

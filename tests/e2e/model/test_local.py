@@ -11,10 +11,10 @@ import unittest
 from contextlib import ExitStack
 from unittest.mock import patch
 
+from e2e.support import emitted
 from tools.stack import aws, converse, servers, sql
 from tools.stack.deploy import deploy, program
 from tools.stack.paths import PROJECT
-from tools.stack.rehearsal import emitted
 
 from . import llama
 

@@ -5,8 +5,7 @@ from tools.stack.paths import PROJECT
 from . import scenes
 from .site import opened
 
-
-def take() -> None:
+if __name__ == "__main__":
     with opened() as site:
         site.sql(f"{scenes.EMPTY}; {scenes.BUSY}; {scenes.OUTAGE}")
         site.page.set_viewport_size({"width": 1200, "height": 600})

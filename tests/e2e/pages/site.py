@@ -73,7 +73,7 @@ class PageTest(unittest.TestCase):
     """Also fails if text from outside ran as a script, if the page is too wide, or if the browser logged an error."""
 
     site: Site
-    """Set by `make test-pages`, which deploys once for all tests."""
+    """Set by the fixture `site`, which deploys once for all tests."""
 
     def setUp(self):
         self.site.errors.clear()

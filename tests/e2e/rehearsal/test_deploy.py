@@ -3,25 +3,52 @@
 import json
 import unittest
 
-from tools.stack import rehearse, smoke
-from tools.stack.paths import PROJECT
-from tools.stack.tests.template.translated import properties
+import pytest
 
-from . import alarms, emitted, session
-from .deployment import fresh
+from e2e.support import alarms, emitted
+from e2e.support.deployment import fresh
+from e2e.template.translated import properties
+from tools.stack import smoke
+from tools.stack.paths import PROJECT
+from tools.stack.rehearsal import session
 
 SCHEDULED = ("reconciler", "sweeper", "janitor", "monitor")
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def deployed(built):
     global STACK
-    opened = fresh(rehearse.BUILT)
-    STACK = opened.__enter__()
-    unittest.addModuleCleanup(opened.__exit__, None, None, None)
-    STACK.do("collector", session.replay(0, session.LENGTH_MIN - 1))
-    STACK.finish()
-    for function in SCHEDULED:
-        STACK.do(function)
+    with fresh(built) as STACK:
+        STACK.do("collector", session.replay(0, session.LENGTH_MIN - 1))
+        STACK.finish()
+        for function in SCHEDULED:
+            STACK.do(function)
+        yield
+
+
+class Alarms(unittest.TestCase):
+    def test_each_alarm_watches_a_metric_that_this_run_emitted_with_the_same_dimensions(self):
+        seen = {point[:3] for point in emitted.points(STACK.now)}
+        for name, alarm in properties("AWS::CloudWatch::Alarm", **session.PARAMETERS).items():
+            if name.startswith("Model"):  # no model is configured here; tests/e2e/model tests these metrics
+                continue
+            with self.subTest(name):
+                self.assertIn(emitted.series_of(alarm), seen)
+
+    def test_every_emitted_metric_is_used_by_an_alarm_or_the_dashboard(self):
+        (dashboard,) = properties("AWS::CloudWatch::Dashboard").values()
+        watched = {alarm["MetricName"] for alarm in properties("AWS::CloudWatch::Alarm", **session.PARAMETERS).values()}
+        unused = {point.metric for point in emitted.points(STACK.now)} - watched
+        self.assertEqual([name for name in unused if f'"{name}"' not in dashboard["DashboardBody"]], [])
+
+    def test_dead_job_sends_a_message_to_the_alarm_topic(self):
+        inbox = alarms.subscribe(STACK.now, "tailcar")
+        STACK.rows("update job set status = 'DEAD', dead_reason = 'DLQ' where destination = 'explain'")
+        self.addCleanup(STACK.rows, "update job set status = 'SUCCEEDED', dead_reason = null where destination = 'explain'")
+
+        message = alarms.after_monitor(STACK.now, inbox, "DeadJobs")
+
+        self.assertIn("Jobs of the destination explain are dead", message["AlarmDescription"])
 
 
 class Pipeline(unittest.TestCase):
@@ -60,28 +87,3 @@ class Smoke(unittest.TestCase):
         versions = STACK.client("s3").list_object_versions(Bucket=STACK.now["bucket"])
         rows = {table: STACK.count(f"select count(*) from {table}") for table in tables}
         return rows, STACK.waiting(), len(versions.get("Versions", [])) + len(versions.get("DeleteMarkers", []))
-
-
-class Alarms(unittest.TestCase):
-    def test_each_alarm_watches_a_metric_that_this_run_emitted_with_the_same_dimensions(self):
-        seen = {point[:3] for point in emitted.points(STACK.now)}
-        for name, alarm in properties("AWS::CloudWatch::Alarm", **session.PARAMETERS).items():
-            if name.startswith("Model"):  # no model is configured here; tools/model tests these metrics
-                continue
-            with self.subTest(name):
-                self.assertIn(emitted.series_of(alarm), seen)
-
-    def test_every_emitted_metric_is_used_by_an_alarm_or_the_dashboard(self):
-        (dashboard,) = properties("AWS::CloudWatch::Dashboard").values()
-        watched = {alarm["MetricName"] for alarm in properties("AWS::CloudWatch::Alarm", **session.PARAMETERS).values()}
-        unused = {point.metric for point in emitted.points(STACK.now)} - watched
-        self.assertEqual([name for name in unused if f'"{name}"' not in dashboard["DashboardBody"]], [])
-
-    def test_dead_job_sends_a_message_to_the_alarm_topic(self):
-        inbox = alarms.subscribe(STACK.now, "tailcar")
-        STACK.rows("update job set status = 'DEAD', dead_reason = 'DLQ' where destination = 'explain'")
-        self.addCleanup(STACK.rows, "update job set status = 'SUCCEEDED', dead_reason = null where destination = 'explain'")
-
-        message = alarms.after_monitor(STACK.now, inbox, "DeadJobs")
-
-        self.assertIn("Jobs of the destination explain are dead", message["AlarmDescription"])

@@ -7,10 +7,12 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from tools.database import ways
-from tools.stack import aws, deploy, postgres, rehearse, sam, servers, sql, tools
+import pytest
+
+from e2e.support.certificates import switch_on_tls
+from e2e.template.translated import whole
+from tools.stack import aws, deploy, postgres, sam, servers, sql, tools
 from tools.stack.paths import PROJECT
-from tools.stack.tests.template.translated import whole
 
 WAKES_UP_AFTER_S = 40
 PATIENCE_S = 120
@@ -19,13 +21,13 @@ OWNER = f"create role owner login; alter database {servers.DATABASE} owner to ow
 
 
 class FirstDeploy(unittest.TestCase):
-    def setUp(self):
-        self.now, path = self.enterContext(servers.temporary())
-        self.folder = path.parent
+    @pytest.fixture(autouse=True)
+    def checkout(self, servers, built):
+        self.now, self.folder = servers.now, servers.folder
         # Like a fresh clone after `sam build`.
         shutil.copy(PROJECT / "samconfig.toml", self.folder)
         (self.folder / ".aws-sam").mkdir()
-        (self.folder / ".aws-sam/build").symlink_to(rehearse.BUILT)
+        (self.folder / ".aws-sam/build").symlink_to(built)
         self.server = self.now["postgres"]
         self.login = {"username": "postgres", "password": self.server["password"], "sslmode": "disable"}
         self.address = {"host": "127.0.0.1", "port": self.server["port"]}
@@ -42,7 +44,7 @@ class FirstDeploy(unittest.TestCase):
         self.is_green(self.guided(self.login, DatabaseHost="{host}:{port}".format(**self.address)))
 
     def test_certificate_of_your_own_works_from_the_secret(self):
-        root = ways.switch_on_tls(self.server, "localhost")
+        root = switch_on_tls(self.server, "localhost")
         login = {"username": "postgres", "password": self.server["password"], "sslrootcert": root.read_text()}
         self.is_green(self.guided({**login, **self.address, "host": "localhost"}))
 

@@ -9,11 +9,12 @@ import unittest
 import uuid
 from contextlib import contextmanager
 
-from tools.stack import aws, identities, rehearse
-from tools.stack.paths import PROJECT
+import pytest
 
-from . import session
-from .deployment import QUIET, fresh
+from e2e.support.deployment import QUIET, fresh
+from tools.stack import aws, identities
+from tools.stack.paths import PROJECT
+from tools.stack.rehearsal import session
 
 USED_BY_LAMBDA = {
     "logs:CreateLogStream",
@@ -37,13 +38,13 @@ READ_THE_CONFIGURATION = ("price-consumer", "explain-consumer", "monitor", "api"
 """They read only the configuration from S3, when they start."""
 
 
-def setUpModule():
+@pytest.fixture(scope="module", autouse=True)
+def deployed(built):
     global STACK
-    opened = fresh(rehearse.BUILT)
-    STACK = opened.__enter__()
-    unittest.addModuleCleanup(opened.__exit__, None, None, None)
-    STACK.do("collector", session.replay(0, 0))
-    STACK.finish()
+    with fresh(built) as STACK:
+        STACK.do("collector", session.replay(0, 0))
+        STACK.finish()
+        yield
 
 
 class Rights(unittest.TestCase):

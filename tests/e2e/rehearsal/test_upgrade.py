@@ -3,19 +3,23 @@
 import json
 import unittest
 
-from tools.stack import aws, rehearse, sam, servers
+import pytest
+
+from e2e.support.deployment import Deployment
+from e2e.support.release import LAST
+from tools.stack import aws, sam, servers
 from tools.stack.paths import PROJECT
+from tools.stack.rehearsal import session
 from tools.stack.say import Failed
 
-from . import session
-from .deployment import Deployment
-from .release import LAST
-
-TODAY = rehearse.BUILT
 UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", "port": 1}
 
 
 class Upgrade(unittest.TestCase):
+    @pytest.fixture(autouse=True)
+    def build(self, built):
+        self.today = built
+
     def test_upgrade_and_rollback_lose_nothing_and_do_nothing_twice(self):
         with servers.temporary() as (now, path):
             session.put(now, LAST.source())
@@ -43,7 +47,7 @@ class Upgrade(unittest.TestCase):
         """CloudFormation says why and rolls it back, and the old functions continue."""
         before = stack.client("lambda").get_function_configuration(FunctionName="tailcar-relay")["CodeSha256"]
         with self.assertRaises(Failed):
-            stack.deploy(TODAY, parameters, log="failed-upgrade")
+            stack.deploy(self.today, parameters, log="failed-upgrade")
         cloudformation = stack.client("cloudformation")
         events = cloudformation.describe_stack_events(StackName=sam.STACK)["StackEvents"]
         self.assertIn(reason, " ".join(event.get("ResourceStatusReason", "") for event in events))
@@ -54,7 +58,7 @@ class Upgrade(unittest.TestCase):
         stack.do("relay")
 
     def this_release_finishes_what_the_last_one_sent(self, stack):
-        stack.deploy(TODAY, log="upgrade")
+        stack.deploy(self.today, log="upgrade")
         self.schema_is_that_of(stack, PROJECT)
         stack.listen(True)
         stack.finish()

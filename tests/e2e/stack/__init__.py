@@ -1,1 +1,1 @@
-"""Tests of the local stack's code and of template.yaml."""
+"""Tests of the local stack's code."""

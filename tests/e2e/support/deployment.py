@@ -4,9 +4,8 @@ import time
 from contextlib import contextmanager
 
 from tools.stack import aws, deploy, sam, servers, sql
+from tools.stack.rehearsal import session
 from tools.stack.say import Failed
-
-from . import session
 
 QUIET = {"Profile": "manual", **session.PARAMETERS}
 """The rehearsal invokes the collector and the relay itself; the other schedules run."""

@@ -17,6 +17,12 @@ from pathlib import Path
 from tools.stack.paths import PROJECT
 from tools.stack.say import Failed
 
+TESTKIT = f"tailcar-testkit = {{ path = '{PROJECT / 'shared/tailcar-testkit'}', default-features = false }}"
+SERDE_AND_TOKIO = """
+serde = { version = "1", features = ["derive"] }
+tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
+"""
+
 
 @dataclass
 class Service:

@@ -1,6 +1,6 @@
 """Alarms: which exist, how they treat missing data, and that docs/alarms.md explains each.
 
-tools/stack/rehearsal tests that the functions emit the watched metrics.
+tests/e2e/rehearsal tests that the functions emit the watched metrics.
 """
 
 import re

@@ -8,13 +8,11 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from tools.adoption.service import scratch
 from tools.stack import postgres, sql, tools
 
 
 class Project:
-    def __init__(self, now: dict[str, Any], wheels: Path) -> None:
-        home = scratch()
+    def __init__(self, now: dict[str, Any], home: Path, wheels: Path) -> None:
         self.folder, self.server, self.database = home / "shop", now["postgres"], f"shop_{uuid.uuid4().hex[:8]}"
         self.folder.mkdir()
         subprocess.check_call([sys.executable, "-m", "venv", home / "venv"])

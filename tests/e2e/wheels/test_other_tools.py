@@ -3,20 +3,22 @@
 import json
 import re
 
+import pytest
 from samtranslator.yaml_helper import yaml_parse
 
-from tools.python.installed.test_wheels import STACK, Case, debug_wheels
 from tools.stack import aws, conda, walk
 from tools.stack.paths import HOME, PROJECT
+
+from .steps import STACK, Steps
 
 
 def conda_program(package):
     return conda.install(package, HOME / package, "skip this test")
 
 
-class MoreTools(Case):
+@pytest.mark.slow
+class TestMoreTools(Steps):
     def test_packaged_template_fits_terraform_and_cdk(self):
-        self.begin(debug_wheels())
         project = self.project
         self.follow("docs/python.md")
         project.run("tailcar", "init", "welcome", f"--stack={STACK}")
@@ -43,7 +45,7 @@ class MoreTools(Case):
         packaged = (project.folder / "packaged.yaml").read_text()
         nested = json.loads((project.folder / "cdk.out/shop.template.json").read_text())["Resources"]["Jobs"]["Properties"]
         [asset] = project.folder.glob("cdk.out/asset.*.yaml")
-        self.assertEqual(asset.read_text(), packaged)
-        self.assertIn(asset.name.removeprefix("asset."), json.dumps(nested["TemplateURL"]))
+        assert asset.read_text() == packaged
+        assert asset.name.removeprefix("asset.") in json.dumps(nested["TemplateURL"])
         required = {name for name, parameter in yaml_parse(packaged)["Parameters"].items() if "Default" not in parameter}
-        self.assertLessEqual(required, set(nested["Parameters"]))
+        assert required <= set(nested["Parameters"])

@@ -1,4 +1,4 @@
-"""python3 -m tools.python test [PYTEST'S ARGUMENTS] | types | wheels | bench"""
+"""python3 -m tools.stack.python test [PYTEST'S ARGUMENTS] | types | wheels | bench"""
 
 import signal
 import subprocess
@@ -73,7 +73,7 @@ if __name__ == "__main__":
     # Treated like Ctrl-C, so that the server is stopped too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        tools.enter("tools.python", sys.argv[1:])
+        tools.enter("tools.stack.python", sys.argv[1:])
         # Imported late: their packages exist only in the environment.
         from tools.bench.run import SETTINGS
         from tools.stack import deploy, postgres, servers, walk

@@ -22,7 +22,7 @@ pub struct Server {
 impl Server {
     pub async fn start() -> Self {
         let mut process = Command::new("python3")
-            .args(["-m", "tools.database", "server"])
+            .args(["-m", "tools.stack", "server"])
             .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

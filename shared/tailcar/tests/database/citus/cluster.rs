@@ -33,7 +33,7 @@ impl Cluster {
     /// Three servers that have the extension, but do not know each other.
     pub async fn unconnected() -> Self {
         let mut process = Command::new("python3")
-            .args(["-m", "tools.database", "cluster"])
+            .args(["-m", "tools.stack", "cluster"])
             .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

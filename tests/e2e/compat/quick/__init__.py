@@ -1,1 +1,0 @@
-"""The checks that reuse the dependencies which `make test` has compiled."""

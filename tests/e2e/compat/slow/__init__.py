@@ -1,1 +1,0 @@
-"""The checks that install a tool, or compile the dependencies with other features."""

@@ -1,0 +1,51 @@
+"""Each of these sets a server up, and runs tests in Rust against it."""
+
+import os
+
+import pytest
+
+from e2e.support import certificates, pgbouncer
+from tools.stack import cargo_test, postgres
+from tools.stack.servers import DATABASE
+
+VERSIONS = os.environ.get("POSTGRES", "").split() or ["14", "18"]
+"""Major versions, or bin folders. By default the oldest and the newest that Tailcar supports."""
+
+
+def test_only_trusted_certificates_are_accepted_and_a_changed_secret_is_read_again(server):
+    root = certificates.switch_on_tls(server, "localhost")
+    environment = {
+        "TAILCAR_TLS_URL": postgres.url(server, "postgres").replace("127.0.0.1", "localhost"),
+        "TAILCAR_TLS_ROOT": str(root),
+        "TAILCAR_TLS_STRANGER": str(certificates.make(root.parent, "stranger", "localhost")),
+    }
+    cargo_test.run(["--test=database"], ["--ignored", "--skip=citus::"], os.environ | environment)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", VERSIONS)
+def test_store_works_on_another_version(version, monkeypatch):
+    monkeypatch.setenv("POSTGRES_BIN", os.path.abspath(postgres.from_conda_forge(version) if version.isdigit() else version))
+    store, _ = cargo_test.targets()
+    cargo_test.main(*store, "--test=database")
+
+
+@pytest.mark.slow
+def test_store_works_through_a_pooler(scratch):
+    """Except in the modules `needs_session`: a pooler keeps neither the migrator's lock nor what SET has set."""
+    store, _ = cargo_test.targets()
+    with cargo_test.own_schema() as (now, environment), pgbouncer.running(pgbouncer.find(), now["postgres"], scratch()) as port:
+        pooled = {"DATABASE_URL": postgres.url(now["postgres"] | {"port": port}, DATABASE)}
+        cargo_test.run(store, [f"--skip={cargo_test.SHARED_ONLY}", "--skip=needs_session::"], environment | pooled)
+
+
+@pytest.mark.slow
+def test_citus_loses_nothing_when_its_nodes_crash():
+    """Each of its tests starts a cluster."""
+    installation = postgres.programs().parent
+    assert any(installation.glob("lib/**/citus.*")), (
+        f"the PostgreSQL in {installation} has no Citus. Install Citus 14 from https://github.com/citusdata/citus, "
+        "and name the bin folder of its PostgreSQL: make test-citus POSTGRES_BIN=folder"
+    )
+    words = os.environ.get("ONLY", "").split() or ["citus::"]
+    cargo_test.main("--test=database", "--", "--ignored", "--test-threads=2", *words)

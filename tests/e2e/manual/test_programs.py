@@ -1,0 +1,19 @@
+"""Today's README and tutorial, with the workspace's lock file. `adoption/` follows them in a service that has its own."""
+
+from e2e.compat import examples, shop
+from e2e.support import pages
+from e2e.support.outside import SERDE_AND_TOKIO, service
+from tools.stack.paths import PROJECT
+
+
+def test_programs_of_the_readme_and_the_tutorial_run_their_jobs(servers):
+    folder = examples.copy_examples(PROJECT, "today")
+    shop.write(PROJECT, folder / "shop")
+    shop.run(examples.workspace_around(folder), servers)
+
+
+def test_program_of_the_readme_needs_only_the_feature_that_it_names():
+    with service(["worker"], SERDE_AND_TOKIO) as outside:
+        outside.require_accepted(
+            pages.files(PROJECT / "README.md")["src/bin/welcome.rs"].replace("async fn main", "pub async fn main")
+        )

@@ -1,1 +1,0 @@
-"""Generates the built-in exchange calendars from the package `exchange_calendars`."""

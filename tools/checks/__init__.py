@@ -1,1 +1,0 @@
-"""The parts of `make check` for Python, and for a service that only enqueues."""

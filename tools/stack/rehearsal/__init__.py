@@ -1,0 +1,1 @@
+"""A deploy on the emulator to follow by hand: see README.md."""
