@@ -62,20 +62,12 @@ smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your
 
 ##@ Develop
 
-# Parts of the names of tests that try many cases, fill tables, wait for timeouts or start servers of their own.
-LONG_TESTS := _ends_in_the_ every_bar_arrives each_key_arrives whatever_the_interleaving no_order_of_steps batches_of_1_10_and_100 \
-	interval_doubles five_consumers_read rivals:: silence:: short_cuts:: \
-	cost:: backlog_ history_costs ten_times_the_symbols endless_ trimming:: overview_of_8000 passes_the_limit_of_lambda \
-	slow_jobs:: idle:: waits_too_long \
-	guest:: restore:: shared_layout:: index_builds::
-SKIP_LONG := $(addprefix --skip ,$(LONG_TESTS))
-
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-own-schema: export RUST_TEST_THREADS ?= 4
+test test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
-	$(TOOL) run -- cargo test -- $(SKIP_LONG)
+	$(TOOL) test --doc -- --skip=long::
 
 .PHONY: check
 check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, builds without AWS, and the compiler's advice
@@ -95,10 +87,10 @@ prepare: ## Update schema/ and .sqlx/ after editing SQL or a migration
 
 .PHONY: proofs
 proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
-	$(TOOL) run -- cargo test --tests -- $(LONG_TESTS)
+	$(TOOL) test -- long::
 	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test faults --test chaos
-	MODEL_CASES=200 MODEL_SEED=2 $(TOOL) run -- cargo test --test model
-	ORDER_EVENTS=100 $(TOOL) run -- cargo test --test relay sqs::
+	MODEL_CASES=200 MODEL_SEED=$(or $(MODEL_SEED),2) $(TOOL) test --test model
+	ORDER_EVENTS=100 $(TOOL) test --test relay -- sqs::
 
 .PHONY: faults
 faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, ONLY="words")
@@ -118,12 +110,12 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
 
 .PHONY: test-own-schema
-test-own-schema: ## Run the store's short tests on an outbox in its own schema; `make test` uses the market's layout
-	$(TOOL) test --store -- $(SKIP_LONG)
+test-own-schema: ## Run only the store's part of `make test`, on an outbox in its own schema
+	$(TOOL) test --store -- --skip=long::
 
 .PHONY: proofs-own-schema
-proofs-own-schema: ## Run its long tests there
-	$(TOOL) test --store -- $(LONG_TESTS)
+proofs-own-schema: ## Run only the store's long tests there
+	$(TOOL) test --store -- long::
 
 .PHONY: database-tls
 database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
@@ -175,7 +167,7 @@ bench-short: ## Measure only what the speed goals compare, in about two minutes 
 
 ##@ Release
 
-ALL_TESTS := proofs-own-schema test-adoption test-python-adoption test-postgres database-pooler experiment test-extending \
+ALL_TESTS := test-shared-layout test-adoption test-python-adoption test-postgres database-pooler experiment test-extending \
 	watch-test test-aws-tools compat rehearse test-model test-oldest-rust test-newest-crates fuzz-short bench-build
 
 .PHONY: test-all
@@ -213,6 +205,10 @@ watch-test: ## Invoke every function under cargo lambda watch with its event fro
 .PHONY: test-aws-tools
 test-aws-tools: ## Try templates and functions with AWS's own validator and runtime interface emulator (Linux)
 	$(E2E)/deploy -m slow
+
+.PHONY: test-shared-layout
+test-shared-layout: ## Run the store's short and long tests on the market's shared layout
+	$(TOOL) test --store --shared-layout
 
 .PHONY: test-postgres
 test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge (POSTGRES="other versions or bin folders")

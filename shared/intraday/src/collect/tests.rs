@@ -8,5 +8,8 @@ mod failures;
 mod news;
 mod provider;
 mod ranges;
-mod silence;
 mod windows;
+
+mod long {
+    mod silence;
+}

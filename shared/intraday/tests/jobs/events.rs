@@ -185,34 +185,40 @@ async fn outcome(pipeline: &Pipeline) -> (Vec<Value>, Vec<Value>) {
     )
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn any_order_of_bars_news_and_kills_ends_in_the_same_verdicts_and_evidence(db: PgPool) {
-    let db = testkit::pools::crowd(&db, 6).await;
-    for pipeline in [Pipeline::shipped(db.clone()), Pipeline::new(db)] {
-        let pipeline = publishing(pipeline, "moves.fifo");
-        pipeline.clear().await;
-        for input in inputs() {
-            input.arrive(&pipeline, true).await;
-        }
-        let (expected, _) = outcome(&pipeline).await;
-        for verdict in ["NEWS", "MARKET_MOVE", "NO_CAUSE_FOUND"] {
-            assert!(expected.iter().any(|explanation| explanation[0] == verdict), "{verdict}");
-        }
+mod long {
+    use super::*;
 
-        for seed in 0..3 {
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn any_order_of_bars_news_and_kills_ends_in_the_same_verdicts_and_evidence(db: PgPool) {
+        let db = testkit::pools::crowd(&db, 6).await;
+        for pipeline in [Pipeline::shipped(db.clone()), Pipeline::new(db)] {
+            let pipeline = publishing(pipeline, "moves.fifo");
             pipeline.clear().await;
-            let (mut random, mut due) =
-                (Rng::with_seed(seed), inputs().into_iter().map(|input| (input, false)).collect::<Vec<_>>());
-            while !due.is_empty() {
-                let (input, is_correction) = due.swap_remove(random.usize(..due.len()));
-                let is_final = is_correction || random.bool();
-                input.arrive(&pipeline, is_final).await;
-                due.extend((!is_final).then_some((input, true)));
-                work_a_little(&pipeline, &mut random).await;
+            for input in inputs() {
+                input.arrive(&pipeline, true).await;
             }
-            let (stored, told) = outcome(&pipeline).await;
-            assert_eq!(stored, expected, "seed {seed}");
-            assert_eq!(told, expected, "seed {seed}");
+            let (expected, _) = outcome(&pipeline).await;
+            for verdict in ["NEWS", "MARKET_MOVE", "NO_CAUSE_FOUND"] {
+                assert!(expected.iter().any(|explanation| explanation[0] == verdict), "{verdict}");
+            }
+
+            for seed in 0..3 {
+                pipeline.clear().await;
+                let (mut random, mut due) = (
+                    Rng::with_seed(seed),
+                    inputs().into_iter().map(|input| (input, false)).collect::<Vec<_>>(),
+                );
+                while !due.is_empty() {
+                    let (input, is_correction) = due.swap_remove(random.usize(..due.len()));
+                    let is_final = is_correction || random.bool();
+                    input.arrive(&pipeline, is_final).await;
+                    due.extend((!is_final).then_some((input, true)));
+                    work_a_little(&pipeline, &mut random).await;
+                }
+                let (stored, told) = outcome(&pipeline).await;
+                assert_eq!(stored, expected, "seed {seed}");
+                assert_eq!(told, expected, "seed {seed}");
+            }
         }
     }
 }

@@ -5,13 +5,11 @@
 
 mod events;
 mod explain;
-mod jobs_cost;
 mod layout;
 mod local;
 mod model;
 mod news;
 mod pages;
-mod pages_cost;
 mod pipeline;
 mod price;
 mod probe;
@@ -19,3 +17,8 @@ mod removed_symbols;
 mod s3_source;
 mod samples;
 mod warnings;
+
+mod long {
+    mod jobs_cost;
+    mod pages_cost;
+}

@@ -120,29 +120,33 @@ async fn missing_document_ends_the_job_and_one_out_of_reach_is_waited_for(db: Pg
     assert_eq!(pipeline.rows(FINDINGS).await, Vec::<Value>::new());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn five_consumers_read_400_headlines_about_five_companies_without_a_deadlock(db: PgPool) {
-    let pipeline = Pipeline::new(db.clone());
-    let companies = ["Apple", "Intel", "Microsoft", "Tesla", "AMD"];
-    for (number, company) in (0..400).zip(companies.iter().cycle()) {
-        let title = format!("{company} raises its guidance, part {number}");
-        pipeline.publish(&number.to_string(), &title, at(0)).await;
-    }
-    // A sequence is not rolled back, so it also counts the work of transactions that lost a deadlock.
-    sqlx::query("alter table news_segment add written serial").execute(&db).await.unwrap();
-    let jobs: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
-    let jobs: Vec<JobId> = jobs.into_iter().map(|id| id.try_into().unwrap()).collect();
+mod long {
+    use super::*;
 
-    join_all(jobs.chunks(80).map(async |share| {
-        let handler = NewsHandler::new(pipeline.config.clone(), pipeline.shelf.clone(), None);
-        let consumer = HandlerKit::beside(db.clone(), handler);
-        for batch in share.chunks(10) {
-            consumer.deliver_batch(batch).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn five_consumers_read_400_headlines_about_five_companies_without_a_deadlock(db: PgPool) {
+        let pipeline = Pipeline::new(db.clone());
+        let companies = ["Apple", "Intel", "Microsoft", "Tesla", "AMD"];
+        for (number, company) in (0..400).zip(companies.iter().cycle()) {
+            let title = format!("{company} raises its guidance, part {number}");
+            pipeline.publish(&number.to_string(), &title, at(0)).await;
         }
-    }))
-    .await;
+        // A sequence is not rolled back, so it also counts the work of transactions that lost a deadlock.
+        sqlx::query("alter table news_segment add written serial").execute(&db).await.unwrap();
+        let jobs: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
+        let jobs: Vec<JobId> = jobs.into_iter().map(|id| id.try_into().unwrap()).collect();
 
-    assert_eq!(pipeline.jobs("news").await, [("SUCCEEDED".to_owned(), 400)]);
-    assert_eq!(pipeline.rows("select to_jsonb(max(written)) from news_segment").await, [400]);
-    assert_eq!(pipeline.rows("select to_jsonb(sum(mentions)) from mention_bucket").await, [400]);
+        join_all(jobs.chunks(80).map(async |share| {
+            let handler = NewsHandler::new(pipeline.config.clone(), pipeline.shelf.clone(), None);
+            let consumer = HandlerKit::beside(db.clone(), handler);
+            for batch in share.chunks(10) {
+                consumer.deliver_batch(batch).await;
+            }
+        }))
+        .await;
+
+        assert_eq!(pipeline.jobs("news").await, [("SUCCEEDED".to_owned(), 400)]);
+        assert_eq!(pipeline.rows("select to_jsonb(max(written)) from news_segment").await, [400]);
+        assert_eq!(pipeline.rows("select to_jsonb(sum(mentions)) from mention_bucket").await, [400]);
+    }
 }

@@ -192,36 +192,6 @@ async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) 
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn no_response_passes_the_limit_of_lambda_and_the_cursor_leads_to_the_rest(db: PgPool) {
-    let pipeline = morning(db).await;
-    work(&pipeline).await;
-    // Quotation marks grow most, in JSON and in HTML.
-    let copies = r#"
-        create temporary table moves as select price_trigger.*, n from price_trigger, generate_series(1, 7) as n;
-        create temporary table texts as select explanation.*, n from explanation, generate_series(1, 7) as n;
-        update moves set window_start = window_start + n * interval '1 minute';
-        update texts set window_start = window_start + n * interval '1 minute', body = repeat('"', 300000);
-        alter table moves drop n;
-        alter table texts drop n;
-        insert into price_trigger table moves;
-        insert into explanation table texts"#;
-    sqlx::raw_sql(copies).execute(&pipeline.db).await.unwrap();
-    let fits = |body: &str| Value::from(body).to_string().len() < 6_000_000;
-
-    let (mut found, mut next) = (0, Some(String::new()));
-    while let Some(cursor) = next {
-        let (_, body) = get(&pipeline, &format!("/v1/triggers?{SPAN}{cursor}")).await;
-        assert!(fits(&body));
-        let page: Value = serde_json::from_str(&body).unwrap();
-        found += page["data"].as_array().unwrap().len();
-        next = page["next"].as_str().map(|cursor| format!("&cursor={cursor}"));
-    }
-    assert_eq!(found, 8);
-    let (_, page) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
-    assert!(fits(&page) && page.contains("too long for one page"));
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each_symbol(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(0, "100"), (1, "96"), (2, "96")] {
@@ -237,36 +207,70 @@ async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each
     assert!(page.contains("The market fell 4 % within a minute"), "{page}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_others(db: PgPool) {
-    let mut pipeline = morning(db).await;
-    work(&pipeline).await;
-    assert!(!get(&pipeline, "/").await.1.contains("More symbols moved"));
-    let listed = |number| Instrument {
-        symbol: format!("Z/{number}"),
-        names: vec![format!("Zinc {number}")],
-        is_listed: true,
-    };
-    pipeline.config.datasets[0].instruments.extend((1_000..9_000).map(listed));
-    let copies = "insert into price_trigger
-                  select copy.* from price_trigger as one, generate_series(1000, 8999) as n,
-                         jsonb_populate_record(one, jsonb_build_object('symbol', 'Z/' || n, 'move', n / -1e6)) as copy";
-    sqlx::query(copies).execute(&pipeline.db).await.unwrap();
+mod long {
+    use super::*;
 
-    let (_, page) = get(&pipeline, "/").await;
-    let cards: Vec<_> = page.split("<article").skip(1).collect();
-    assert!(cards[0].contains("Apple cuts guidance") && cards[1].contains("Zinc 8999"), "{page}");
-    assert!(cards.len() == 12 && page.len() < 40_000, "{}", page.len());
-    assert!(page.contains("More symbols moved"), "{page}");
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn no_response_passes_the_limit_of_lambda_and_the_cursor_leads_to_the_rest(db: PgPool) {
+        let pipeline = morning(db).await;
+        work(&pipeline).await;
+        // Quotation marks grow most, in JSON and in HTML.
+        let copies = r#"
+            create temporary table moves as select price_trigger.*, n from price_trigger, generate_series(1, 7) as n;
+            create temporary table texts as select explanation.*, n from explanation, generate_series(1, 7) as n;
+            update moves set window_start = window_start + n * interval '1 minute';
+            update texts set window_start = window_start + n * interval '1 minute', body = repeat('"', 300000);
+            alter table moves drop n;
+            alter table texts drop n;
+            insert into price_trigger table moves;
+            insert into explanation table texts"#;
+        sqlx::raw_sql(copies).execute(&pipeline.db).await.unwrap();
+        let fits = |body: &str| Value::from(body).to_string().len() < 6_000_000;
 
-    let search = |text| format!("/search?dataset=us8&date=2018-04-04&symbol={text}");
-    for (text, end) in [("amd", "/AMD"), ("+tesl", "/TSLA"), ("z-1234", "/Z%2F1234"), ("", "")] {
-        let (_, headers, _) =
-            request(&pipeline, Request::get(search(text)).body(Body::empty()).unwrap()).await;
-        assert_eq!(headers[header::LOCATION], format!("/day/us8/2018-04-04{end}"));
+        let (mut found, mut next) = (0, Some(String::new()));
+        while let Some(cursor) = next {
+            let (_, body) = get(&pipeline, &format!("/v1/triggers?{SPAN}{cursor}")).await;
+            assert!(fits(&body));
+            let page: Value = serde_json::from_str(&body).unwrap();
+            found += page["data"].as_array().unwrap().len();
+            next = page["next"].as_str().map(|cursor| format!("&cursor={cursor}"));
+        }
+        assert_eq!(found, 8);
+        let (_, page) = get(&pipeline, "/day/us8/2018-04-04/AAPL").await;
+        assert!(fits(&page) && page.contains("too long for one page"));
     }
-    let (_, page) = get(&pipeline, &search("zinc")).await;
-    assert!(page.contains("8,000 symbols match") && page.matches("Z%2F").count() == 50, "{page}");
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_others(db: PgPool) {
+        let mut pipeline = morning(db).await;
+        work(&pipeline).await;
+        assert!(!get(&pipeline, "/").await.1.contains("More symbols moved"));
+        let listed = |number| Instrument {
+            symbol: format!("Z/{number}"),
+            names: vec![format!("Zinc {number}")],
+            is_listed: true,
+        };
+        pipeline.config.datasets[0].instruments.extend((1_000..9_000).map(listed));
+        let copies = "insert into price_trigger
+                      select copy.* from price_trigger as one, generate_series(1000, 8999) as n,
+                             jsonb_populate_record(one, jsonb_build_object('symbol', 'Z/' || n, 'move', n / -1e6)) as copy";
+        sqlx::query(copies).execute(&pipeline.db).await.unwrap();
+
+        let (_, page) = get(&pipeline, "/").await;
+        let cards: Vec<_> = page.split("<article").skip(1).collect();
+        assert!(cards[0].contains("Apple cuts guidance") && cards[1].contains("Zinc 8999"), "{page}");
+        assert!(cards.len() == 12 && page.len() < 40_000, "{}", page.len());
+        assert!(page.contains("More symbols moved"), "{page}");
+
+        let search = |text| format!("/search?dataset=us8&date=2018-04-04&symbol={text}");
+        for (text, end) in [("amd", "/AMD"), ("+tesl", "/TSLA"), ("z-1234", "/Z%2F1234"), ("", "")] {
+            let (_, headers, _) =
+                request(&pipeline, Request::get(search(text)).body(Body::empty()).unwrap()).await;
+            assert_eq!(headers[header::LOCATION], format!("/day/us8/2018-04-04{end}"));
+        }
+        let (_, page) = get(&pipeline, &search("zinc")).await;
+        assert!(page.contains("8,000 symbols match") && page.matches("Z%2F").count() == 50, "{page}");
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -90,39 +90,6 @@ async fn in_disorder(db: PgPool, seed: u64) -> Pipeline {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn disorder_ends_in_the_full_computation_with_one_explanation_each(db: PgPool) {
-    let pipeline = in_disorder(db, 1).await;
-
-    let expected = full_computation(&pipeline).await;
-    let standing = standing(&pipeline).await;
-    assert!(expected.len() > 10, "{} triggers prove little", expected.len());
-    assert_eq!(standing.len(), expected.len());
-    for key in expected {
-        let prefix = json!([key.symbol, key.rule, key.direction]).to_string();
-        let prefix = prefix.trim_end_matches(']');
-        let minute = key.at.format("%Y-%m-%dT%H:%M").to_string();
-        let found = |row: &&String| row.starts_with(prefix) && row.contains(&minute);
-        assert!(standing.iter().any(|row| found(&row)), "{key:?}");
-    }
-    let unmatched = "select to_jsonb(count(*))
-                       from price_trigger t
-                       full join explanation e using (dataset, symbol, rule, direction, window_start)
-                      where (t.withdrawn_at is null) is distinct from (e.trigger_revision is not null)
-                         or e.trigger_revision <> t.revision";
-    assert_eq!(pipeline.rows(unmatched).await, [json!(0)]);
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn every_order_ends_in_the_same_rows(db: PgPool) {
-    let first = in_disorder(db, 2).await;
-    let rows = standing(&first).await;
-    first.clear().await;
-
-    let second = in_disorder(first.db, 3).await;
-    assert_eq!(standing(&second).await, rows);
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn correction_withdraws_a_trigger_with_its_explanation_and_brings_it_back(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let row = |revision, withdrawn| {
@@ -219,24 +186,60 @@ async fn consumer_with_an_older_configuration_leaves_the_jobs_of_a_new_dataset_t
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(db: PgPool) {
-    let pipeline = Pipeline::new(testkit::pools::crowd(&db, 4).await);
-    pipeline.collect(0, &[("AAPL", "100")]).await;
-    pipeline.deliver_all("price").await;
-    pipeline.collect(1, &[("AAPL", "100")]).await;
-    let mut other = pipeline.db.begin().await.unwrap();
-    sqlx::query("select from trading_session for update").execute(&mut *other).await.unwrap();
+mod long {
+    use super::*;
 
-    pipeline.deliver_all("price").await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn disorder_ends_in_the_full_computation_with_one_explanation_each(db: PgPool) {
+        let pipeline = in_disorder(db, 1).await;
 
-    let waiting =
-        "select jsonb_build_array(status, attempt_count, blocked_count) from job where finished_at is null";
-    assert_eq!(pipeline.rows(waiting).await, [json!(["RETRY", 0, 1])]);
-    other.rollback().await.unwrap();
-    pipeline.pass_time().await;
-    pipeline.deliver_all("price").await;
-    assert_eq!(pipeline.jobs("price").await, [("SUCCEEDED".to_owned(), 2)]);
+        let expected = full_computation(&pipeline).await;
+        let standing = standing(&pipeline).await;
+        assert!(expected.len() > 10, "{} triggers prove little", expected.len());
+        assert_eq!(standing.len(), expected.len());
+        for key in expected {
+            let prefix = json!([key.symbol, key.rule, key.direction]).to_string();
+            let prefix = prefix.trim_end_matches(']');
+            let minute = key.at.format("%Y-%m-%dT%H:%M").to_string();
+            let found = |row: &&String| row.starts_with(prefix) && row.contains(&minute);
+            assert!(standing.iter().any(|row| found(&row)), "{key:?}");
+        }
+        let unmatched = "select to_jsonb(count(*))
+                           from price_trigger t
+                           full join explanation e using (dataset, symbol, rule, direction, window_start)
+                          where (t.withdrawn_at is null) is distinct from (e.trigger_revision is not null)
+                             or e.trigger_revision <> t.revision";
+        assert_eq!(pipeline.rows(unmatched).await, [json!(0)]);
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn every_order_ends_in_the_same_rows(db: PgPool) {
+        let first = in_disorder(db, 2).await;
+        let rows = standing(&first).await;
+        first.clear().await;
+
+        let second = in_disorder(first.db, 3).await;
+        assert_eq!(standing(&second).await, rows);
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(db: PgPool) {
+        let pipeline = Pipeline::new(testkit::pools::crowd(&db, 4).await);
+        pipeline.collect(0, &[("AAPL", "100")]).await;
+        pipeline.deliver_all("price").await;
+        pipeline.collect(1, &[("AAPL", "100")]).await;
+        let mut other = pipeline.db.begin().await.unwrap();
+        sqlx::query("select from trading_session for update").execute(&mut *other).await.unwrap();
+
+        pipeline.deliver_all("price").await;
+
+        let waiting = "select jsonb_build_array(status, attempt_count, blocked_count) from job where finished_at is null";
+        assert_eq!(pipeline.rows(waiting).await, [json!(["RETRY", 0, 1])]);
+        other.rollback().await.unwrap();
+        pipeline.pass_time().await;
+        pipeline.deliver_all("price").await;
+        assert_eq!(pipeline.jobs("price").await, [("SUCCEEDED".to_owned(), 2)]);
+    }
 }
 
 /// A real day: `TAILCAR_SAMPLE_BARS` names the file `us8_2018-04-04_long_naive_et.csv`. Collects its

@@ -115,21 +115,29 @@ async fn wrong_filter_is_refused_with_its_reason(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn list_reads_a_bounded_part_of_a_backlog_and_says_if_that_was_not_enough(db: PgPool) {
-    fill(&db, "news", "backlog", 40_000, "{}").await.unwrap();
-    // Each half has one time, so a list that broke ties would read all of it.
-    let halves = "update job set job_key = 'k' || job_id, enqueued_at = now() + (job_id < '8')::int * interval '1 day'";
-    execute(&db, halves).await;
-    vacuum(&db, &["job"]).await;
+mod long {
+    use super::*;
 
-    for (query, partial) in
-        [("state=scheduled", false), ("state=queued", false), ("search=k", false), ("state=running", true)]
-    {
-        let path = format!("/v1/pipeline/jobs?{query}");
-        let rows =
-            rows_read(&db, async |db| assert_eq!(read(db, &path).await["partial"], partial, "{query}")).await;
-        assert!(rows < if partial { 10_000 } else { 5_000 }, "{rows} rows for {query}");
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn list_reads_a_bounded_part_of_a_backlog_and_says_if_that_was_not_enough(db: PgPool) {
+        fill(&db, "news", "backlog", 40_000, "{}").await.unwrap();
+        // Each half has one time, so a list that broke ties would read all of it.
+        let halves = "update job set job_key = 'k' || job_id, enqueued_at = now() + (job_id < '8')::int * interval '1 day'";
+        execute(&db, halves).await;
+        vacuum(&db, &["job"]).await;
+
+        for (query, partial) in [
+            ("state=scheduled", false),
+            ("state=queued", false),
+            ("search=k", false),
+            ("state=running", true),
+        ] {
+            let path = format!("/v1/pipeline/jobs?{query}");
+            let rows =
+                rows_read(&db, async |db| assert_eq!(read(db, &path).await["partial"], partial, "{query}"))
+                    .await;
+            assert!(rows < if partial { 10_000 } else { 5_000 }, "{rows} rows for {query}");
+        }
     }
 }
 

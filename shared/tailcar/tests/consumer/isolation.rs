@@ -63,24 +63,28 @@ async fn job_without_a_tenant_inherits_none(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from ledger.audit where tenant is null").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_without_local(db: PgPool) {
-    create_effects(&db).await;
-    execute(&db, "create schema service; alter table effect set schema service").await;
-    let pool = PgPoolOptions::new().after_connect(|connection, _| {
-        Box::pin(async {
-            sqlx::query("set search_path = service, public, tailcar_outbox")
-                .execute(connection)
-                .await
-                .map(drop)
-        })
-    });
-    let pool = pool.connect_with((*db.connect_options()).clone()).await.unwrap();
+mod needs_session {
+    use super::*;
 
-    let ends = run(&pool, OWN, &["set role pg_monitor", WRITE, "set search_path = nowhere", WRITE]).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_without_local(db: PgPool) {
+        create_effects(&db).await;
+        execute(&db, "create schema service; alter table effect set schema service").await;
+        let pool = PgPoolOptions::new().after_connect(|connection, _| {
+            Box::pin(async {
+                sqlx::query("set search_path = service, public, tailcar_outbox")
+                    .execute(connection)
+                    .await
+                    .map(drop)
+            })
+        });
+        let pool = pool.connect_with((*db.connect_options()).clone()).await.unwrap();
 
-    assert_eq!(ends, ["SUCCEEDED 1"; 4]);
-    pool.close().await;
+        let ends = run(&pool, OWN, &["set role pg_monitor", WRITE, "set search_path = nowhere", WRITE]).await;
+
+        assert_eq!(ends, ["SUCCEEDED 1"; 4]);
+        pool.close().await;
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
@@ -154,19 +158,27 @@ async fn results(
     (outcomes(db, &jobs).await, sqlx::query_scalar(rows).fetch_all(db).await.unwrap())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn batches_of_1_10_and_100_leave_the_same_rows(db: PgPool) {
-    execute(&db, LEDGER).await;
-    for (seed, mode) in [(1, OWN), (2, OWN), (3, SHARED)] {
-        let mut random = Rng::with_seed(seed);
-        let (statements, ends): (Vec<_>, Vec<_>) =
-            (0..120).map(|number| random_job(&mut random, number, mode)).collect();
+mod long {
+    use super::*;
 
-        let alone = results(&db, mode, &statements, 1).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn batches_of_1_10_and_100_leave_the_same_rows(db: PgPool) {
+        execute(&db, LEDGER).await;
+        for (seed, mode) in [(1, OWN), (2, OWN), (3, SHARED)] {
+            let mut random = Rng::with_seed(seed);
+            let (statements, ends): (Vec<_>, Vec<_>) =
+                (0..120).map(|number| random_job(&mut random, number, mode)).collect();
 
-        assert_eq!(alone.0, ends, "seed {seed}");
-        for size in [10, 100] {
-            assert_eq!(results(&db, mode, &statements, size).await, alone, "seed {seed}, batches of {size}");
+            let alone = results(&db, mode, &statements, 1).await;
+
+            assert_eq!(alone.0, ends, "seed {seed}");
+            for size in [10, 100] {
+                assert_eq!(
+                    results(&db, mode, &statements, size).await,
+                    alone,
+                    "seed {seed}, batches of {size}"
+                );
+            }
         }
     }
 }

@@ -16,7 +16,10 @@ mod outages;
 mod pipeline;
 mod script;
 mod sharing;
-mod slow_jobs;
 mod smoke;
 mod statements;
 mod waiting;
+
+mod long {
+    mod slow_jobs;
+}

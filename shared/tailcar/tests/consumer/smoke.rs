@@ -12,34 +12,43 @@ use testkit::jobs::{DESTINATION, state_of};
 
 use crate::script::Bench;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
-    create_logins(&db).await.unwrap();
-    let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));
-    let operator_db = PgPoolOptions::new().max_connections(1).connect_with(options).await.unwrap();
-    let start = json!({ "action": "start_smoke", "run": "a", "destinations": [DESTINATION, "other"],
-                        "late": "other", "late_seconds": 60 });
+mod shared_only {
+    use super::*;
 
-    let started = operator::answer(&operator_db, &start).await.unwrap();
-    let job_ids: Vec<JobId> = serde_json::from_value(started["job_ids"].clone()).unwrap();
-    let bench = Bench::new(&db, &[]).await;
-    let messages: Vec<_> = job_ids.iter().map(|id| (id.as_str(), body(id, 0))).collect();
-    let kept = bench.consume(&messages).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
+        create_logins(&db).await.unwrap();
+        let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));
+        let operator_db = PgPoolOptions::new().max_connections(1).connect_with(options).await.unwrap();
+        let start = json!({ "action": "start_smoke", "run": "a", "destinations": [DESTINATION, "other"],
+                            "late": "other", "late_seconds": 60 });
 
-    assert_eq!((bench.prepared().len(), kept.len()), (0, 5), "only those of the other destination are kept");
-    for id in &job_ids {
-        let expected = if kept.contains(&id.to_string()) { JobStatus::Retry } else { JobStatus::Succeeded };
-        assert_eq!(state_of(&db, id).await, expected);
+        let started = operator::answer(&operator_db, &start).await.unwrap();
+        let job_ids: Vec<JobId> = serde_json::from_value(started["job_ids"].clone()).unwrap();
+        let bench = Bench::new(&db, &[]).await;
+        let messages: Vec<_> = job_ids.iter().map(|id| (id.as_str(), body(id, 0))).collect();
+        let kept = bench.consume(&messages).await;
+
+        assert_eq!(
+            (bench.prepared().len(), kept.len()),
+            (0, 5),
+            "only those of the other destination are kept"
+        );
+        for id in &job_ids {
+            let expected =
+                if kept.contains(&id.to_string()) { JobStatus::Retry } else { JobStatus::Succeeded };
+            assert_eq!(state_of(&db, id).await, expected);
+        }
+
+        let end = json!({ "action": "end_smoke", "run": "a", "job_ids": job_ids });
+        let unfinished = operator::answer(&operator_db, &end).await.unwrap();
+        assert_eq!(unfinished["left"], 5, "the jobs that are late");
+        sqlx::raw_sql("update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()")
+            .execute(&db)
+            .await
+            .unwrap();
+        assert_eq!(operator::answer(&operator_db, &end).await.unwrap()["left"], 0);
+        let rows = "select (select count(*) from artifact) + (select count(*) from outbox_event)";
+        assert_eq!(testkit::number::whole(&db, rows).await, 0);
     }
-
-    let end = json!({ "action": "end_smoke", "run": "a", "job_ids": job_ids });
-    let unfinished = operator::answer(&operator_db, &end).await.unwrap();
-    assert_eq!(unfinished["left"], 5, "the jobs that are late");
-    sqlx::raw_sql("update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()")
-        .execute(&db)
-        .await
-        .unwrap();
-    assert_eq!(operator::answer(&operator_db, &end).await.unwrap()["left"], 0);
-    let rows = "select (select count(*) from artifact) + (select count(*) from outbox_event)";
-    assert_eq!(testkit::number::whole(&db, rows).await, 0);
 }

@@ -7,15 +7,18 @@
 
 mod citus;
 mod failover;
-mod guest;
-mod index_builds;
 mod logins;
 mod migrator_start;
-mod restore;
 mod secret;
 mod secret_format;
 mod server;
-mod shared_layout;
+
+mod long {
+    pub mod guest;
+    mod index_builds;
+    mod restore;
+    mod shared_layout;
+}
 
 use aws_config::{BehaviorVersion, SdkConfig};
 use sqlx::{AssertSqlSafe, PgPool};

@@ -36,16 +36,20 @@ async fn new_limit_holds_back_jobs_whose_messages_are_on_their_way(db: PgPool) {
     assert_eq!(outbox.send().await, ["a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn new_rate_holds_back_a_backlog_of_many_pages(db: PgPool) {
-    let outbox = Outbox::new(db, &[], &["1"]).await;
-    outbox.send().await;
-    outbox.enqueue((2..1_200).map(|number| job(&number.to_string()))).await;
+mod long {
+    use super::*;
 
-    outbox.limit(&[Limit::destination_rate(3, HOUR)]).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn new_rate_holds_back_a_backlog_of_many_pages(db: PgPool) {
+        let outbox = Outbox::new(db, &[], &["1"]).await;
+        outbox.send().await;
+        outbox.enqueue((2..1_200).map(|number| job(&number.to_string()))).await;
 
-    assert_eq!(outbox.send().await.len(), 3);
-    assert_eq!(outbox.text("select count(ready_at) from job").await, "1196");
+        outbox.limit(&[Limit::destination_rate(3, HOUR)]).await;
+
+        assert_eq!(outbox.send().await.len(), 3);
+        assert_eq!(outbox.text("select count(ready_at) from job").await, "1196");
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

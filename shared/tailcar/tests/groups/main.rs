@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod changes;
-mod cost;
 mod enqueuing;
 mod hosts;
 mod model;
@@ -12,3 +11,7 @@ mod pages;
 mod rates;
 mod rules;
 mod steering;
+
+mod long {
+    mod cost;
+}

@@ -35,22 +35,27 @@ const STEPS: usize = 40;
 /// A seed whose cases reach every interesting place; [`Seen`] lists those.
 const SEED: u64 = 4;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn store_moves_every_row_as_the_reference_says_whatever_the_interleaving(db: PgPool) {
-    Real::prepare(&db).await;
-    let handle = Handle::current();
-    let cases = move || draw_cases(&|case| handle.block_on(run(&db, case)));
+mod long {
+    use super::*;
 
-    let outcome = tokio::task::spawn_blocking(cases).await.unwrap();
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn store_moves_every_row_as_the_reference_says_whatever_the_interleaving(db: PgPool) {
+        Real::prepare(&db).await;
+        let handle = Handle::current();
+        let cases = move || draw_cases(&|case| handle.block_on(run(&db, case)));
 
-    match outcome {
-        Ok(seen)
-            if ["MODEL_CASES", "MODEL_STEPS", "MODEL_SEED"].map(std::env::var_os) == [None, None, None] =>
-        {
-            assert_eq!(seen.missing(), Vec::<String>::new(), "no case reached these");
+        let outcome = tokio::task::spawn_blocking(cases).await.unwrap();
+
+        match outcome {
+            Ok(seen)
+                if ["MODEL_CASES", "MODEL_STEPS", "MODEL_SEED"].map(std::env::var_os)
+                    == [None, None, None] =>
+            {
+                assert_eq!(seen.missing(), Vec::<String>::new(), "no case reached these");
+            }
+            Ok(seen) => println!("not met: {:?}", seen.missing()),
+            Err(report) => panic!("{report}"),
         }
-        Ok(seen) => println!("not met: {:?}", seen.missing()),
-        Err(report) => panic!("{report}"),
     }
 }
 

@@ -118,20 +118,24 @@ fn orders(lists: &[&[Step]]) -> Vec<Vec<Step>> {
     all
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn no_order_of_steps_deletes_what_is_needed_or_keeps_what_is_not(db: PgPool) {
-    use Step::{Commit, Delete, Reclaim, Refer};
-    let writers: [&[Step]; 2] = [&[Refer(0), Commit(0)], &[Refer(1), Commit(1)]];
-    let orders = orders(&[writers[0], writers[1], &[Reclaim, Delete, Reclaim, Delete]]);
-    assert_eq!(orders.len(), 420);
-    for (number, order) in orders.iter().enumerate() {
-        let key = number.to_string();
-        announced(&db, &key).await;
-        let (committed, deleted) = play(&db, &key, order).await;
-        assert!(!(committed && deleted), "deleted although somebody needs it: {order:?}");
-        reclaim(&db, NOW, 10).await.unwrap();
-        let kept = state(&db, &key).await.as_deref() == Some("REFERENCED");
-        assert_eq!(kept, committed, "{order:?}");
+mod long {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn no_order_of_steps_deletes_what_is_needed_or_keeps_what_is_not(db: PgPool) {
+        use Step::{Commit, Delete, Reclaim, Refer};
+        let writers: [&[Step]; 2] = [&[Refer(0), Commit(0)], &[Refer(1), Commit(1)]];
+        let orders = orders(&[writers[0], writers[1], &[Reclaim, Delete, Reclaim, Delete]]);
+        assert_eq!(orders.len(), 420);
+        for (number, order) in orders.iter().enumerate() {
+            let key = number.to_string();
+            announced(&db, &key).await;
+            let (committed, deleted) = play(&db, &key, order).await;
+            assert!(!(committed && deleted), "deleted although somebody needs it: {order:?}");
+            reclaim(&db, NOW, 10).await.unwrap();
+            let kept = state(&db, &key).await.as_deref() == Some("REFERENCED");
+            assert_eq!(kept, committed, "{order:?}");
+        }
     }
 }
 

@@ -58,15 +58,19 @@ async fn key_stays_known_when_its_type_gets_another_destination(db: PgPool) {
     assert_eq!(outcome(r#", payload => '{"a": 1}'"#).await, "CONFLICT");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn writer_who_may_read_no_table_gets_the_same(db: PgPool) {
-    add_missing(&db, &declared(WELCOME)).await.unwrap();
-    let role = text(&db, "select tailcar_outbox.tailcar_role('writer')").await;
+mod shared_only {
+    use super::*;
 
-    let enqueue = format!("set local role {role}; select tailcar_outbox.tailcar_enqueue_job('welcome')");
-    sqlx::raw_sql(AssertSqlSafe(enqueue)).execute(&db).await.unwrap();
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn writer_who_may_read_no_table_gets_the_same(db: PgPool) {
+        add_missing(&db, &declared(WELCOME)).await.unwrap();
+        let role = text(&db, "select tailcar_outbox.tailcar_role('writer')").await;
 
-    assert_eq!(text(&db, "select destination || max_attempts from job").await, "mail40");
+        let enqueue = format!("set local role {role}; select tailcar_outbox.tailcar_enqueue_job('welcome')");
+        sqlx::raw_sql(AssertSqlSafe(enqueue)).execute(&db).await.unwrap();
+
+        assert_eq!(text(&db, "select destination || max_attempts from job").await, "mail40");
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

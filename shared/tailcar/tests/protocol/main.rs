@@ -10,18 +10,24 @@ mod enqueuing_by_sql;
 mod identities;
 mod indexes;
 mod job_types;
-mod migrations;
 mod other_transitions;
 mod payloads;
 mod periodic;
 mod publishing;
 mod rescheduling;
-mod rivals;
-mod roles;
 mod scheduling;
 mod schema;
-mod short_cuts;
 mod statements;
 mod transitions;
 mod typed_jobs;
 mod windows;
+
+mod long {
+    mod rivals;
+    mod short_cuts;
+}
+
+mod shared_only {
+    mod migrations;
+    mod roles;
+}

@@ -8,13 +8,16 @@ mod answers;
 mod draining;
 mod events;
 mod fixtures;
-mod idle;
 mod lane;
 mod lanes;
 mod lease;
 mod outbox;
-mod outbox_cost;
 mod repairs;
 mod sizes;
 mod sqs;
 mod trouble;
+
+mod long {
+    mod idle;
+    mod outbox_cost;
+}

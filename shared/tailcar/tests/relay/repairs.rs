@@ -135,34 +135,38 @@ async fn event_behind_more_dead_ones_than_a_redrive_takes_is_left_for_the_next(d
     assert_eq!(redriven(&second), ids[1_000..]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn each_key_arrives_in_order_after_any_mix_of_redrives(db: PgPool) {
-    for seed in 0..6 {
-        let mut random = fastrand::Rng::with_seed(seed);
-        let mut ids = Vec::new();
-        for (key, first) in [("a", 1), ("b", 1), ("a", 13), ("b", 13)] {
-            ids.extend(publish(&db, key, first, first + 11).await);
-        }
-        bury(&db).await;
-        let relay = relay(&db);
+mod long {
+    use super::*;
 
-        while count(&db, ORDERED, "DEAD").await.unwrap() > 0 {
-            let rate = random.choice([None, Some(0.01), Some(0.05)]).unwrap();
-            let by_id = json!({ "job_ids": [random.choice(&ids)], "rate_per_second": rate });
-            let by_filter = json!({ "filter": {}, "limit": random.u8(1..8), "rate_per_second": rate });
-            act(&db, "redrive", random.choice([by_id, by_filter]).unwrap()).await;
-            let fault = (random.u8(..4) == 0).then_some(QueueFault::Refuse(0, "InternalError", false));
-            relay.sender().fail_next(&url(ORDERED), fault);
-            tick(&db).await;
-            drain(&relay).await;
-        }
-        while count(&db, ORDERED, "NEW").await.unwrap() > 0 {
-            let_time_pass(&db).await;
-            drain(&relay).await;
-        }
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn each_key_arrives_in_order_after_any_mix_of_redrives(db: PgPool) {
+        for seed in 0..6 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let mut ids = Vec::new();
+            for (key, first) in [("a", 1), ("b", 1), ("a", 13), ("b", 13)] {
+                ids.extend(publish(&db, key, first, first + 11).await);
+            }
+            bury(&db).await;
+            let relay = relay(&db);
 
-        assert_received(&relay, "a", 1..=24);
-        assert_received(&relay, "b", 1..=24);
+            while count(&db, ORDERED, "DEAD").await.unwrap() > 0 {
+                let rate = random.choice([None, Some(0.01), Some(0.05)]).unwrap();
+                let by_id = json!({ "job_ids": [random.choice(&ids)], "rate_per_second": rate });
+                let by_filter = json!({ "filter": {}, "limit": random.u8(1..8), "rate_per_second": rate });
+                act(&db, "redrive", random.choice([by_id, by_filter]).unwrap()).await;
+                let fault = (random.u8(..4) == 0).then_some(QueueFault::Refuse(0, "InternalError", false));
+                relay.sender().fail_next(&url(ORDERED), fault);
+                tick(&db).await;
+                drain(&relay).await;
+            }
+            while count(&db, ORDERED, "NEW").await.unwrap() > 0 {
+                let_time_pass(&db).await;
+                drain(&relay).await;
+            }
+
+            assert_received(&relay, "a", 1..=24);
+            assert_received(&relay, "b", 1..=24);
+        }
     }
 }
 

@@ -26,48 +26,6 @@ async fn history(db: &PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn history_costs_the_gauges_nothing(db: PgPool) {
-    history(&db).await;
-    fill(&db, "price", "open", 10, "{}").await.unwrap();
-    let mut db = db.acquire().await.unwrap();
-
-    let (estimate, buffers) = buffers_in(&mut db, &["job", "outbox_event"], async |db| {
-        gauges::unfinished(&mut *db).await.unwrap();
-        gauges::dead(&mut *db).await.unwrap();
-        gauges::new_events(&mut *db).await.unwrap();
-        gauges::dead_events(&mut *db).await.unwrap();
-        gauges::estimated_succeeded(db).await.unwrap()
-    })
-    .await
-    .unwrap();
-
-    assert!(buffers <= BUFFERS_MAX, "{buffers} buffers beside 30,000 finished jobs");
-    assert!((29_000..=31_000).contains(&estimate), "{estimate}");
-}
-
-/// The statistics of a healthy day say that nothing is unfinished or new.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn backlog_costs_the_gauges_the_same_whatever_its_size(db: PgPool) {
-    execute(&db, "alter table job set (autovacuum_enabled = off)").await;
-    execute(&db, "alter table outbox_event set (autovacuum_enabled = off)").await;
-    history(&db).await;
-    let mut connection = db.acquire().await.unwrap();
-    let mut buffers_after = async |label, jobs| {
-        fill(&db, "price", label, jobs, "{}").await.unwrap();
-        let read = buffers_in(&mut connection, &["job", "outbox_event"], async |db| {
-            gauges::unfinished(&mut *db).await.unwrap();
-            gauges::new_events(db).await.unwrap();
-        });
-        read.await.unwrap().1
-    };
-
-    let small = buffers_after("small", COUNT_MAX).await;
-    let large = buffers_after("large", 9 * COUNT_MAX).await;
-
-    assert!(large < 2 * small, "{small} buffers, and {large} for ten times the backlog");
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
     execute(
         &db,
@@ -125,21 +83,67 @@ async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
     assert!(gauges::lanes(&db).await.unwrap().is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn backlog_is_counted_up_to_a_bound_and_hides_no_other_destination(db: PgPool) {
-    let max = u64::try_from(COUNT_MAX).unwrap();
-    fill(&db, "news", "many", COUNT_MAX + 10, "{}").await.unwrap();
-    fill(&db, "price", "few", 3, "{}").await.unwrap();
+mod long {
+    use super::*;
 
-    let unfinished = gauges::unfinished(&db).await.unwrap();
-    let new = gauges::new_events(&db).await.unwrap();
-    execute(&db, "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()").await;
-    let dead = gauges::dead(&db).await.unwrap();
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn history_costs_the_gauges_nothing(db: PgPool) {
+        history(&db).await;
+        fill(&db, "price", "open", 10, "{}").await.unwrap();
+        let mut db = db.acquire().await.unwrap();
 
-    let expected = [("news", max), ("price", 3)];
-    assert_eq!(unfinished.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
-    assert_eq!(new.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
-    assert_eq!(dead.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
+        let (estimate, buffers) = buffers_in(&mut db, &["job", "outbox_event"], async |db| {
+            gauges::unfinished(&mut *db).await.unwrap();
+            gauges::dead(&mut *db).await.unwrap();
+            gauges::new_events(&mut *db).await.unwrap();
+            gauges::dead_events(&mut *db).await.unwrap();
+            gauges::estimated_succeeded(db).await.unwrap()
+        })
+        .await
+        .unwrap();
+
+        assert!(buffers <= BUFFERS_MAX, "{buffers} buffers beside 30,000 finished jobs");
+        assert!((29_000..=31_000).contains(&estimate), "{estimate}");
+    }
+
+    /// The statistics of a healthy day say that nothing is unfinished or new.
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn backlog_costs_the_gauges_the_same_whatever_its_size(db: PgPool) {
+        execute(&db, "alter table job set (autovacuum_enabled = off)").await;
+        execute(&db, "alter table outbox_event set (autovacuum_enabled = off)").await;
+        history(&db).await;
+        let mut connection = db.acquire().await.unwrap();
+        let mut buffers_after = async |label, jobs| {
+            fill(&db, "price", label, jobs, "{}").await.unwrap();
+            let read = buffers_in(&mut connection, &["job", "outbox_event"], async |db| {
+                gauges::unfinished(&mut *db).await.unwrap();
+                gauges::new_events(db).await.unwrap();
+            });
+            read.await.unwrap().1
+        };
+
+        let small = buffers_after("small", COUNT_MAX).await;
+        let large = buffers_after("large", 9 * COUNT_MAX).await;
+
+        assert!(large < 2 * small, "{small} buffers, and {large} for ten times the backlog");
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn backlog_is_counted_up_to_a_bound_and_hides_no_other_destination(db: PgPool) {
+        let max = u64::try_from(COUNT_MAX).unwrap();
+        fill(&db, "news", "many", COUNT_MAX + 10, "{}").await.unwrap();
+        fill(&db, "price", "few", 3, "{}").await.unwrap();
+
+        let unfinished = gauges::unfinished(&db).await.unwrap();
+        let new = gauges::new_events(&db).await.unwrap();
+        execute(&db, "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()").await;
+        let dead = gauges::dead(&db).await.unwrap();
+
+        let expected = [("news", max), ("price", 3)];
+        assert_eq!(unfinished.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
+        assert_eq!(new.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
+        assert_eq!(dead.iter().map(|of| (&*of.destination, of.count)).collect::<Vec<_>>(), expected);
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -14,5 +14,8 @@ mod quarantine;
 mod reconcile;
 mod redrive;
 mod steering;
-mod trimming;
 mod workflows;
+
+mod long {
+    mod trimming;
+}

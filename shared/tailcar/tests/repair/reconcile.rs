@@ -121,24 +121,6 @@ async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn interval_doubles_with_each_wake_up_up_to_six_hours(db: PgPool) {
-    let job_id = job(&db, "nobody comes").await;
-    let mut intervals = Vec::new();
-    for _ in 0..9 {
-        let mut minutes = 0;
-        while requeued(&db).await.is_empty() {
-            pass(&db, MINUTE).await;
-            minutes += 1;
-        }
-        relay(&db).await;
-        intervals.push(minutes);
-    }
-
-    assert_eq!(intervals, [5, 10, 20, 40, 80, 160, 320, 360, 360]);
-    assert_eq!(read(&db, &job_id).await.requeue_count, 9);
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     for name in 0..3 {
         job(&db, &name.to_string()).await;
@@ -194,37 +176,59 @@ async fn buffers_to_wake_ten(db: &PgPool) -> i64 {
     buffers
 }
 
-/// However many jobs wait, a statement reads only its page.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
-    testkit::outbox::fill(&db, "news", "waits", 20_000, "{}").await.unwrap();
-    sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'")
-        .execute(&db)
-        .await
-        .unwrap();
-    sqlx::query("update job set next_attempt_at = now() - interval '1 day'").execute(&db).await.unwrap();
-    testkit::outbox::vacuum(&db, &["job", "outbox_event"]).await;
+mod long {
+    use super::*;
 
-    let buffers = buffers_to_wake_ten(&db).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn interval_doubles_with_each_wake_up_up_to_six_hours(db: PgPool) {
+        let job_id = job(&db, "nobody comes").await;
+        let mut intervals = Vec::new();
+        for _ in 0..9 {
+            let mut minutes = 0;
+            while requeued(&db).await.is_empty() {
+                pass(&db, MINUTE).await;
+                minutes += 1;
+            }
+            relay(&db).await;
+            intervals.push(minutes);
+        }
 
-    assert!(buffers < 1_000, "{buffers} buffers for 10 of 20,000 lost jobs");
-}
+        assert_eq!(intervals, [5, 10, 20, 40, 80, 160, 320, 360, 360]);
+        assert_eq!(read(&db, &job_id).await.requeue_count, 9);
+    }
 
-/// In an outage the statistics are still those of a healthy day, when no job was unfinished.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
-    let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
-    run("alter table job set (autovacuum_enabled = off)").await;
-    testkit::outbox::fill(&db, "price", "done", 5_000, "{}").await.unwrap();
-    run("update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
-    testkit::outbox::vacuum(&db, &["job"]).await;
-    testkit::outbox::fill(&db, "news", "waits", 10_000, "{}").await.unwrap();
-    run("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day';
-         update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'
-          where finished_at is null")
-    .await;
+    /// However many jobs wait, a statement reads only its page.
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
+        testkit::outbox::fill(&db, "news", "waits", 20_000, "{}").await.unwrap();
+        sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'")
+            .execute(&db)
+            .await
+            .unwrap();
+        sqlx::query("update job set next_attempt_at = now() - interval '1 day'").execute(&db).await.unwrap();
+        testkit::outbox::vacuum(&db, &["job", "outbox_event"]).await;
 
-    let buffers = buffers_to_wake_ten(&db).await;
+        let buffers = buffers_to_wake_ten(&db).await;
 
-    assert!(buffers < 1_000, "{buffers} buffers for 10 of 10,000 lost jobs");
+        assert!(buffers < 1_000, "{buffers} buffers for 10 of 20,000 lost jobs");
+    }
+
+    /// In an outage the statistics are still those of a healthy day, when no job was unfinished.
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
+        let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
+        run("alter table job set (autovacuum_enabled = off)").await;
+        testkit::outbox::fill(&db, "price", "done", 5_000, "{}").await.unwrap();
+        run("update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
+        testkit::outbox::vacuum(&db, &["job"]).await;
+        testkit::outbox::fill(&db, "news", "waits", 10_000, "{}").await.unwrap();
+        run("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day';
+             update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'
+              where finished_at is null")
+        .await;
+
+        let buffers = buffers_to_wake_ten(&db).await;
+
+        assert!(buffers < 1_000, "{buffers} buffers for 10 of 10,000 lost jobs");
+    }
 }

@@ -59,32 +59,36 @@ async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
-    execute(&db, "delete from _sqlx_migrations where version = 31").await;
+    execute(&db, "delete from tailcar_outbox._sqlx_migrations where version = 31").await;
     assert!(refusal(Service::quick().worker(&db)).await.contains("needs migration 0031"));
 
     testkit::pools::empty(&db).await;
     assert!(refusal(Service::quick().worker(&db)).await.contains("run the migrator"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn user_without_permissions_is_told_the_grant_which_is_then_enough(db: PgPool) {
-    // An outbox in its own schema is copied for the test without its roles.
-    tailcar::migrate(&db).await.unwrap();
-    let user = format!("service_{}", uuid::Uuid::new_v4().simple());
-    execute(&db, &format!("create role {user} login password 'secret'")).await;
-    let service = Service::quick();
-    let worker = || {
-        let (pool, calls) = (pool(&db, 3), service.pipeline());
-        pool.set_connect_options((*db.connect_options()).clone().username(&user).password("secret"));
-        Worker::new(pool, || calls().every("* * * * * *", Call {})).lease(LEASE)
-    };
+mod needs_session {
+    use super::*;
 
-    let error = refusal(worker()).await;
-    execute(&db, error.split_once("run: ").expect(&error).1).await;
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn user_without_permissions_is_told_the_grant_which_is_then_enough(db: PgPool) {
+        // An outbox in its own schema is copied for the test without its roles.
+        tailcar::migrate(&db).await.unwrap();
+        let user = format!("service_{}", uuid::Uuid::new_v4().simple());
+        execute(&db, &format!("create role {user} login password 'secret'")).await;
+        let service = Service::quick();
+        let worker = || {
+            let (pool, calls) = (pool(&db, 3), service.pipeline());
+            pool.set_connect_options((*db.connect_options()).clone().username(&user).password("secret"));
+            Worker::new(pool, || calls().every("* * * * * *", Call {})).lease(LEASE)
+        };
 
-    let worker = Running::spawn(worker());
-    let worked =
-        "select exists (select from job where status = 'SUCCEEDED') and exists (table tailcar_job_type)";
-    until_true(&db, worked).await;
-    worker.stop().await;
+        let error = refusal(worker()).await;
+        execute(&db, error.split_once("run: ").expect(&error).1).await;
+
+        let worker = Running::spawn(worker());
+        let worked =
+            "select exists (select from job where status = 'SUCCEEDED') and exists (table tailcar_job_type)";
+        until_true(&db, worked).await;
+        worker.stop().await;
+    }
 }

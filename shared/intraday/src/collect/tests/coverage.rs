@@ -19,69 +19,6 @@ pub(super) async fn clear(db: &PgPool) {
     sqlx::query(tables).execute(db).await.unwrap();
 }
 
-/// `COVERAGE_SEEDS` tries more cases.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn every_bar_arrives_with_its_last_values_and_no_gap_is_ever_called_complete(db: PgPool) {
-    for seed in 0..std::env::var("COVERAGE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
-        let mut random = Rng::with_seed(seed);
-        let (symbols, delay) = (random.usize(3..24), random.choice([0, 0, 7]).unwrap());
-        let mut pick = |name, values: &[u32]| format!("{name} = {}\n", random.choice(values).unwrap());
-        let entries = [
-            pick("symbols_per_request", &[1, 4, 50]),
-            pick("requests_per_minute", &[2, 7, 1000]),
-            pick("minutes_per_request", &[10, 1000, 1000]),
-            pick("interval_minutes", &[1, 1, 2]),
-            format!("delay_minutes = {delay}\n"),
-            pick("max_bytes", &[40_000, 1_000_000]),
-            // One at a time, so that a seed always gives the same run.
-            pick("concurrency", &[1]),
-        ]
-        .concat();
-        let (market, case) =
-            (Market::new(&db, symbols, SESSION, &entries), format!("seed {seed}\n{entries}"));
-        market.provider().closes.retain(|(_, minute), _| *minute == SESSION - 1 || random.u8(..5) > 0);
-        // A symbol that is later still counts as not traded: see `silence`.
-        market.provider().lags =
-            (0..symbols).map(|number| (symbol(number), random.i32(-4..=delay + 5).max(0))).collect();
-
-        for now in 1..TROUBLE_ENDS {
-            disturb(&mut market.provider(), &mut random, symbols, now);
-            let is_bucket_broken = random.u8(..12) == 0;
-            *market.bench.collector.artifacts.broken.lock().unwrap() = is_bucket_broken;
-            if random.u8(..10) > 0 {
-                let result = market.bench.ask(market.tick(now)).await;
-                assert!(result.is_ok() || is_bucket_broken, "{case}: {result:?}");
-            }
-            let (stored, traded) = (market.stored().await, market.provider().closes.clone());
-            let missing: Vec<_> =
-                traded.keys().filter(|bar| bar.1 < now && !stored.contains_key(bar)).collect();
-            // A bar that has neither a gap nor an unopened window would be hidden from readers.
-            let known: Vec<(String, i32)> =
-                sqlx::query_as(WITHOUT_GAP).bind(start(0)).fetch_all(&db).await.unwrap();
-            assert_eq!(known.iter().find(|bar| missing.binary_search(bar).is_ok()), None, "{case} at {now}");
-            if let Some((symbol, minute)) = random.choice(missing) {
-                let asked = random.bool().then_some(symbol.as_str());
-                assert!(
-                    !market.is_complete(asked, *minute, minute + 1).await,
-                    "{case} at {now}: {symbol} {minute}"
-                );
-            }
-        }
-
-        *market.bench.collector.artifacts.broken.lock().unwrap() = false;
-        market.provider().refused.clear();
-        market.provider().stale_from = None;
-        for now in (TROUBLE_ENDS..).step_by(7).take(100) {
-            market.run(now).await;
-        }
-        market.assert_all_stored(&case).await;
-        assert!(market.is_complete(None, 0, SESSION).await, "{case}");
-        market.run(2_000).await;
-        assert_eq!(market.provider().requests, 0, "{case}: nothing is left to ask");
-        clear(&db).await;
-    }
-}
-
 const WITHOUT_GAP: &str = "
     select symbol, extract(epoch from window_start - $1)::int / 60
       from bar_coverage join collection_window on not window_start <@ gaps";
@@ -326,28 +263,99 @@ async fn rows_touched(db: &PgPool, collector: &PgPool) -> i64 {
     sqlx::query_scalar(rows).fetch_one(db).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn ten_times_the_symbols_cost_at_most_twelve_times_the_rows_and_bytes(db: PgPool) {
-    let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*db.connect_options()).clone());
-    let mut costs = Vec::new();
-    for symbols in [40, 400] {
-        let market = Market::new(&own, symbols, 105, "symbols_per_request = 10");
-        market.run(60).await;
-        market.run(100).await;
-        // The dearest case: each symbol's last turn was a whole period ago.
-        let back = sqlx::query("update bar_coverage set final_until = final_until - $1 * interval '6 s'");
-        back.bind(i32::try_from(symbols).unwrap()).execute(&own).await.unwrap();
-        let before = rows_touched(&db, &own).await;
-        assert_eq!(market.run(101).await.bars, symbols);
-        let rows = usize::try_from(rows_touched(&db, &own).await - before).unwrap();
-        costs.push((rows, market.provider().bytes));
-        clear(&own).await;
+mod long {
+    use super::*;
+
+    /// `COVERAGE_SEEDS` tries more cases.
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn every_bar_arrives_with_its_last_values_and_no_gap_is_ever_called_complete(db: PgPool) {
+        for seed in 0..std::env::var("COVERAGE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
+            let mut random = Rng::with_seed(seed);
+            let (symbols, delay) = (random.usize(3..24), random.choice([0, 0, 7]).unwrap());
+            let mut pick = |name, values: &[u32]| format!("{name} = {}\n", random.choice(values).unwrap());
+            let entries = [
+                pick("symbols_per_request", &[1, 4, 50]),
+                pick("requests_per_minute", &[2, 7, 1000]),
+                pick("minutes_per_request", &[10, 1000, 1000]),
+                pick("interval_minutes", &[1, 1, 2]),
+                format!("delay_minutes = {delay}\n"),
+                pick("max_bytes", &[40_000, 1_000_000]),
+                // One at a time, so that a seed always gives the same run.
+                pick("concurrency", &[1]),
+            ]
+            .concat();
+            let (market, case) =
+                (Market::new(&db, symbols, SESSION, &entries), format!("seed {seed}\n{entries}"));
+            market.provider().closes.retain(|(_, minute), _| *minute == SESSION - 1 || random.u8(..5) > 0);
+            // A symbol that is later still counts as not traded: see `silence`.
+            market.provider().lags =
+                (0..symbols).map(|number| (symbol(number), random.i32(-4..=delay + 5).max(0))).collect();
+
+            for now in 1..TROUBLE_ENDS {
+                disturb(&mut market.provider(), &mut random, symbols, now);
+                let is_bucket_broken = random.u8(..12) == 0;
+                *market.bench.collector.artifacts.broken.lock().unwrap() = is_bucket_broken;
+                if random.u8(..10) > 0 {
+                    let result = market.bench.ask(market.tick(now)).await;
+                    assert!(result.is_ok() || is_bucket_broken, "{case}: {result:?}");
+                }
+                let (stored, traded) = (market.stored().await, market.provider().closes.clone());
+                let missing: Vec<_> =
+                    traded.keys().filter(|bar| bar.1 < now && !stored.contains_key(bar)).collect();
+                // A bar that has neither a gap nor an unopened window would be hidden from readers.
+                let known: Vec<(String, i32)> =
+                    sqlx::query_as(WITHOUT_GAP).bind(start(0)).fetch_all(&db).await.unwrap();
+                assert_eq!(
+                    known.iter().find(|bar| missing.binary_search(bar).is_ok()),
+                    None,
+                    "{case} at {now}"
+                );
+                if let Some((symbol, minute)) = random.choice(missing) {
+                    let asked = random.bool().then_some(symbol.as_str());
+                    assert!(
+                        !market.is_complete(asked, *minute, minute + 1).await,
+                        "{case} at {now}: {symbol} {minute}"
+                    );
+                }
+            }
+
+            *market.bench.collector.artifacts.broken.lock().unwrap() = false;
+            market.provider().refused.clear();
+            market.provider().stale_from = None;
+            for now in (TROUBLE_ENDS..).step_by(7).take(100) {
+                market.run(now).await;
+            }
+            market.assert_all_stored(&case).await;
+            assert!(market.is_complete(None, 0, SESSION).await, "{case}");
+            market.run(2_000).await;
+            assert_eq!(market.provider().requests, 0, "{case}: nothing is left to ask");
+            clear(&db).await;
+        }
     }
-    let ((few_rows, few_bytes), (rows, bytes)) = (costs[0], costs[1]);
-    assert!(rows <= 12 * few_rows && bytes <= 12 * few_bytes, "{costs:?}");
-    assert!(bytes <= 5 * 400 * "1522848600,S0000,1,999,1,100,1\n".len(), "{costs:?}");
-    assert!((400..10 * 400).contains(&rows), "{costs:?}");
-    own.close().await;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn ten_times_the_symbols_cost_at_most_twelve_times_the_rows_and_bytes(db: PgPool) {
+        let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*db.connect_options()).clone());
+        let mut costs = Vec::new();
+        for symbols in [40, 400] {
+            let market = Market::new(&own, symbols, 105, "symbols_per_request = 10");
+            market.run(60).await;
+            market.run(100).await;
+            // The dearest case: each symbol's last turn was a whole period ago.
+            let back = sqlx::query("update bar_coverage set final_until = final_until - $1 * interval '6 s'");
+            back.bind(i32::try_from(symbols).unwrap()).execute(&own).await.unwrap();
+            let before = rows_touched(&db, &own).await;
+            assert_eq!(market.run(101).await.bars, symbols);
+            let rows = usize::try_from(rows_touched(&db, &own).await - before).unwrap();
+            costs.push((rows, market.provider().bytes));
+            clear(&own).await;
+        }
+        let ((few_rows, few_bytes), (rows, bytes)) = (costs[0], costs[1]);
+        assert!(rows <= 12 * few_rows && bytes <= 12 * few_bytes, "{costs:?}");
+        assert!(bytes <= 5 * 400 * "1522848600,S0000,1,999,1,100,1\n".len(), "{costs:?}");
+        assert!((400..10 * 400).contains(&rows), "{costs:?}");
+        own.close().await;
+    }
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -148,14 +148,18 @@ fn date_that_no_calendar_reaches_is_no_date() {
     assert!(messages(&parsed)[0].contains("have no readable date"));
 }
 
-#[test]
-fn endless_parts_of_an_item_are_cut_or_left_out() {
-    let long = "x".repeat(8_000_000);
-    let parsed = rss(&format!(
-        "<item><title>{long}</title><link>https://e.org/{long}</link><guid>{long}</guid><description>{long}</description></item>"
-    ));
-    let item = &parsed.items[0];
-    assert!(item.title.chars().count() <= 500 && item.text.len() <= 256 * 1024 && item.link.is_none());
+mod long {
+    use super::*;
+
+    #[test]
+    fn endless_parts_of_an_item_are_cut_or_left_out() {
+        let long = "x".repeat(8_000_000);
+        let parsed = rss(&format!(
+            "<item><title>{long}</title><link>https://e.org/{long}</link><guid>{long}</guid><description>{long}</description></item>"
+        ));
+        let item = &parsed.items[0];
+        assert!(item.title.chars().count() <= 500 && item.text.len() <= 256 * 1024 && item.link.is_none());
+    }
 }
 
 #[test]

@@ -198,15 +198,19 @@ mod tests {
         assert_eq!(plain(html), "one\ntwo still two & on\n\nx\ny");
     }
 
-    /// With html2text, a megabyte of nested elements took longer than a run may last, and changing fonts used
-    /// up the memory.
-    #[test]
-    fn nested_and_endless_markup_is_read_once_through() {
-        for markup in
-            ["<div>", "<blockquote>", "<font size=1><p>x", "<b a=1 ", "<table><tr><td>", "<!--", "&amp"]
-        {
-            let text = plain(&markup.repeat(200_000));
-            assert!(text.len() <= TEXT_BYTES_MAX, "{markup}");
+    mod long {
+        use super::*;
+
+        /// With html2text, a megabyte of nested elements took longer than a run may last, and changing fonts used
+        /// up the memory.
+        #[test]
+        fn nested_and_endless_markup_is_read_once_through() {
+            for markup in
+                ["<div>", "<blockquote>", "<font size=1><p>x", "<b a=1 ", "<table><tr><td>", "<!--", "&amp"]
+            {
+                let text = plain(&markup.repeat(200_000));
+                assert!(text.len() <= TEXT_BYTES_MAX, "{markup}");
+            }
         }
     }
 

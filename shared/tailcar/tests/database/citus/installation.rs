@@ -8,7 +8,7 @@ use testkit::number::whole;
 use super::cluster::{COORDINATOR, Cluster, NODES};
 use super::shop::{self, id_on};
 use super::{WRITES, refusal_to_start};
-use crate::guest::{enqueue, refusal};
+use crate::long::guest::{enqueue, refusal};
 use crate::{execute, texts};
 
 /// Creates a user for each of [`WRITES`]' roles, as a superuser, as the manual says.

@@ -5,7 +5,7 @@ use tailcar::database::migrate::install_shared;
 use tailcar::{migrate, migration_sql};
 use testkit::number::whole;
 
-use crate::guest::{DEFAULT_GRANTS, OPEN_TO_ANON, enqueue, refusal};
+use super::guest::{DEFAULT_GRANTS, OPEN_TO_ANON, enqueue, refusal};
 use crate::server::Server;
 use crate::{execute, first_release, texts};
 

@@ -19,30 +19,34 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn no_limit_is_passed_and_all_jobs_end_whatever_the_interleaving(db: PgPool) {
-    let (db, first) = (testkit::pools::crowd(&db, 8).await, setting("MODEL_SEED", 0));
-    let mut reached = BTreeSet::new();
-    for seed in first..first + setting("MODEL_CASES", CASES) {
-        println!("MODEL_SEED={seed}");
-        let mut world = World::new(&db, seed).await;
-        for _ in 0..STEPS {
-            Box::pin(world.step()).await;
+mod long {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn no_limit_is_passed_and_all_jobs_end_whatever_the_interleaving(db: PgPool) {
+        let (db, first) = (testkit::pools::crowd(&db, 8).await, setting("MODEL_SEED", 0));
+        let mut reached = BTreeSet::new();
+        for seed in first..first + setting("MODEL_CASES", CASES) {
+            println!("MODEL_SEED={seed}");
+            let mut world = World::new(&db, seed).await;
+            for _ in 0..STEPS {
+                Box::pin(world.step()).await;
+            }
+            let mut rounds = 0..CALM_ROUNDS;
+            while !Box::pin(world.calm_round()).await {
+                assert!(rounds.next().is_some(), "some jobs never end: {:#?}", world.judge.unfinished());
+            }
+            reached.append(&mut world.judge.reached);
         }
-        let mut rounds = 0..CALM_ROUNDS;
-        while !Box::pin(world.calm_round()).await {
-            assert!(rounds.next().is_some(), "some jobs never end: {:#?}", world.judge.unfinished());
-        }
-        reached.append(&mut world.judge.reached);
+        let wanted = [
+            "full group",
+            "turn after an earlier job",
+            "merged",
+            "late commit",
+            "full rate",
+            "paused group",
+            "expired",
+        ];
+        assert_eq!(reached, wanted.into(), "the cases must reach each of these");
     }
-    let wanted = [
-        "full group",
-        "turn after an earlier job",
-        "merged",
-        "late commit",
-        "full rate",
-        "paused group",
-        "expired",
-    ];
-    assert_eq!(reached, wanted.into(), "the cases must reach each of these");
 }

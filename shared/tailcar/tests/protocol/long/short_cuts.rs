@@ -170,7 +170,7 @@ async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
 /// Causes are in links and in the audit log.
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn cause_of_any_error_is_that_of_the_first_release(db: PgPool) {
-    let first = include_str!("../../migrations/0001_base.sql");
+    let first = include_str!("../../../migrations/0001_base.sql");
     let (_, function) = first.split_once("create function tailcar_cause").unwrap();
     let released = format!("create function released{} $$", function.split_once("$$;").unwrap().0);
     sqlx::raw_sql(sqlx::AssertSqlSafe(released)).execute(&db).await.unwrap();

@@ -69,48 +69,52 @@ async fn end_lease(db: &PgPool) {
     sqlx::query(end).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn each_key_arrives_whole_and_in_order_while_relays_fail_die_and_overlap(db: PgPool) {
-    let aws = emulator().await;
-    let sqs = tailcar::lambda::aws::sqs(&aws);
-    let name = format!("{}.fifo", uuid::Uuid::new_v4());
-    let queue = sqs.create_queue().queue_name(name).attributes(QueueAttributeName::FifoQueue, "true");
-    let queue_url = queue.send().await.unwrap().queue_url.unwrap();
-    let events = std::env::var("ORDER_EVENTS").map_or(20, |number| number.parse().unwrap());
-    let publish = "select tailcar_publish($1, number::text, null, key::text)
-                     from generate_series(1, $2) as number, generate_series(1, $3) as key order by number, key";
-    sqlx::query(publish).bind(QUEUE).bind(events).bind(KEYS).execute(&db).await.unwrap();
+mod long {
+    use super::*;
 
-    let settings = Settings {
-        linger: Duration::from_secs(1),
-        backoff: Backoff { base: Duration::from_millis(1), cap: Duration::from_millis(20) },
-        ..Settings::new([(QUEUE.to_owned(), queue_url.clone())].into())
-    };
-    let run = async |_| {
-        let sender = Unreliable {
-            db: db.clone(),
-            sqs: SqsSender::new(&aws, settings.send_timeout),
-            death: Notify::new(),
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn each_key_arrives_whole_and_in_order_while_relays_fail_die_and_overlap(db: PgPool) {
+        let aws = emulator().await;
+        let sqs = tailcar::lambda::aws::sqs(&aws);
+        let name = format!("{}.fifo", uuid::Uuid::new_v4());
+        let queue = sqs.create_queue().queue_name(name).attributes(QueueAttributeName::FifoQueue, "true");
+        let queue_url = queue.send().await.unwrap().queue_url.unwrap();
+        let events = std::env::var("ORDER_EVENTS").map_or(20, |number| number.parse().unwrap());
+        let publish = "select tailcar_publish($1, number::text, null, key::text)
+                         from generate_series(1, $2) as number, generate_series(1, $3) as key order by number, key";
+        sqlx::query(publish).bind(QUEUE).bind(events).bind(KEYS).execute(&db).await.unwrap();
+
+        let settings = Settings {
+            linger: Duration::from_secs(1),
+            backoff: Backoff { base: Duration::from_millis(1), cap: Duration::from_millis(20) },
+            ..Settings::new([(QUEUE.to_owned(), queue_url.clone())].into())
         };
-        let relay = Relay::new(db.clone(), sender, settings.clone());
-        tokio::select! {
-            report = relay.run(Duration::from_mins(1)) => drop(report.unwrap()),
-            () = relay.sender().death.notified() => end_lease(&db).await,
-        }
-    };
-    let new = "select count(*) from outbox_event where status = 'NEW'";
-    let is_over = AtomicBool::new(false);
-    let relays = async {
-        while sqlx::query_scalar::<_, i64>(new).fetch_one(&db).await.unwrap() > 0 {
-            join_all((0..3).map(run)).await;
-        }
-        is_over.store(true, Ordering::Relaxed);
-    };
-    let ((), arrived) = join(relays, receive_all(&sqs, &queue_url, &is_over)).await;
+        let run = async |_| {
+            let sender = Unreliable {
+                db: db.clone(),
+                sqs: SqsSender::new(&aws, settings.send_timeout),
+                death: Notify::new(),
+            };
+            let relay = Relay::new(db.clone(), sender, settings.clone());
+            tokio::select! {
+                report = relay.run(Duration::from_mins(1)) => drop(report.unwrap()),
+                () = relay.sender().death.notified() => end_lease(&db).await,
+            }
+        };
+        let new = "select count(*) from outbox_event where status = 'NEW'";
+        let is_over = AtomicBool::new(false);
+        let relays = async {
+            while sqlx::query_scalar::<_, i64>(new).fetch_one(&db).await.unwrap() > 0 {
+                join_all((0..3).map(run)).await;
+            }
+            is_over.store(true, Ordering::Relaxed);
+        };
+        let ((), arrived) = join(relays, receive_all(&sqs, &queue_url, &is_over)).await;
 
-    assert_eq!(arrived.len(), usize::try_from(KEYS).unwrap());
-    for (key, numbers) in arrived {
-        assert_eq!(numbers, (1..=events).collect::<Vec<_>>(), "key {key}");
+        assert_eq!(arrived.len(), usize::try_from(KEYS).unwrap());
+        for (key, numbers) in arrived {
+            assert_eq!(numbers, (1..=events).collect::<Vec<_>>(), "key {key}");
+        }
     }
 }
 

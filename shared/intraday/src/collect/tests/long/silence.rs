@@ -2,8 +2,8 @@
 
 use sqlx::PgPool;
 
-use super::coverage::clear;
-use super::provider::{Market, symbol};
+use crate::collect::tests::coverage::clear;
+use crate::collect::tests::provider::{Market, symbol};
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn silence_of_a_symbol_and_of_the_closing_minute_becomes_nothing_traded(db: PgPool) {

@@ -240,15 +240,19 @@ fn minutes_that_are_not_wanted_take_no_memory_and_are_checked_all_the_same() {
     assert_eq!(parsed.errors.total, 1);
 }
 
-#[test]
-fn endless_header_and_endless_rows_make_small_errors() {
-    let header = parse_as("a.csv", &"x".repeat(1_000_000));
-    assert!(header.errors.kept[0].message.len() < 300);
-    let columns = parse_as("a.csv", &"x,".repeat(30_000));
-    assert!(columns.errors.kept[0].message.len() < 300);
+mod long {
+    use super::*;
 
-    let rows = parse_as("a.csv", &format!("{HEADER}\n{}", "x\n".repeat(500_000)));
-    assert_eq!((rows.errors.kept.len(), rows.errors.total), (200, 500_000));
+    #[test]
+    fn endless_header_and_endless_rows_make_small_errors() {
+        let header = parse_as("a.csv", &"x".repeat(1_000_000));
+        assert!(header.errors.kept[0].message.len() < 300);
+        let columns = parse_as("a.csv", &"x,".repeat(30_000));
+        assert!(columns.errors.kept[0].message.len() < 300);
+
+        let rows = parse_as("a.csv", &format!("{HEADER}\n{}", "x\n".repeat(500_000)));
+        assert_eq!((rows.errors.kept.len(), rows.errors.total), (200, 500_000));
+    }
 }
 
 #[test]

@@ -39,31 +39,39 @@ fn scan(dataset: &Dataset, closes: &Closes, changes: Changes, state: &mut State,
     *state = serde_json::from_slice(&serde_json::to_vec(state).unwrap()).unwrap();
 }
 
-#[test]
-fn any_order_of_closes_ends_in_the_full_computation() {
-    let mut all = Triggers::new();
-    let always_open = Dataset { zone: chrono_tz::UTC, session: Session::always(), ..shipped() };
-    for (seed, dataset) in (0..40).zip([fixed(), always_open].iter().cycle()) {
-        let mut random = Rng::with_seed(seed);
-        let (mut closes, mut state, mut stored) = (Closes::new(), State::default(), Triggers::new());
-        for commits in history(&mut random).chunks(random.usize(4..30)) {
-            let mut changes = Changes::new();
-            for (symbol, minute, price) in commits {
-                let series = closes.entry(symbol.clone()).or_default();
-                series.retain(|close| close.at != at(*minute));
-                series.extend(price.map(|price| close(*minute, &price.to_string())));
-                series.sort_by_key(|close| close.at);
-                let first = changes.entry(symbol.clone()).or_insert(at(*minute));
-                *first = at(*minute).min(*first);
-            }
-            scan(dataset, &closes, changes, &mut state, &mut stored);
-        }
+mod long {
+    use super::*;
 
-        let mut at_once = Triggers::new();
-        let everything = closes.keys().map(|symbol| (symbol.clone(), at(0))).collect();
-        scan(dataset, &closes, everything, &mut State::default(), &mut at_once);
-        assert_eq!(stored, at_once, "seed {seed}");
-        all.extend(stored);
+    #[test]
+    fn any_order_of_closes_ends_in_the_full_computation() {
+        let mut all = Triggers::new();
+        let always_open = Dataset { zone: chrono_tz::UTC, session: Session::always(), ..shipped() };
+        for (seed, dataset) in (0..40).zip([fixed(), always_open].iter().cycle()) {
+            let mut random = Rng::with_seed(seed);
+            let (mut closes, mut state, mut stored) = (Closes::new(), State::default(), Triggers::new());
+            for commits in history(&mut random).chunks(random.usize(4..30)) {
+                let mut changes = Changes::new();
+                for (symbol, minute, price) in commits {
+                    let series = closes.entry(symbol.clone()).or_default();
+                    series.retain(|close| close.at != at(*minute));
+                    series.extend(price.map(|price| close(*minute, &price.to_string())));
+                    series.sort_by_key(|close| close.at);
+                    let first = changes.entry(symbol.clone()).or_insert(at(*minute));
+                    *first = at(*minute).min(*first);
+                }
+                scan(dataset, &closes, changes, &mut state, &mut stored);
+            }
+
+            let mut at_once = Triggers::new();
+            let everything = closes.keys().map(|symbol| (symbol.clone(), at(0))).collect();
+            scan(dataset, &closes, everything, &mut State::default(), &mut at_once);
+            assert_eq!(stored, at_once, "seed {seed}");
+            all.extend(stored);
+        }
+        assert!(
+            all.len() > 200 && all.keys().any(TriggerKey::is_market),
+            "{} triggers prove little",
+            all.len()
+        );
     }
-    assert!(all.len() > 200 && all.keys().any(TriggerKey::is_market), "{} triggers prove little", all.len());
 }
