@@ -190,6 +190,7 @@ async fn trigger_of_an_earlier_release_gets_the_same_explanation(db: PgPool) {
         pipeline.settle().await;
         found.push(pipeline.rows(EXPLANATION).await[0]["evidence"].take());
     }
+    assert_eq!(found[0][1]["observed"], 3, "the evidence has the other symbols");
     assert_eq!(found[0], found[1]);
 }
 

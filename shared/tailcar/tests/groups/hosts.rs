@@ -67,7 +67,9 @@ async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool)
 
         run(&outbox, in_workers, pipeline, "select bool_and(status = 'SUCCEEDED') from job").await;
 
-        for (group, steps) in steps.lock().unwrap().iter() {
+        let steps = steps.lock().unwrap();
+        assert_eq!(steps.keys().collect::<Vec<_>>(), ["a", "b"]);
+        for (group, steps) in steps.iter() {
             let expected = (0..30).map(|step| job(&format!("{group}{}", step / 2)).id().to_string());
             assert_eq!(*steps, expected.collect::<Vec<_>>());
         }
