@@ -47,6 +47,11 @@ mod long {
             "paused group",
             "expired",
         ];
-        assert_eq!(reached, wanted.into(), "the cases must reach each of these");
+        // Other cases may miss one by chance.
+        if ["MODEL_SEED", "MODEL_CASES"].map(std::env::var_os) == [None, None] {
+            assert_eq!(reached, wanted.into(), "the cases must reach each of these");
+        } else {
+            println!("reached: {reached:?}");
+        }
     }
 }
