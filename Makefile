@@ -11,9 +11,9 @@ ALL_LIBRARIES := $(ALL_FEATURES) --exclude intraday --lib
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@ /{print "\n" substr($$0, 5)} /^[a-z-]+:.*## /{printf "  make %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ /{print "\n" substr($$0, 5)} /^[a-z-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-##@ Use
+##@ Most used
 
 .PHONY: demo
 demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone, CONFIG=file with names)
@@ -23,44 +23,13 @@ demo: ## Replay a session end to end while components are killed (DATA=folder fo
 market: ## Collect and explain a watch list on this machine, and serve its pages (SYMBOLS="AAPL NVDA", CONFIG=file, or both)
 	TAILCAR_CONFIG="$$CONFIG" $(TOOL) market "$$SYMBOLS"
 
-.PHONY: experiment
-experiment: ## Store requests and die before anybody is told: without the outbox, and with it
-	$(TOOL) experiment
-
 .PHONY: dev
 dev: ## Start the stack, deploy to it, leave it running and show how to use it
 	$(TOOL) dev
 
-.PHONY: deploy-local
-deploy-local: ## Build the functions and deploy template.yaml to the running stack
-	$(TOOL) deploy
-
-.PHONY: watch
-watch: ## Serve every function by name with cargo lambda watch (FUNCTION=… for its QUEUE_URL)
-	$(TOOL) watch $(FUNCTION)
-
 .PHONY: stop
 stop: ## Stop the stack but keep its data
 	$(TOOL) down
-
-.PHONY: clean-local
-clean-local: ## Stop the stack and remove its data and tools
-	$(TOOL) down
-	rm -rf .tailcar .aws-sam
-
-.PHONY: try-config
-try-config: ## Fetch each source of a configuration once and show what would be stored (CONFIG=file or s3://bucket/key)
-	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin collector -- --try
-
-.PHONY: score
-score: ## Measure how well rules and model read a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
-	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin news-consumer -- --score "$(DATA)" $(PRICES)
-
-.PHONY: smoke
-smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your AWS account; without it, that of `make dev`)
-	$(TOOL) smoke $(STACK)
-
-##@ Develop
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
 test test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
@@ -70,13 +39,10 @@ test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 	$(TOOL) test --doc -- --skip=long::
 
 .PHONY: check
-check: ## Check format, lints, types, schema/, .sqlx/, documentation, the template, the local stack, builds without AWS, and the compiler's advice
-	cargo fmt --all --check
-	rustfmt --check --edition 2024 tests/e2e/compat/*/src/main.rs tests/e2e/adoption/*.rs
+check: check-quick ## Check format, lints, types, generated files, the manual and its programs, and the templates
 	$(TOOL) prepare --check
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
-	$(TOOL) lint
 	$(E2E)/manual tests/e2e/crate -m "not slow"
 	python3 -m tools.stack.python types
 
@@ -103,11 +69,62 @@ chaos: ## Run many real components while random ones are killed, then check for 
 		$(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos
 	JOBS=5000 SEED=$(SEED) python3 -m tools.stack.python test -k chaos --capture=no
 
+.PHONY: compat
+compat: ## Upgrade from each release and roll back; check its programs, templates, commands and API (ONLY="words")
+	$(E2E)/compat --only="$(ONLY)"
+
+ALL_TESTS := "faults POINTS_N=1" chaos test-shared-layout test-adoption test-python-adoption test-postgres database-pooler experiment \
+	test-extending watch-test test-aws-tools compat rehearse test-model test-oldest-rust test-newest-crates fuzz-short bench-build
+
+.PHONY: test-all
+test-all: ## Run what does not fit into .ci/run, or continue a run that failed or was interrupted
+	python3 -m tools.stack.checklist $(ALL_TESTS)
+
+##@ Use
+
+.PHONY: experiment
+experiment: ## Store requests and die before anybody is told: without the outbox, and with it
+	$(TOOL) experiment
+
+.PHONY: deploy-local
+deploy-local: ## Build the functions and deploy template.yaml to the running stack
+	$(TOOL) deploy
+
+.PHONY: watch
+watch: ## Serve every function by name with cargo lambda watch (FUNCTION=… for its QUEUE_URL)
+	$(TOOL) watch $(FUNCTION)
+
+.PHONY: clean-local
+clean-local: ## Stop the stack and remove its data and tools
+	$(TOOL) down
+	rm -rf .tailcar .aws-sam
+
+.PHONY: try-config
+try-config: ## Fetch each source of a configuration once and show what would be stored (CONFIG=file or s3://bucket/key)
+	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin collector -- --try
+
+.PHONY: score
+score: ## Measure how well rules and model read a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
+	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin news-consumer -- --score "$(DATA)" $(PRICES)
+
+.PHONY: smoke
+smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your AWS account; without it, that of `make dev`)
+	$(TOOL) smoke $(STACK)
+
+##@ Develop
+
+.PHONY: check-quick
+check-quick: ## Check what needs no build: format, the lints of Python, and the manual's links and reference
+	cargo fmt --all --check
+	rustfmt --check --edition 2024 tests/e2e/compat/*/src/main.rs tests/e2e/adoption/*.rs
+	$(TOOL) lint
+	$(E2E)/manual --quiet --only=test_reference
+
 .PHONY: test-samples
 test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
 	$(if $(DATA),,$(error name the folder: make test-samples DATA=folder))
 	TAILCAR_SAMPLES="$(abspath $(DATA))" TAILCAR_SAMPLE_BARS="$(abspath $(DATA))/bars/us8_2018-04-04_long_naive_et.csv" \
-		$(TOOL) run -- cargo test --tests -- --ignored real_day _of_real_
+		$(TOOL) test --shared-layout -- --ignored real_day _of_real_
 
 .PHONY: test-own-schema
 test-own-schema: ## Run only the store's part of `make test`, on an outbox in its own schema
@@ -142,7 +159,7 @@ test-workflows: ## Test the clients of workflow services, with a real Temporal s
 	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test workflow -- workflow
 
 .PHONY: compat-quick
-compat-quick: ## Upgrade from the last release and roll back; check its programs, templates and commands (ONLY="words")
+compat-quick: ## Run the part of `make compat` that is about the last release and installs no tool (ONLY="words")
 	$(E2E)/compat -m "not slow" --only="$(ONLY)"
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
@@ -166,17 +183,6 @@ bench-short: ## Measure only what the speed goals compare, in about two minutes 
 	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 ##@ Release
-
-ALL_TESTS := test-shared-layout test-adoption test-python-adoption test-postgres database-pooler experiment test-extending \
-	watch-test test-aws-tools compat rehearse test-model test-oldest-rust test-newest-crates fuzz-short bench-build
-
-.PHONY: test-all
-test-all: ## Run what does not fit into .ci/run: deploys, tutorials, all of compat, other versions of everything, fuzzing
-	$(MAKE) --jobs=1 --keep-going $(ALL_TESTS)
-
-.PHONY: compat
-compat: ## Do what compat-quick does for every release, and run cargo-semver-checks (ONLY="words")
-	$(E2E)/compat --only="$(ONLY)"
 
 .PHONY: rehearse
 rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
@@ -237,6 +243,8 @@ test-newest-crates: ## Run the tests with the newest crates, which users get, in
 .PHONY: fuzz-short
 fuzz-short: ## Fuzz each parser for ten seconds
 	for parser in $(basename $(notdir $(wildcard fuzz/targets/*.rs))); do $(MAKE) fuzz PARSER=$$parser FUZZ_SECONDS=10 || exit; done
+
+##@ Measure and generate
 
 .PHONY: bench
 bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, ONLY="words"; Linux)

@@ -55,9 +55,8 @@ def main(name="help", *arguments):
     if name not in re.findall(r"^  ([a-z-]+)", __doc__, flags=re.MULTILINE) + INTERNAL:
         print(__doc__.strip())
         return 0 if name in ("help", "-h", "--help") else 2
-    # Treated like Ctrl-C, so that the servers are stopped too.
     for asked in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(asked, signal.default_int_handler)
+        signal.signal(asked, _interrupt)
     try:
         tools.enter("tools.stack", [name, *arguments], with_sam=name in WITH_SAM)
         return _run(name, arguments) or 0
@@ -67,6 +66,12 @@ def main(name="help", *arguments):
     except KeyboardInterrupt:
         say("\ninterrupted")
         return 130
+
+
+def _interrupt(number, _frame):
+    """Like Ctrl-C, so that the servers are stopped too. Only once: make repeats a signal that its whole group has got."""
+    signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
 
 
 def _run(name, arguments):
