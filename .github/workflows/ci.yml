@@ -30,7 +30,7 @@ jobs:
         run: |
           {
             sed -n 's|^part_\(.*\)() {$|.ci/run \1|p' .ci/run
-            make --eval "list: ; @echo \$(ALL_TESTS)" list | xargs -n 1 echo make
+            make --eval "list: ; @printf 'make %s\\n' \$(ALL_TESTS)" list
           } | jq --raw-input . | jq --slurp --raw-output '"commands=\(.)"' >>"$GITHUB_OUTPUT"
 
   test:
@@ -63,6 +63,17 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # Repeating the run repeats its seed. The short crash tests of .ci/run keep their own.
+      - name: Choose a new seed
+        if: github.event_name == 'schedule'
+        env:
+          IS_TARGET: ${{ startsWith(matrix.command, 'make') }}
+        run: |
+          seed=$((GITHUB_RUN_ID % 1000000))
+          {
+            echo "MODEL_SEED=$seed"
+            if [ "$IS_TARGET" = true ]; then echo "SEED=$seed"; fi
+          } | tee --append "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: ${{ matrix.command }}
 
   # Each wheel of the command also holds the program for Lambda: see python/cli/backend.py.
