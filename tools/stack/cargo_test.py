@@ -5,15 +5,15 @@ market's shared layout. sqlx copies each test's database from template1, so each
 """
 
 import argparse
-import json
 import os
 import re
 import subprocess
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from . import migrations, postgres, servers, sql
+from . import migrations, postgres, prepare, servers, sql
 from .paths import PROJECT
 from .say import Failed
 
@@ -26,51 +26,36 @@ def main(*arguments: str) -> None:
     part = parser.add_mutually_exclusive_group()
     part.add_argument("--test", action="append", metavar="NAME", help="only this test binary; can be repeated")
     part.add_argument("--store", action="store_true", help="only the store's tests")
-    parser.add_argument("--doc", action="store_true", help="also the examples of the documentation")
+    part.add_argument("--doc", action="store_true", help="all tests, and the examples of the documentation")
     parser.add_argument("--shared-layout", action="store_true", help="give every test the shared layout")
     parser.add_argument("selection", nargs="*", help=argparse.SUPPRESS)
     asked = parser.parse_args(arguments)
 
-    store, others = targets()
-    chosen = [f"--test={name}" for name in asked.test or ()] or (store if asked.store else store + others)
-    # This also compiles them, all at once.
-    if not _names(chosen, asked.selection):
+    store = store_targets()
+    named = store if asked.store else [f"--test={name}" for name in asked.test or ()]
+    left = Counter(_names(named or ["--tests"], asked.selection))
+    if not left:
         raise Failed(f"no test matches {' '.join(asked.selection)}")
-    own = [] if asked.shared_layout else [target for target in chosen if target in store]
-    shared = [(rest, asked.selection)] if (rest := [target for target in chosen if target not in own]) else []
-    if own:
+
+    own = [target for target in named or store if target in store and not asked.shared_layout]
+    selection = [f"--skip={SHARED_ONLY}", *asked.selection]
+    if done := _names(own, selection) if own else []:
         with own_schema() as (_, environment):
-            run(own, [f"--skip={SHARED_ONLY}", *asked.selection], environment)
-        # libtest cannot select the names that contain both of two words.
-        names = _names(own, asked.selection)
-        if any(SHARED_ONLY in name for name in names):
-            shared.append((own, ["--exact", *(name for name in names if SHARED_ONLY in name)]))
-    if asked.doc:
-        shared.append((["--doc"], asked.selection))
-    if shared:
+            run(own, selection, environment)
+
+    if (left := left - Counter(done)) or asked.doc:
+        # Cargo cannot leave a binary out, so its tests are skipped by name. That skips each name which contains theirs.
+        skipped = [f"--skip={name}" for name in done if not any(name in other for other in left)]
         with servers.shared_layout() as (_, environment):
-            for some, selection in shared:
-                run(some, selection, environment)
+            run(named or ([] if asked.doc else ["--tests"]), [*skipped, *asked.selection], environment)
 
 
-def targets() -> tuple[list[str], list[str]]:
-    """Cargo's options for the store's tests, and for the rest of what `cargo test` runs.
-
-    They name each binary: `--package` would select other features, and so compile the AWS SDK again.
-    """
-    described = json.loads(subprocess.check_output(["cargo", "metadata", "--format-version=1", "--no-deps"], cwd=PROJECT))
-    store, others = [], ["--lib"]
-    for package in described["packages"]:
-        for target in package["targets"] if package["id"] in described["workspace_default_members"] else ():
-            kind, name = target["kind"][0], target["name"]
-            # `workflow` needs features that are off by default, and the tests of `database` choose their layouts themselves.
-            if not target["test"] or kind == "lib" or name == "workflow":
-                continue
-            if package["name"] == "tailcar" and name != "database":
-                store.append(f"--{kind}={name}")
-            else:
-                others.append(f"--{kind}={name}")
-    return store, others
+def store_targets() -> list[str]:
+    """Names each binary: `--package tailcar` would select other features, and so compile the AWS SDK again."""
+    (crate,) = (package for package in prepare.packages() if package["name"] == "tailcar")
+    names = {target["name"] for target in crate["targets"] if target["kind"] == ["test"]}
+    # The tests of `database` choose their layouts themselves, and `workflow` needs features that are off by default.
+    return [f"--test={name}" for name in sorted(names - {"database", "workflow"})]
 
 
 @contextmanager

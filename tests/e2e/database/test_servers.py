@@ -26,14 +26,13 @@ def test_only_trusted_certificates_are_accepted_and_a_changed_secret_is_read_aga
 @pytest.mark.parametrize("version", VERSIONS)
 def test_store_works_on_another_version(version, monkeypatch):
     monkeypatch.setenv("POSTGRES_BIN", os.path.abspath(postgres.from_conda_forge(version) if version.isdigit() else version))
-    store, _ = cargo_test.targets()
-    cargo_test.main(*store, "--test=database")
+    cargo_test.main(*cargo_test.store_targets(), "--test=database")
 
 
 @pytest.mark.slow
 def test_store_works_through_a_pooler(scratch):
     """Except in the modules `needs_session`: a pooler keeps neither the migrator's lock nor what SET has set."""
-    store, _ = cargo_test.targets()
+    store = cargo_test.store_targets()
     with cargo_test.own_schema() as (now, environment), pgbouncer.running(pgbouncer.find(), now["postgres"], scratch()) as port:
         pooled = {"DATABASE_URL": postgres.url(now["postgres"] | {"port": port}, DATABASE)}
         cargo_test.run(store, [f"--skip={cargo_test.SHARED_ONLY}", "--skip=needs_session::"], environment | pooled)
