@@ -3,22 +3,50 @@
 import json
 import os
 import re
+import socket
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 import tailcar
 from subject import Work
 
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
+
 PAGE = Path(__file__).parents[2] / "docs/protocol.md"
 WELCOME = tailcar.JobType("welcome", Work, destination="mail")
+CASES = tomllib.loads((PAGE.parents[1] / "tests/failures.toml").read_text())
+# Node enqueues and publishes only through SQL, which has cases of its own.
+OF_A_LIBRARY = {name for name, case in CASES.items() if name.startswith(("enqueues", "publishes")) and "sql" not in case}
+DISCONNECT = json.dumps(CASES["loses_its_connection"]["sql"])
+CONFLICT = json.dumps(CASES["enqueues_a_conflicting_job_in_sql"]["sql"])
+NAMED = {
+    "fails_with_a_nul_in_a_long_text": r"throw new Error('é\0'.repeat(5000))",
+    "panics": "throw Object.create(null)",
+    "swallows_a_failed_statement": "await db.query('select 1 / 0').catch(() => {})",
+    "snoozes_because_of_a_conflict": f"await db.query({CONFLICT}).catch((cause) => raise({{ kind: 'later', cause }}))",
+    "rolls_back_writes_and_fails": "await db.query('rollback'); await write(); raise()",
+    "uses_its_lost_connection": f"await db.query({DISCONNECT}).catch(write)",
+    "cannot_reach_another_database": "await new pg.Client(process.env.NOWHERE).connect()",
+    "cannot_reach_another_database_through_a_pool": "await other(process.env.NOWHERE).query('select')",
+    "is_refused_by_another_database": "await other(process.env.DATABASE_URL.replace('//', '//not_')).query('select')",
+    "loses_another_database": f"await other().query({DISCONNECT})",
+}
+# Each job writes a row, and then runs the code in its payload.
 INVOKE = """
+import pg from "pg";
 import { handler, handlers } from "./consumer.mjs";
+const raise = (fields) => { throw Object.assign(new Error("why"), fields); };
+const other = (connectionString = process.env.DATABASE_URL) => new pg.Pool({ connectionString }).on("error", () => {});
+const drizzle = async (db) => (await import("drizzle-orm/node-postgres")).drizzle(db);
 handlers.welcome = async (job, db) => {
-  await db.query("insert into effect (job_id) values ($1)", [job.job_id]);
-  if (job.payload.name === "throw") throw new Error("no\\0");
-  if (job.payload.name === "refuse") throw Object.assign(new Error("never"), { kind: "permanent", reason: "REFUSED" });
-  if (job.payload.name.startsWith("sql ")) await db.query(job.payload.name.slice(4));
+  const write = () => db.query("insert into effect (job_id) values ($1)", [job.job_id]);
+  await write();
+  await eval(`(async () => { ${job.payload.name} })()`);
 };
 const context = { getRemainingTimeInMillis: () => Number(process.argv[2]) };
 console.log(JSON.stringify(await handler(JSON.parse(process.argv[1]), context)));
@@ -31,7 +59,8 @@ def folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("node")
     [program] = re.findall(r"(?ms)^```js\n(.*?)^```", PAGE.read_text())
     (folder / "consumer.mjs").write_text(program)
-    subprocess.check_call(["npm", "install", "--silent", "--ignore-scripts", "--prefix=.", "pg@8"], cwd=folder)
+    packages = ["pg@8", "drizzle-orm@0.45"]
+    subprocess.check_call(["npm", "install", "--silent", "--ignore-scripts", "--prefix=.", *packages], cwd=folder)
     return folder
 
 
@@ -42,22 +71,149 @@ def kept(folder, outbox, bodies, milliseconds=45_000):
     return [each["itemIdentifier"] for each in json.loads(printed)["batchItemFailures"]]
 
 
-def test_each_job_of_a_batch_ends_as_its_handler_says(folder, outbox):
-    expected = {
-        "throw": ("RETRY", None, 0),
-        "refuse": ("DEAD", "REFUSED", 0),
-        "sql commit": ("RETRY", None, 0),
-        "sql rollback": ("DEAD", "TRANSACTION_ENDED", 0),
-        "sql select pg_terminate_backend(pg_backend_pid())": ("RETRY", None, 0),
-        "fine": ("SUCCEEDED", None, 1),
-    }
-    jobs = {name: outbox.add(name, WELCOME) for name in expected}
-    bodies = {name: outbox.message(job_id) for name, job_id in jobs.items()}
+def run(folder, outbox, *programs):
+    """Delivers one batch with a job for each program; returns the jobs."""
+    jobs = [outbox.add(program, WELCOME) for program in programs]
+    assert kept(folder, outbox, {job_id: outbox.message(job_id) for job_id in jobs}) == []
+    return [outbox.job(job_id) for job_id in jobs]
 
-    assert kept(folder, outbox, {"unreadable": "text", **bodies, "again": bodies["fine"]}) == ["unreadable"]
 
-    rows = {name: outbox.job(job_id) for name, job_id in jobs.items()}
-    assert {name: (row.status, row.dead_reason, row.effects) for name, row in rows.items()} == expected
+def ends(jobs):
+    return [(job.dead_reason or job.status, job.attempt_count, job.effects) for job in jobs]
+
+
+def program_of(name, case):
+    if "sql" in case:
+        return f"await db.query({json.dumps(case['sql'])})"
+    if "says" in case:
+        return f"raise({json.dumps({'kind': case['says'], 'reason': case.get('word'), 'wait': case.get('after')})})"
+    return NAMED[name]
+
+
+@pytest.fixture
+def closed_port(monkeypatch):
+    with socket.socket() as bound:
+        bound.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("NOWHERE", f"postgres://nobody@127.0.0.1:{bound.getsockname()[1]}/none")
+        yield
+
+
+@pytest.mark.usefixtures("closed_port")
+@pytest.mark.parametrize("name", sorted(CASES.keys() - OF_A_LIBRARY))
+def test_failure_ends_as_listed(folder, outbox, name):
+    """Also the test of `tailcar_fail`, to which the consumer leaves every wait and count."""
+    case = CASES[name] | CASES[name].get("node", {})
+    job_type = tailcar.JobType("welcome", Work, destination="mail", max_attempts=case.get("max_attempts", 8))
+    plain = program_of(name, case)
+
+    for program in (plain, f"try {{ {plain} }} catch (cause) {{ raise({{ cause }}) }}"):
+        job_id = outbox.add(program, job_type)
+        assert kept(folder, outbox, {"m": outbox.message(job_id)}) == []
+
+        job = outbox.job(job_id)
+        assert outbox.value("select tailcar_outbox.tailcar_job_state(%s)", job_id) == case["state"]
+        assert (job.dead_reason, job.attempt_count, job.effects) == (case.get("reason"), case["attempts"], case.get("rows", 0))
+        assert not re.search("ReferenceError|SyntaxError|TypeError", job.last_error)
+        if case["state"] == "retrying":
+            assert (job.next_attempt_at - job.created_at).total_seconds() >= case["wait"][0]
+            assert job.wait <= case["wait"][1]
+        assert outbox.db.execute("delete from tailcar_outbox.lane where pause_count > 0").rowcount == case.get("paused", False)
+
+
+def test_only_an_unreadable_message_stays_and_a_repeated_one_writes_nothing(folder, outbox):
+    body = outbox.message(job_id := outbox.add("", WELCOME))
+
+    assert kept(folder, outbox, {"unreadable": "text", "first": body, "again": body}) == ["unreadable"]
+
+    assert ends([outbox.job(job_id)]) == [("SUCCEEDED", 1, 1)]
+
+
+def test_branch_that_outlives_its_handler_writes_nothing(folder, outbox):
+    jobs = run(
+        folder,
+        outbox,
+        "await Promise.all([db.query('select').then(write), Promise.reject(new Error('503'))])",
+        "globalThis.late = [write]; raise()",
+        "late.push(write); db.release()",
+        "late.forEach((write) => write()); await db.query('select')",
+    )
+
+    assert ends(jobs) == [("RETRY", 1, 0), ("RETRY", 1, 0), ("SUCCEEDED", 1, 1), ("SUCCEEDED", 1, 1)]
+
+
+def test_helper_with_a_transaction_of_its_own_makes_the_job_dead_without_rows(folder, outbox):
+    jobs = run(
+        folder,
+        outbox,
+        "await (await drizzle(db)).transaction(async () => raise()).catch(async (error) => { await write(); throw error; })",
+        "await (await drizzle(db)).transaction(write)",
+        "await Promise.allSettled([db.query('rollback'), write()])",
+        "await db.query('commit').catch(write)",
+        "await db.query('savepoint own'); await write(); await db.query('rollback to own')",
+    )
+
+    assert ends(jobs) == [("TRANSACTION_ENDED", 1, 0)] * 4 + [("SUCCEEDED", 1, 1)]
+
+
+def test_whatever_is_thrown_ends_its_claim(folder, outbox):
+    jobs = run(
+        folder,
+        outbox,
+        "raise({ kind: 'ObjectId', wait: 'no', reason: new Error('bad id'), code: 11000 })",
+        "raise({ kind: 'transient', wait: 'soon' })",
+        "raise({ kind: 'transient', reason: { id: 1n } })",
+        "throw undefined",
+        "const error = new Error('loop'); error.cause = error; throw error",
+        "await db.query('select $1', [{ id: 1n }])",
+        "await Promise.any([(async () => raise({ kind: 'permanent', reason: 'REFUSED' }))()])",
+    )
+
+    assert ends(jobs) == [("RETRY", 1, 0)] * 6 + [("REFUSED", 1, 0)]
+
+
+def test_error_of_drizzle_is_stored_with_its_cause_and_without_its_parameters(folder, outbox):
+    execute = "const { sql } = await import('drizzle-orm'); await (await drizzle(db)).execute"
+    deadlock = CASES["meets_a_deadlock"]["sql"]
+
+    jobs = run(folder, outbox, execute + "(sql`select ${'ann@example.com'}::text, 1 / 0`)", f"{execute}(sql`{deadlock}`)")
+
+    assert ends(jobs) == [("RETRY", 1, 0), ("RETRY", 0, 0)]
+    assert "division by zero" in jobs[0].last_error
+    assert "ann@" not in jobs[0].last_error
+
+
+def test_handler_gets_its_group_and_every_digit_of_a_large_id(folder, outbox):
+    plain = [2**53 - 1, 0.12345678901234566, 'a \\" 1234567890123456789 \\']
+    program = "throw new Error(JSON.stringify([job.group, ...job.payload.values]))"
+    payload = json.dumps({"name": program, "values": [1234567890123456789, -(2**53) - 1, *plain]})
+    enqueue = "select job_id from tailcar_outbox.tailcar_enqueue_in_group('acme', 'welcome', %s, destination => 'mail')"
+    job_id = outbox.value(enqueue, payload)
+    outbox.db.execute("select tailcar_outbox.tailcar_admit('mail')")
+
+    kept(folder, outbox, {"m": outbox.message(job_id)})
+
+    seen = json.loads(outbox.job(job_id).last_error.removeprefix("Error: "))
+    assert seen == ["acme", "1234567890123456789", "-9007199254740993", *plain]
+
+
+def test_role_and_search_path_of_a_job_reach_no_other(folder, outbox):
+    jobs = run(folder, outbox, "await db.query('set search_path = tenant; set role pg_monitor')", "")
+
+    assert ends(jobs) == [("SUCCEEDED", 1, 1)] * 2
+
+
+def test_job_that_is_cancelled_while_it_runs_leaves_no_row(folder, outbox):
+    job_id = outbox.add("await other().query('select tailcar_outbox.tailcar_cancel_job($1)', [job.job_id])", WELCOME)
+
+    assert kept(folder, outbox, {"m": outbox.message(job_id)}) == ["m"]
+
+    assert ends([outbox.job(job_id)]) == [("CANCELLED", 1, 0)]
+
+
+def test_dead_job_is_logged_with_its_cause(folder, outbox, capfd):
+    [job] = run(folder, outbox, "raise({ kind: 'permanent', cause: new Error('no mailbox') })")
+
+    assert f"job {job.job_id} is dead: Error: why: Error: no mailbox" in capfd.readouterr().err
 
 
 def test_job_for_which_there_is_no_time_goes_back_to_the_outbox(folder, outbox):
