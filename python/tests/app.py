@@ -1,6 +1,7 @@
 """The pipeline of the tests that start processes. A job's name says what it does."""
 
 import ast
+import multiprocessing
 import os
 import signal
 import time
@@ -27,6 +28,11 @@ def work(job, db):
         os.kill(os.getpid(), signal.SIGKILL)
     if name.startswith("flaky") and job.attempt == 1:
         raise ValueError("once")
+    if name.endswith("/forks"):
+        fork = multiprocessing.get_context("fork")
+        with fork.Pool(1) as pool:
+            pool.apply_async(time.sleep, [600]).wait(0.5)
+        fork.Process(target=time.sleep, args=[600]).start()
     if name.startswith("/"):
         Path(name).write_text(str(os.getpid()))
         while Path(name).exists() and job.attempt == 1:

@@ -25,6 +25,7 @@ def migrated():
     with psycopg.connect(url) as db:
         # No key prevents a second row: only the claim does.
         db.execute("create table effect (id bigserial primary key, job_id text not null)")
+        db.execute("create schema tenant; create table tenant.effect (like effect including all)")
     return url.rpartition("/")[2]
 
 

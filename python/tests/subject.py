@@ -1,8 +1,14 @@
-"""Jobs that behave as their test says, with each driver, and a view of the outbox's rows."""
+"""Jobs that behave as their test says, with each driver, and a view of the outbox's rows.
 
+With LIBPQ=psycopg2 the library and Django do not find psycopg 3. With POOLER_PORT, consumers connect through that pooler.
+"""
+
+import os
+import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from urllib.parse import urlsplit
 
 import django
 import psycopg
@@ -14,12 +20,21 @@ from psycopg.rows import namedtuple_row
 from tailcar import _batch
 from tailcar._consumer import Consumer
 from tailcar._deadline import Deadline
+from tailcar._libpq import libpq
 from tailcar._login import Login
 from tailcar.django import Django
 from tailcar.sqlalchemy import SQLAlchemy
 
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "replaced"}})
+LIBPQ = os.environ.get("LIBPQ", "psycopg")
+POOLER_PORT = os.environ.get("POOLER_PORT")
+
+sys.modules["psycopg"] = psycopg if LIBPQ == "psycopg" else None
+settings.configure(
+    DATABASES={alias: {"ENGINE": "django.db.backends.postgresql", "NAME": "replaced"} for alias in ("default", "other")}
+)
 django.setup()
+assert libpq().__name__ == django.db.connection.Database.__name__ == LIBPQ
+sys.modules["psycopg"] = psycopg
 
 
 @dataclass
@@ -54,18 +69,25 @@ class Driver:
     write: Callable
     """Writes a job's effect, through the ORM if there is one."""
     execute: Callable
+    cursor: Callable = lambda db: db.cursor()
+
+    def value(self, db, sql):
+        cursor = self.cursor(db)
+        cursor.execute(sql)
+        return cursor.fetchone()[0]
 
 
 DRIVERS = {
     "psycopg": Driver(
         tailcar.Pipeline,
-        lambda job, db: db.execute("insert into effect (job_id) values (%s)", [job.id]),
-        lambda db, sql: db.execute(sql),
+        lambda job, db: db.cursor().execute("insert into effect (job_id) values (%s)", [job.id]),
+        lambda db, sql: db.cursor().execute(sql),
     ),
     "sqlalchemy": Driver(
         lambda: tailcar.Pipeline(SQLAlchemy()),
         lambda job, db: db.add(Effect(job_id=job.id)),
         lambda db, sql: (db.flush(), db.execute(sqlalchemy.text(sql))),
+        lambda db: db.connection().connection.cursor(),
     ),
     "django": Driver(
         lambda: tailcar.Pipeline(Django()),
@@ -117,8 +139,27 @@ class Outbox:
         others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
         self.db.execute(f"select pg_terminate_backend(pid, 5000) {others}")
 
+    def login(self):
+        if POOLER_PORT:
+            url = self.url.replace(f":{urlsplit(self.url).port}/", f":{POOLER_PORT}/")
+            return Login({"DATABASE_URL": url, "DATABASE_POOLER": "transaction"}).parameters()
+        return Login({"DATABASE_URL": self.url}).parameters()
+
     def consumer(self, pipeline):
-        return self._consumers.setdefault(pipeline, Consumer(pipeline, Login({"DATABASE_URL": self.url}).parameters))
+        if pipeline not in self._consumers:
+            self._consumers[pipeline] = Consumer(pipeline, self.login)
+        return self._consumers[pipeline]
+
+    def run(self, pipeline, name="", **options):
+        """Adds a job, and delivers it once."""
+        self.deliver(pipeline, job_id := self.add(name), **options)
+        return self.job(job_id)
+
+    def retry(self, pipeline, job):
+        self.pass_time()
+        self.send(job.job_id)
+        self.deliver(pipeline, job.job_id)
+        return self.job(job.job_id)
 
     def deliver(self, pipeline, *job_ids, seconds=45):
         """Delivers one batch; returns the jobs whose messages stay."""
@@ -129,6 +170,11 @@ class Outbox:
         for consumer in self._consumers.values():
             consumer.close()
         self.db.close()
+
+
+def fail_once(job):
+    if job.attempt == 1:
+        raise ValueError("once")
 
 
 def until(condition, seconds=60):

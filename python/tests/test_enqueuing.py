@@ -2,7 +2,8 @@
 
 import asyncio
 import hashlib
-from contextlib import contextmanager
+import json
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -10,8 +11,10 @@ from typing import Any
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
+import asyncpg
 import django.db
 import psycopg
+import psycopg2.extras
 import pydantic
 import pytest
 import sqlalchemy.orm
@@ -70,6 +73,22 @@ def with_async_psycopg(url):
 
 
 @contextmanager
+def with_psycopg2(url):
+    with closing(psycopg2.connect(url, cursor_factory=psycopg2.extras.RealDictCursor)) as db, db:
+        yield plainly(db)
+
+
+def with_asyncpg(url):
+    async def enter():
+        async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as db, db.transaction():
+            for name in ("json", "jsonb"):
+                await db.set_type_codec(name, encoder=json.dumps, decoder=json.loads, schema="pg_catalog")
+            yield db
+
+    return awaiting(enter)
+
+
+@contextmanager
 def with_session(url):
     engine = sqlalchemy.create_engine(url_for("psycopg2", url), poolclass=sqlalchemy.NullPool)
     db = sqlalchemy.orm.scoped_session(sqlalchemy.orm.sessionmaker(engine))
@@ -102,7 +121,8 @@ def with_django(url):
 
 
 each_way = pytest.mark.parametrize(
-    "transaction", [with_psycopg, with_async_psycopg, with_session, with_core, with_async_session, with_django]
+    "transaction",
+    [with_psycopg, with_async_psycopg, with_psycopg2, with_asyncpg, with_session, with_core, with_async_session, with_django],
 )
 
 
@@ -254,6 +274,16 @@ def test_handler_gets_the_values_that_were_enqueued(outbox, payload):
     outbox.deliver(pipeline, job_type.enqueue(outbox.db, payload).id)
 
     assert pydantic.TypeAdapter(type(payload)).dump_python(got[0]) == pydantic.TypeAdapter(type(payload)).dump_python(payload)
+
+
+@pytest.mark.parametrize(("exclude_unset", "arrived"), [(True, {"user_id", "extra"}), (False, {"user_id", "extra", "token"})])
+def test_unset_fields_arrive_unset_only_if_the_type_asks_for_it(outbox, exclude_unset, arrived):
+    job_type, pipeline, got = tailcar.JobType("work", Profile, exclude_unset=exclude_unset), tailcar.Pipeline(), []
+    pipeline.external(job_type)(lambda job: got.append(job.payload.model_fields_set))
+
+    outbox.deliver(pipeline, job_type.enqueue(outbox.db, Profile(userId=17, extra=None)).id)
+
+    assert got == [arrived]
 
 
 @pytest.mark.parametrize(

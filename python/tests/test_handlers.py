@@ -6,16 +6,17 @@ import re
 import sys
 import time
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from types import SimpleNamespace
 
 import django.db
 import pytest
 import sqlalchemy
 import tailcar
-from subject import DRIVERS, WORK, DjangoEffect, Work
+from subject import DRIVERS, LIBPQ, WORK, DjangoEffect, Work
 
 HOUR = timedelta(hours=1)
+TICK = datetime(2020, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
 
 
 def handling(driver, misbehave):
@@ -71,6 +72,49 @@ def test_log_of_a_permanent_failure_has_its_reason_and_promises_no_attempt(outbo
     assert re.search(r"\(permanent: GONE\): .*410\n.* is dead\n", caplog.text)
 
 
+@pytest.mark.parametrize("error", [tailcar.Permanent("GONE"), ValueError("no mailbox")])
+def test_record_of_a_dead_job_has_its_exception(outbox, caplog, error):
+    outbox.deliver(handling(DRIVERS["psycopg"], raising(error)), outbox.add("odd", tailcar.JobType("work", Work, max_attempts=1)))
+
+    assert [record.exc_info[1] for record in caplog.records if record.levelname == "ERROR"] == [error]
+
+
+def test_job_whose_last_attempt_crashed_is_logged_once_as_dead(outbox, caplog):
+    job_id = outbox.add(job_type=tailcar.JobType("work", Work, max_attempts=1))
+    outbox.db.execute("select tailcar_outbox.tailcar_claim('work', %s, '1 microsecond')", [outbox.message(job_id)])
+
+    outbox.deliver(handling(DRIVERS["psycopg"], None), job_id, job_id)
+
+    assert caplog.messages == [f"work job {job_id} is dead: ATTEMPTS_EXHAUSTED: {outbox.job(job_id).last_error}"]
+
+
+def test_handler_that_yields_is_refused_even_behind_a_decorator(outbox):
+    def handle(_):
+        yield
+
+    pipeline = tailcar.Pipeline()
+    with pytest.raises(TypeError, match="has a `yield`"):
+        pipeline.external(WORK)(handle)
+    pipeline.external(WORK)(lambda job: handle(job.id))
+
+    assert "has a `yield`" in outbox.run(pipeline).last_error
+
+
+@pytest.mark.parametrize(
+    ("key", "tick"),
+    [("cron:2020-01-02T03:04:05Z", TICK), ("cron:2020-01-02T03:04:05Z#2", TICK), ("cron:2020-13-02T03:04:05Z", None), (None, None)],
+)
+def test_job_knows_its_key_its_group_and_its_tick(outbox, tailcar_jobs, key, tick):
+    pipeline, jobs = tailcar.Pipeline(), []
+    pipeline.external(WORK)(jobs.append)
+    WORK.enqueue(outbox.db, Work(), key=key, group="é'\"")
+
+    tailcar_jobs(pipeline, outbox.url).run_queued()
+
+    [job] = jobs
+    assert (job.key, job.group, job.tick, job.enqueued_at) == (key, "é'\"", tick, tick or outbox.job(job.id).enqueued_at)
+
+
 def test_log_of_an_async_failure_has_no_frames_of_the_event_loop(outbox, caplog):
     pipeline = tailcar.Pipeline()
 
@@ -121,6 +165,7 @@ def test_no_row_commits_without_its_job_even_if_the_connection_is_gone_afterward
     assert between_neighbours(outbox, handling(driver, commit_and_vanish)).effects == 0
 
 
+@pytest.mark.skipif(LIBPQ == "psycopg2", reason="its commit does nothing")
 def test_with_statement_on_a_psycopg_connection_commits_nothing(outbox):
     def enter(db):
         with db:
@@ -221,7 +266,16 @@ def test_rows_of_a_job_that_was_cancelled_meanwhile_do_not_commit(outbox, driver
     assert (outbox.job(job_id).dead_reason, outbox.job(job_id).effects) == ("CANCELLED", 0)
 
 
-@pytest.mark.parametrize("hang", [lambda *_: time.sleep(60), lambda driver, db: driver.execute(db, "select pg_sleep(60)")])
+@pytest.mark.parametrize(
+    "hang",
+    [
+        lambda *_: time.sleep(60),
+        pytest.param(
+            lambda driver, db: driver.execute(db, "select pg_sleep(60)"),
+            marks=pytest.mark.skipif(LIBPQ == "psycopg2", reason="a signal cannot interrupt its statements"),
+        ),
+    ],
+)
 def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_the_outbox(outbox, driver, hang):
     pipeline = handling(driver, lambda db: hang(driver, db))
     outbox.deliver(pipeline, outbox.add())

@@ -78,6 +78,15 @@ def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, s
     assert outbox.job(job_id).effects == 1
 
 
+def test_handler_can_end_its_pool_of_processes_and_none_outlives_a_killed_run(outbox, start, tmp_path):
+    run = start(FUNCTION_TIMEOUT_SECONDS="900")
+    [child] = waiting_job(outbox, tmp_path / "forks")[1].children()
+
+    run.kill()
+
+    until(lambda: has_ended(child))
+
+
 def test_message_is_not_taken_for_lost_while_the_handlers_are_imported(outbox, start, tmp_path):
     # The import must outlast the two seconds after which a local run takes a message for lost.
     (tmp_path / "slow.py").write_text("import time; time.sleep(4); from app import *")

@@ -49,6 +49,24 @@ def test_outcome_has_what_the_handler_raised(tailcar_jobs, outbox, way):
     assert (outcome.state, outcome.error) == ("dead", error)
 
 
+def test_handler_has_its_whole_time_before_a_crash_and_a_new_connection_after_it(tailcar_jobs, outbox):
+    pipeline, seen = tailcar.Pipeline(), []
+    idle = "select pg_backend_pid(), current_setting('idle_in_transaction_session_timeout')::interval > '10 s'"
+    pipeline.transaction(WORK)(lambda _, db: seen.append(db.execute(idle).fetchone()))
+
+    tailcar_jobs(pipeline, outbox.url).crash_and_retry(WORK, Work())
+
+    assert list(dict(seen).values()) == [True, True]
+
+
+def test_handler_can_fail_its_test(tailcar_jobs, outbox):
+    pipeline = tailcar.Pipeline()
+    pipeline.external(WORK)(lambda _: pytest.fail("it must not run"))
+
+    with pytest.raises(pytest.fail.Exception, match="it must not run"):
+        tailcar_jobs(pipeline, outbox.url).run(WORK, Work())
+
+
 def test_queued_jobs_run_with_their_follow_ups_once_each_and_can_be_cleared(tailcar_jobs, outbox):
     pipeline = tailcar.Pipeline()
 

@@ -11,8 +11,9 @@ welcome.enqueue(connection, Welcome(user_id=17), key="user:17")
 
 from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, SchemaTooOld
 from ._events import publish, publish_async
+from ._handler import Job
 from ._job_type import JobState, JobType
-from ._pipeline import Job, Pipeline
+from ._pipeline import Pipeline
 from ._request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 
 __all__ = [

@@ -3,8 +3,8 @@
 import importlib
 from typing import Any
 
-from ._driver import libpq
 from ._errors import Error
+from ._libpq import libpq
 from ._pipeline import Pipeline
 
 

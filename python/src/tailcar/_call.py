@@ -12,8 +12,7 @@ from ._errors import explaining_old_schema
 
 T = TypeVar("T")
 
-ASYNC_CLASSES = {"AsyncConnection", "AsyncSession", "async_scoped_session"}
-SYNC_CLASSES = {"Connection", "Session", "scoped_session"}
+PARAMETER = re.compile(r":(\w+)")
 
 
 @dataclass(frozen=True)
@@ -22,54 +21,81 @@ class Call(Generic[T]):
     """Its parameters are written `:name`."""
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
+    is_ordered: bool = False
+    """Whether it takes a place in a line, and so must come after the caller's changes and their locks."""
 
     def run(self, db: Any) -> T:
         with explaining_old_schema():
-            if _is_of("psycopg", SYNC_CLASSES, db):
-                from psycopg import Cursor, rows
-
-                # Not `db.cursor()`, whose factories may use other placeholders and rows.
-                with Cursor(db, row_factory=rows.tuple_row) as cursor:
-                    [row] = cursor.execute(self.in_percent_style(), self.parameters).fetchall()
-            elif _is_of("sqlalchemy", SYNC_CLASSES, db):
-                from sqlalchemy import text
-
-                row = db.execute(text(self.sql), self.parameters).one()
-            elif getattr(db, "vendor", None) == "postgresql":
-                with db.cursor() as cursor:
-                    cursor.execute(self.in_percent_style(), self.parameters)
-                    row = cursor.fetchone()
-            else:
-                raise _unfit(db)
-        return self.read(row)
+            return self.read(self._row(db))
 
     async def run_async(self, db: Any) -> T:
         with explaining_old_schema():
-            if _is_of("psycopg", ASYNC_CLASSES, db):
-                from psycopg import AsyncCursor, rows
-
-                async with AsyncCursor(db, row_factory=rows.tuple_row) as cursor:
-                    await cursor.execute(self.in_percent_style(), self.parameters)
-                    [row] = await cursor.fetchall()
-            elif _is_of("sqlalchemy", ASYNC_CLASSES, db):
-                from sqlalchemy import text
-
-                row = (await db.execute(text(self.sql), self.parameters)).one()
-            else:
-                raise _unfit(db)
-        return self.read(row)
+            return self.read(await self._row_async(db))
 
     def in_percent_style(self) -> str:
-        return re.sub(r":(\w+)", r"%(\1)s", self.sql)
+        return PARAMETER.sub(r"%(\1)s", self.sql)
+
+    def _row(self, db: Any) -> Any:
+        if _is_of(db, "sqlalchemy", "Connection", "Session", "scoped_session"):
+            from ._sqlalchemy.writing import execute
+
+            return execute(db, self.sql, self.parameters, flush=self.is_ordered)
+        with _cursor(db) as cursor:
+            cursor.execute(self.in_percent_style(), self.parameters)
+            return cursor.fetchone()
+
+    async def _row_async(self, db: Any) -> Any:
+        if _is_of(db, "psycopg", "AsyncConnection"):
+            from psycopg import AsyncCursor, rows
+
+            async with AsyncCursor(db, row_factory=rows.tuple_row) as cursor:
+                await cursor.execute(self.in_percent_style(), self.parameters)
+                return await cursor.fetchone()
+        if _is_of(db, "asyncpg", "Connection", "PoolConnectionProxy"):
+            numbers = {name: f"${number}" for number, name in enumerate(self.parameters, 1)}
+            return await db.fetchrow(PARAMETER.sub(lambda found: numbers[found[1]], self.sql), *self.parameters.values())
+        if _is_of(db, "sqlalchemy", "async_scoped_session"):
+            db = db()
+        if _is_of(db, "sqlalchemy", "AsyncConnection", "AsyncSession"):
+            return await db.run_sync(self._row)
+        if _is_djangos(db):
+            from asgiref.sync import sync_to_async
+
+            return await sync_to_async(self._row_in_atomic)(db)
+        raise _unfit(db)
+
+    def _row_in_atomic(self, db: Any) -> Any:
+        if not db.in_atomic_block:
+            raise TypeError("Django's async code has no transaction here: use the plain call in `atomic`, through sync_to_async")
+        return self._row(db)
 
 
-def _is_of(package: str, names: set[str], db: object) -> bool:
+def _cursor(db: Any) -> Any:
+    """The driver's plain one, since a connection's factories may use other placeholders and rows."""
+    if _is_of(db, "psycopg", "Connection"):
+        from psycopg import Cursor, rows
+
+        return Cursor(db, row_factory=rows.tuple_row)
+    if _is_of(db, "psycopg2", "connection"):
+        from psycopg2.extensions import cursor
+
+        return db.cursor(cursor_factory=cursor)
+    if _is_djangos(db):
+        return db.cursor()
+    raise _unfit(db)
+
+
+def _is_of(db: object, package: str, *names: str) -> bool:
     return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in type(db).__mro__)
+
+
+def _is_djangos(db: object) -> bool:
+    return getattr(db, "vendor", None) == "postgresql"
 
 
 def _unfit(db: object) -> TypeError:
     return TypeError(
-        f"this call cannot use a {type(db).__module__}.{type(db).__name__}. Plain calls take a psycopg 3 Connection, a SQLAlchemy "
-        "Session or Connection, or django.db.connection on PostgreSQL; those that end in _async take an AsyncConnection or "
-        "AsyncSession"
+        f"this call cannot use a {type(db).__module__}.{type(db).__name__}. Plain calls take a connection of psycopg or psycopg2, "
+        "a SQLAlchemy Session or Connection, or django.db.connection on PostgreSQL; those that end in _async take an "
+        "AsyncConnection, an AsyncSession or a connection of asyncpg"
     )

@@ -4,13 +4,11 @@ import random
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._driver import Connection, Driver, Parameters
 from ._errors import explaining_old_schema
 from ._failure import is_obstacle
-
-Db = TypeVar("Db")
 
 # Below the 350 s after which network paths drop an idle flow. It also makes a new address or password count.
 LIFETIME_SECONDS = 240
@@ -19,18 +17,23 @@ FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
 
 
-class Database(Generic[Db]):
-    def __init__(self, driver: Driver[Db], parameters: Callable[[], Mapping[str, str]]) -> None:
+class Database:
+    def __init__(self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
         self._driver, self._parameters = driver, parameters
-        self._connection: Connection[Db] | None = None
+        self._connection: Connection | None = None
         self._opened_at = 0.0
 
-    def connection(self) -> Connection[Db]:
+    def connection(self) -> Connection:
         # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
         if self._connection is None or not self._connection.is_ready() or time.time() - self._opened_at > LIFETIME_SECONDS:
             self.close()
             self._connection, self._opened_at = self._driver._connect(self._parameters()), time.time()
         return self._connection
+
+    def connection_to_lend(self) -> Connection:
+        if not self.connection().link.can_lend():
+            self.close()
+        return self.connection()
 
     def call(self, sql: str, parameters: Parameters, *, patience: float) -> Sequence[Any]:
         """Commits one statement. It is repeated for `patience` seconds while the database is unavailable."""
@@ -46,6 +49,16 @@ class Database(Generic[Db]):
                     raise
             time.sleep(random.uniform(pause / 2, pause))
             pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
+
+    def is_lost(self) -> bool:
+        """Whether the connection has failed, other than by a handler that closed it."""
+        if self._connection is None or self._connection.link.is_broken():
+            return True
+        try:
+            self.call("select", (), patience=0)
+        except Exception:
+            return True
+        return False
 
     def close(self) -> None:
         connection, self._connection = self._connection, None

@@ -2,104 +2,109 @@
 
 from __future__ import annotations
 
-import importlib
+import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
-from functools import cache
-from types import ModuleType
+from contextlib import contextmanager, suppress
 from typing import Any, Generic, TypeVar
 
 from ._errors import Error
+from ._fence import fenced
+from ._handler import Handler, Isolation, Job
+from ._libpq import IDLE, Link, connect, libpq
+from ._loop import Loop
 
 Db = TypeVar("Db")
 Parameters = Sequence[object] | Mapping[str, object]
 
-# libpq's status outside a transaction.
-IDLE = 0
+
+class CallbackFailed(Exception):
+    """The transaction has committed, and then an ORM's callback raised this error's cause."""
 
 
-@cache
-def libpq() -> ModuleType:
-    """psycopg 3 or else psycopg2, as Django chooses."""
-    for name in ("psycopg", "psycopg2"):
-        with suppress(ImportError):
-            return importlib.import_module(name)
-    raise Error('handlers need a driver for PostgreSQL: install "psycopg[binary]"')
-
-
-class Connection(ABC, Generic[Db]):
+class Connection(ABC):
     """Tailcar's own statements bypass the ORM, which would refuse them after an error, or log them as the service's."""
 
-    def __init__(self, raw: Any) -> None:
-        self.raw = raw
+    def __init__(self, link: Link) -> None:
+        self.link = link
 
     @abstractmethod
-    def lend(self) -> AbstractContextManager[Db]:
-        """What a handler gets within `transaction`. By its end, all that the handler wrote has reached the server."""
+    def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        """Runs the handler within `transaction`. Afterwards all that it wrote has reached the server, and it can write no more."""
+
+    def prepare(self, handler: Handler) -> Isolation | None:
+        """Called before `transaction`, and returns the level for it."""
+        return handler.isolation
 
     @contextmanager
-    def transaction(self) -> Iterator[None]:
-        self.execute("begin")
+    def transaction(self, isolation: Isolation | None) -> Iterator[None]:
+        self.link.begin()
         try:
+            self.set_isolation(isolation)
             yield
         except BaseException:
             with suppress(libpq().Error):
-                self.execute("rollback")
+                self.link.end("rollback")
             raise
-        self.execute("commit")
+        self.link.end("commit")
+
+    def set_isolation(self, isolation: Isolation | None) -> None:
+        if isolation:
+            self.execute(f"set transaction isolation level {isolation}")
 
     def execute(self, sql: str, parameters: Parameters | None = None) -> Sequence[Any]:
         """Returns the first row, if there is one."""
-        with self.raw.cursor() as cursor:
+        with self.link.cursor() as cursor:
             cursor.execute(sql, parameters)
             return (cursor.description and cursor.fetchone()) or ()
 
     def is_ready(self) -> bool:
         """Whether a statement would commit at once. A handler may have closed the connection, or left a transaction open."""
-        return bool(not self.raw.closed and self.raw.autocommit and self.raw.info.transaction_status == IDLE)
+        raw = self.link.raw
+        return bool(not raw.closed and raw.autocommit and raw.info.transaction_status == IDLE)
 
     def close(self) -> None:
-        self.raw.close()
+        self.link.raw.close()
 
 
 class Driver(ABC, Generic[Db]):
+    """`Db` is what it lends to a handler."""
+
     @abstractmethod
-    def _connect(self, parameters: Mapping[str, str]) -> Connection[Db]:
+    def _connect(self, parameters: Mapping[str, str]) -> Connection:
         """`parameters` are libpq's. There are none for the database of `_test_parameters`, if the driver knows that."""
 
-    def _before_handler(self) -> None:
-        """Where an ORM can drop those of its other connections that are broken."""
+    def _check(self, handler: Handler) -> None:
+        """Raises if it cannot lend a transaction to this handler."""
         return
 
-    async def _before_async_handler(self) -> None:
-        """The same for those that it uses from async code."""
+    def _start(self) -> None:
+        """Called when a consumer starts."""
         return
+
+    def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        if inspect.isawaitable(returned := handler(job)):
+            loop.run(returned)
 
     def _test_parameters(self) -> Mapping[str, str]:
         raise Error("give the fixture the URL of a test database")
 
 
 class Psycopg(Driver[Any]):
-    def _connect(self, parameters: Mapping[str, str]) -> Connection[Any]:
+    def _connect(self, parameters: Mapping[str, str]) -> Connection:
         return _Plain(connect(parameters))
 
-
-class _Plain(Connection[Any]):
-    @contextmanager
-    def lend(self) -> Iterator[Any]:
-        factories = {name: getattr(self.raw, name) for name in ("row_factory", "cursor_factory") if hasattr(self.raw, name)}
-        try:
-            yield self.raw
-        finally:
-            for name, factory in factories.items():
-                setattr(self.raw, name, factory)
+    def _check(self, handler: Handler) -> None:
+        if handler.is_async():
+            raise _cannot_be_async(handler)
 
 
-def connect(parameters: Mapping[str, str]) -> Any:
-    raw = libpq().connect(**parameters)
-    raw.autocommit = True
-    if hasattr(raw, "prepare_threshold"):
-        # Some poolers lose prepared statements.
-        raw.prepare_threshold = None
-    return raw
+class _Plain(Connection):
+    def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        with fenced(self.link) as fence:
+            if inspect.isawaitable(handler(job, self.link.lend(fence))):
+                raise _cannot_be_async(handler)
+
+
+def _cannot_be_async(handler: Handler) -> TypeError:
+    return TypeError(f"{handler} gets a synchronous connection, so it cannot be async. With SQLAlchemy or Django it can")

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from datetime import timedelta
 
 UNDEFINED_FUNCTION = "42883"
+UNDEFINED_SETTING = "42704"
 UNDEFINED_SCHEMA = "3F000"
 
 
@@ -52,13 +53,23 @@ class GroupBusy(_Wait):
     """Something that only this job's group needs is throttled: no job of the group starts while this one waits."""
 
 
-def causes(error: BaseException | None) -> Iterator[BaseException]:
-    """`error`, and those that it was raised from."""
-    seen = set()
-    while error is not None and id(error) not in seen:
-        seen.add(id(error))
-        yield error
-        error = error.__cause__
+class Blocked(Exception):
+    """Tailcar cannot go on with an attempt, and that is not the job's fault."""
+
+
+def causes(error: BaseException) -> Iterator[BaseException]:
+    """`error`, those that it was raised from, and the members of each exception group among them. The outermost come first."""
+    found, seen = [error], {id(error)}
+    for each in found:
+        yield each
+        # By name, since before Python 3.11 it comes from a package.
+        is_group = any(base.__name__ == "BaseExceptionGroup" for base in type(each).__mro__)
+        members = getattr(each, "exceptions", ()) if is_group else ()
+        # Of tasks that fail together, one that gives up decides.
+        for cause in (*sorted(members, key=lambda member: not isinstance(member, Permanent)), each.__cause__):
+            if cause is not None and id(cause) not in seen:
+                seen.add(id(cause))
+                found.append(cause)
 
 
 def sqlstate(error: BaseException) -> str | None:
@@ -73,7 +84,10 @@ def explaining_old_schema() -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        if sqlstate(error) in (UNDEFINED_FUNCTION, UNDEFINED_SCHEMA):
+        # SQLAlchemy may have flushed the service's own statements first.
+        statement = getattr(error, "statement", None)
+        is_ours = statement is None or "tailcar_outbox." in statement
+        if is_ours and sqlstate(error) in (UNDEFINED_FUNCTION, UNDEFINED_SETTING, UNDEFINED_SCHEMA):
             raise SchemaTooOld(
                 "the database has no outbox, or one that is older than this library: run `tailcar migrate` or deploy the stack, "
                 "with a tailcar-cli that is as new as the library"

@@ -1,11 +1,15 @@
 """Integration events: messages for the queues of other services."""
 
 import json
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from ._call import Call
 
-PUBLISH = "select tailcar_outbox.tailcar_publish(:queue, :body, cast(:attributes as json), :ordering_key, :id)"
+PUBLISH = "select tailcar_outbox.tailcar_publish(:queue, :body, cast(cast(:attributes as text) as json), :ordering_key, :id)"
+# An attribute of the error for an event with a NUL or half a surrogate pair. Each driver raises another class for that.
+UNSENDABLE = "_tailcar_unsendable"
 
 
 def publish(
@@ -21,7 +25,8 @@ def publish(
 
     Events with the same `ordering_key` reach a FIFO queue in order. The same `id` again writes nothing.
     """
-    return _publish(queue, body, attributes, ordering_key, id).run(db)
+    with _publishing(queue, body, attributes, ordering_key, id) as call:
+        return call.run(db)
 
 
 async def publish_async(
@@ -34,12 +39,22 @@ async def publish_async(
     id: str | None = None,
 ) -> str:
     """`publish` for an asynchronous connection or session."""
-    return await _publish(queue, body, attributes, ordering_key, id).run_async(db)
+    with _publishing(queue, body, attributes, ordering_key, id) as call:
+        return await call.run_async(db)
 
 
-def _publish(queue: str, body: str, attributes: Mapping[str, str] | None, ordering_key: str | None, id: str | None) -> Call[str]:
+@contextmanager
+def _publishing(
+    queue: str, body: str, attributes: Mapping[str, str] | None, ordering_key: str | None, id: str | None
+) -> Iterator[Call[str]]:
     if not isinstance(body, str):
         raise TypeError(f"an event's body must be text, not a {type(body).__name__}")
     written = json.dumps(dict(attributes)) if attributes else None
     parameters: dict[str, object] = {"queue": queue, "body": body, "attributes": written, "ordering_key": ordering_key, "id": id}
-    return Call(PUBLISH, parameters, lambda row: row[0])
+    try:
+        yield Call(PUBLISH, parameters, lambda row: row[0], is_ordered=ordering_key is not None)
+    except Exception as error:
+        texts = (queue, body, ordering_key, id, *(text for pair in dict(attributes or {}).items() for text in pair))
+        if any(re.search("[\0\ud800-\udfff]", str(text)) for text in texts):
+            setattr(error, UNSENDABLE, True)
+        raise

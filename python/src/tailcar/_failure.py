@@ -1,13 +1,15 @@
 """What an exception says about its job."""
 
+import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
-from types import TracebackType
 from typing import Literal
 
 from ._deadline import OutOfTime
-from ._driver import libpq
-from ._errors import Busy, Conflict, GroupBusy, Later, PayloadError, Permanent, causes, sqlstate
+from ._errors import Blocked, Busy, Conflict, GroupBusy, Later, PayloadError, Permanent, causes, sqlstate
+from ._events import UNSENDABLE
+from ._libpq import libpq
 
 # 08: the connection. 53: the server has too little memory, disk or connections.
 PASSING_CLASSES = ("08", "53")
@@ -24,9 +26,12 @@ PASSING = {
     "28P01",  # the same
     "58030",  # the server's disk fails
 }
+# The dead reasons for what the outbox's functions refuse, by the function's name and the SQLSTATE.
+REFUSALS = {
+    r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
+    r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
+}
 TEXT_MAX = 2000
-# The packages through which a handler is called.
-CALLERS = ("tailcar", "asyncio", "contextlib")
 
 
 @dataclass(frozen=True)
@@ -39,7 +44,7 @@ class Failure:
     reason: str | None = None
 
     @classmethod
-    def of(cls, error: BaseException) -> "Failure":
+    def of(cls, error: BaseException, is_outbox_lost: Callable[[], bool]) -> "Failure":
         """Transient, unless the error or one that it was raised from says otherwise. The outermost decides."""
         text = explain(error)
         for cause in causes(error):
@@ -58,7 +63,13 @@ class Failure:
                     return cls("permanent", text, reason="JOB_CONFLICT")
                 case OutOfTime():
                     return cls("transient" if cause.is_own_fault else "blocked", text)
-        return cls("blocked" if is_obstacle(error) else "transient", text)
+                case Blocked():
+                    return cls("blocked", text)
+                case _ if reason := _refusal(cause):
+                    return cls("permanent", text, reason=reason)
+        # A connection that has failed may be one to another database, which is a service like any other.
+        is_blocked = is_obstacle(error) and (_spares_connection(error) or is_outbox_lost())
+        return cls("blocked" if is_blocked else "transient", text)
 
 
 def is_obstacle(error: BaseException) -> bool:
@@ -83,12 +94,21 @@ def explain(error: BaseException) -> str:
     return _storable(text.removeprefix(": "))
 
 
-def handlers_frames(error: BaseException) -> TracebackType | None:
-    """The traceback from the handler on, or all of it if the error is Tailcar's own."""
-    frames = error.__traceback__
-    while frames and frames.tb_frame.f_globals.get("__name__", "").partition(".")[0] in CALLERS:
-        frames = frames.tb_next
-    return frames or error.__traceback__
+def _refusal(error: BaseException) -> str | None:
+    if hasattr(error, UNSENDABLE):
+        return "BAD_EVENT"
+    raised_in = _diagnostic(error, "context", "context").partition("\n")[0]
+    return next((reasons.get(sqlstate(error) or "") for name, reasons in REFUSALS.items() if re.search(name, raised_in)), None)
+
+
+def _spares_connection(error: BaseException) -> bool:
+    return any(_diagnostic(cause, "severity_nonlocalized", "severity_en") == "ERROR" for cause in causes(error))
+
+
+def _diagnostic(error: BaseException, in_psycopg: str, in_asyncpg: str) -> str:
+    """A field of the server's message."""
+    value = getattr(error.diag, in_psycopg, None) if hasattr(error, "diag") else getattr(error, in_asyncpg, None)
+    return value if isinstance(value, str) else ""
 
 
 def _storable(text: str) -> str:

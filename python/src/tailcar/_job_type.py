@@ -31,7 +31,7 @@ class JobType(Generic[P]):
 
     `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a
     queue, a consumer and its pauses. A job survives an outage of `retry_for`, unless `max_attempts` says otherwise, and is
-    dead once it is older than `max_age`.
+    dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive unset.
 
     The `db` of each method is a connection or session of psycopg, SQLAlchemy or Django. The method runs in its transaction,
     and does not commit.
@@ -46,6 +46,7 @@ class JobType(Generic[P]):
         retry_for: timedelta = timedelta(days=1),
         max_attempts: int | None = None,
         max_age: timedelta | None = None,
+        exclude_unset: bool = False,
     ) -> None:
         if not name:
             raise ValueError("a job type needs a name")
@@ -58,7 +59,7 @@ class JobType(Generic[P]):
         self.destination = destination or name
         self._max_attempts = max_attempts or attempts
         self._max_age = None if max_age is None else _seconds("max_age", max_age)
-        self._codec = Codec(payload)
+        self._codec = Codec(payload, exclude_unset=exclude_unset)
 
     def __repr__(self) -> str:
         return f"JobType({self.name!r})"

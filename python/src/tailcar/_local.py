@@ -2,6 +2,7 @@
 
 import json
 import logging
+import multiprocessing
 import os
 import signal
 import sys
@@ -44,13 +45,16 @@ def _consume(app: str, responses: TextIO) -> None:
     # Ctrl-C reaches this process too, but the command decides when it ends.
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: None)
+    # A pool of processes ends its own with that signal.
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     requests: SimpleQueue[Any] = SimpleQueue()
     threading.Thread(target=_receive, args=(os.fdopen(os.dup(0)), requests), daemon=True).start()
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 
-    consumer = Consumer(_app.load(app), Login(os.environ).parameters)
+    pipeline = _app.load(app)
     # After the import, in which the user may have set logging up.
-    logging.basicConfig(level=logging.INFO, format="%(levelname)5s %(message)s")
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)5s %(message)s")
+    consumer = Consumer(pipeline, Login(os.environ).parameters)
     print("ready", file=responses)
     while True:
         request = requests.get()
@@ -62,6 +66,8 @@ def _receive(lines: TextIO, requests: SimpleQueue[Any]) -> None:
     for line in lines:
         requests.put(json.loads(line))
     # The command has ended or was killed. A running handler ends with it, as one in its own process would.
+    for child in multiprocessing.active_children():
+        child.kill()
     os._exit(0)
 
 

@@ -10,8 +10,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from ._driver import libpq
 from ._errors import Error
+from ._libpq import libpq
 
 log = logging.getLogger("tailcar")
 

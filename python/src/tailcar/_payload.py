@@ -18,7 +18,8 @@ BYTES_MAX = 64 * 1024
 
 
 class Codec(Generic[P]):
-    def __init__(self, payload_class: type[P]) -> None:
+    def __init__(self, payload_class: type[P], *, exclude_unset: bool) -> None:
+        self._exclude_unset = exclude_unset
         self._is_model = isinstance(payload_class, type) and issubclass(payload_class, BaseModel)
         self._class = payload_class
         if not (self._is_model or (isinstance(payload_class, type) and dataclasses.is_dataclass(payload_class))):
@@ -33,7 +34,14 @@ class Codec(Generic[P]):
         if type(payload) is not self._class:
             raise PayloadError(f"the payload is a {type(payload).__name__}, not a {self._class.__name__}")
         try:
-            dump = partial(self._adapter.dump_python, payload, by_alias=True, round_trip=True, warnings="error")
+            dump = partial(
+                self._adapter.dump_python,
+                payload,
+                by_alias=True,
+                round_trip=True,
+                exclude_unset=self._exclude_unset,
+                warnings="error",
+            )
             text = _json(dump(mode="json"), dump())
             size = len(text.encode())
         except ValueError as error:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import sys
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import dataclass
-from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from ._driver import Driver, Psycopg
+from ._handler import Handler, Isolation, Job
 from ._job_type import JobType, group_name
 from ._limits import rules
 
@@ -19,37 +18,21 @@ if TYPE_CHECKING:
 
 P = TypeVar("P")
 Db = TypeVar("Db")
+AsyncDb = TypeVar("AsyncDb")
 
 DESCRIPTION_VERSION = 2
 
-
-@dataclass(frozen=True)
-class Job(Generic[P]):
-    """What a handler gets."""
-
-    id: str
-    """The same in every attempt, so it is a good idempotency key for other services."""
-    payload: P
-    key: str | None
-    """Its first 256 characters."""
-    attempt: int
-    """From 1."""
-    max_attempts: int
-    deferrals: int
-    """How often the handler has raised `Later`, `Busy` or `GroupBusy` for it."""
-    enqueued_at: datetime
-    """When it was enqueued or redriven; for a scheduled or periodic job, when it was due."""
-
-
 External = Callable[[Job[P]], Awaitable[None] | None]
 Transactional = Callable[[Job[P], Db], None]
+AsyncTransactional = Callable[[Job[P], AsyncDb], Awaitable[None]]
 
 
-@dataclass(frozen=True)
-class Handler:
-    job_type: JobType[Any]
-    function: Callable[..., object]
-    has_transaction: bool
+class TransactionDecorator(Protocol[P, Db]):
+    @overload
+    def __call__(self, function: Transactional[P, Db], /) -> Transactional[P, Db]: ...
+
+    @overload
+    def __call__(self, function: AsyncTransactional[P, AsyncDb], /) -> AsyncTransactional[P, AsyncDb]: ...
 
 
 class Pipeline(Generic[Db]):
@@ -76,13 +59,16 @@ class Pipeline(Generic[Db]):
         self._schedules: list[dict[str, object]] = []
         self._limits: list[dict[str, object]] = []
 
-    def transaction(self, job_type: JobType[P]) -> Callable[[Transactional[P, Db]], Transactional[P, Db]]:
-        """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all."""
+    def transaction(self, job_type: JobType[P], *, isolation: Isolation | None = None) -> TransactionDecorator[P, Db]:
+        """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all.
 
-        def add(function: Transactional[P, Db]) -> Transactional[P, Db]:
-            if inspect.iscoroutinefunction(function):
-                raise TypeError(f"the handler of {job_type.name} jobs gets a synchronous connection, so it cannot be async")
-            self._add(Handler(job_type, function, has_transaction=True))
+        With SQLAlchemy or Django it may be async. `isolation` replaces the level of the service's engine or database.
+        """
+
+        def add(function: Any) -> Any:
+            handler = Handler(job_type, function, has_transaction=True, isolation=isolation)
+            self._driver._check(handler)
+            self._add(handler)
             return function
 
         _require_job_type(job_type)
@@ -128,13 +114,9 @@ class Pipeline(Generic[Db]):
             self._limits.append({"destination": str(destination), "rule": rule, "place": _place_of_caller()})
 
     def _add(self, handler: Handler) -> None:
-        name, parameters = handler.job_type.name, ("job", "db") if handler.has_transaction else ("job",)
+        name = handler.job_type.name
         if name in self._handlers:
             raise ValueError(f"the job type {name} has two handlers")
-        try:
-            inspect.signature(handler.function, follow_wrapped=False).bind(*parameters)
-        except TypeError:
-            raise TypeError(f"the handler of {name} jobs must take ({', '.join(parameters)})") from None
         self._handlers[name] = handler
 
     def _describe(self) -> dict[str, object]:

@@ -10,11 +10,12 @@ from datetime import datetime, timedelta, timezone
 from ._call import Call
 from ._errors import Conflict
 
+# JSON is sent as text, or a codec that the service has given asyncpg would encode it again.
 ONE = """select array[job_id], array[outcome] from tailcar_outbox.tailcar_try_enqueue_job(
-    :job_type, cast(:payload as jsonb), :key, :destination, cast(:max_attempts as integer), cast(:max_age as interval),
-    cast(:run_at as timestamptz))"""
+    :job_type, cast(cast(:payload as text) as jsonb), :key, :destination, cast(:max_attempts as integer),
+    cast(:max_age as interval), cast(:run_at as timestamptz))"""
 MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce(array_agg(outcome order by ordinality), '{}')
-    from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups(cast(:jobs as json))) with ordinality"""
+    from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups(cast(cast(:jobs as text) as json))) with ordinality"""
 
 
 @dataclass(frozen=True)
@@ -95,6 +96,7 @@ def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
 
     if not all(isinstance(job, JobRequest) for job in jobs):
         raise TypeError("enqueue_all takes jobs that JobType.job has made")
-    if len(jobs) == 1 and jobs[0]._group is None:
+    is_grouped = any(job._group is not None for job in jobs)
+    if len(jobs) == 1 and not is_grouped:
         return Call(ONE, jobs[0]._parameters(), read)
-    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read)
+    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, is_ordered=is_grouped)

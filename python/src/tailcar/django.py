@@ -1,17 +1,28 @@
 """Handlers that write their rows with Django's ORM."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+import inspect
+import logging
+from collections.abc import Awaitable, Mapping
+from functools import cache
 from typing import Any
 
 from asgiref.sync import sync_to_async
-from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections, transaction
+from django.core import checks
+from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from ._django.connection import DjangoConnection
+from ._django.strays import watch_connections
 from ._driver import Connection, Driver
 from ._errors import Error
+from ._failure import explain
+from ._handler import Handler, Job
+from ._libpq import required_options
+from ._loop import Loop
 
 __all__ = ["Django"]
+
+log = logging.getLogger("tailcar")
 
 # libpq's names for those settings of a database that are not among its OPTIONS.
 SETTINGS = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
@@ -25,29 +36,46 @@ class Django(Driver[BaseDatabaseWrapper]):
     In a consumer that database logs in as the consumer does, whatever `DATABASES` says.
     """
 
+    _connection: DjangoConnection
+    """The latest. A job is claimed before it runs, so there is one by then."""
+
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
         self._own_options: dict[str, Any] | None = None
 
-    def _connect(self, parameters: Mapping[str, str]) -> Connection[BaseDatabaseWrapper]:
+    def _start(self) -> None:
+        watch_connections()
+
+    def _connect(self, parameters: Mapping[str, str]) -> Connection:
         database = connections[self._using]
         if database.vendor != "postgresql":
             raise TypeError(f"the ENGINE of Django's database {self._using!r} is not PostgreSQL's")
         if parameters:
             database.close()
             self._log_in(database.settings_dict, parameters)
-        database.ensure_connection()
-        return _Connection(database)
+        # After the login is set, since an import may run a query.
+        _import_project()
+        _open(database)
+        self._connection = DjangoConnection(database)
+        return self._connection
 
-    def _before_handler(self) -> None:
-        # As before a request.
-        for database in connections.all(initialized_only=True):
-            if database.alias != self._using:
-                database.close_if_unusable_or_obsolete()
+    def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        self._connection.close_old_others()
+        try:
+            if inspect.isawaitable(returned := handler(job)):
+                loop.run(self._with_fresh_orm_thread(returned))
+        finally:
+            self._connection.tenant.restore(connections[self._using])
 
-    async def _before_async_handler(self) -> None:
-        # The ORM's async methods run in a thread that has connections of its own.
-        await sync_to_async(close_old_connections)()
+    async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
+        """The ORM's async methods run in a thread that has connections of its own."""
+
+        def refresh() -> None:
+            close_old_connections()
+            self._connection.tenant.restore(connections[self._using])
+
+        await sync_to_async(refresh)()
+        await handler
 
     def _test_parameters(self) -> Mapping[str, str]:
         database = connections[self._using]
@@ -66,21 +94,26 @@ class Django(Driver[BaseDatabaseWrapper]):
         settings.update({setting: parameters.get(name, "") for name, setting in SETTINGS.items()}, OPTIONS=options, AUTOCOMMIT=True)
 
 
-class _Connection(Connection[BaseDatabaseWrapper]):
-    def __init__(self, database: BaseDatabaseWrapper) -> None:
-        super().__init__(database.connection)
-        self._database = database
+@cache
+def _import_project() -> None:
+    """The checks import the URLs, and so the views and the signal receivers that only those import. Their findings are not ours."""
+    errors = set()
+    # One by one, since `run_checks` ends at the first that raises.
+    for check in checks.registry.registry.get_checks():
+        try:
+            list(check(app_configs=None, databases=[]))
+        except Exception as error:
+            errors.add(explain(error))
+    if errors:
+        log.warning("Django's checks failed, so some signal receivers may be missing: %s", "; ".join(sorted(errors)))
 
-    @contextmanager
-    def transaction(self) -> Iterator[None]:
-        with transaction.atomic(self._database.alias):
-            yield
 
-    @contextmanager
-    def lend(self) -> Iterator[BaseDatabaseWrapper]:
-        yield self._database
-        # Otherwise `atomic` would roll back without a word.
-        self._database.validate_no_broken_transaction()
-
-    def close(self) -> None:
-        self._database.close()
+def _open(database: BaseDatabaseWrapper) -> None:
+    options = database.settings_dict["OPTIONS"]
+    if required := required_options(options):
+        database.close()
+    database.settings_dict["OPTIONS"] = options | required
+    try:
+        database.ensure_connection()
+    finally:
+        database.settings_dict["OPTIONS"] = options

@@ -57,7 +57,7 @@ class _Function:
             _try(database, RECORD_FAILURE, self._destination, explain(error))
 
 
-def _try(database: Database[Any], sql: str, *parameters: str) -> bool:
+def _try(database: Database, sql: str, *parameters: str) -> bool:
     try:
         database.call(sql, parameters, patience=0)
     except Exception as error:

@@ -1,58 +1,50 @@
 """Handlers that write their rows with SQLAlchemy 2."""
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
-from typing import Any
+from __future__ import annotations
 
-from sqlalchemy import NullPool, create_engine
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING
+
+import sqlalchemy
+from sqlalchemy import Engine, event
 from sqlalchemy.orm import Session
 
-from ._driver import Connection, Driver, connect, libpq
+from . import _strays
+from ._driver import Connection, Driver
+from ._libpq import connect
+from ._sqlalchemy.connection import SQLAlchemyConnection
+from ._sqlalchemy.sessions import Sessions
+from ._sqlalchemy.stand_in import StandIn
+
+if TYPE_CHECKING:
+    from sqlalchemy.ext.asyncio import AsyncSession
 
 __all__ = ["SQLAlchemy"]
 
 
 class SQLAlchemy(Driver[Session]):
-    """Gives each handler a `Session`, from your `sessionmaker` if you pass it, but on the consumer's own connection.
+    """Gives each handler a `Session`, or an `AsyncSession` if it is async, on the consumer's own connection.
 
-    The session works in a savepoint. So its `commit` and `rollback` can be called, and nothing is committed before the job is.
+    `sessions` is your `sessionmaker` or `scoped_session`, or their async twin. The session has its settings and its engine's.
+    It works in a savepoint. So its `commit` and `rollback` can be called, and nothing is committed before the job is.
     """
 
-    def __init__(self, sessions: Callable[..., Session] = Session) -> None:
+    def __init__(self, sessions: Callable[..., Session | AsyncSession] = Session) -> None:
         if not callable(sessions):
             raise TypeError(f"SQLAlchemy takes a sessionmaker, not {sessions!r}")
-        self._sessions = sessions
+        self._sessions = Sessions(sessions)
 
-    def _connect(self, parameters: Mapping[str, str]) -> Connection[Session]:
-        return _Connection(connect(parameters), self._sessions)
+    def _start(self) -> None:
+        if not event.contains(Engine, "after_cursor_execute", _notice_stray):
+            event.listen(Engine, "after_cursor_execute", _notice_stray)
+        for engine in self._sessions.sample().engines():
+            self._sessions.name_ignored(engine)
+
+    def _connect(self, parameters: Mapping[str, str]) -> Connection:
+        return SQLAlchemyConnection(connect(parameters), self._sessions)
 
 
-class _Connection(Connection[Session]):
-    def __init__(self, raw: Any, sessions: Callable[..., Session]) -> None:
-        super().__init__(raw)
-        url = f"postgresql+{libpq().__name__}://"
-        # An error's text is stored and shown, and its parameters would be the users' data.
-        engine = create_engine(url, creator=lambda: raw, poolclass=NullPool, isolation_level="AUTOCOMMIT", hide_parameters=True)
-        self._connection = engine.connect()
-        self._sessions = sessions
-
-    @contextmanager
-    def transaction(self) -> Iterator[None]:
-        # The first only tells SQLAlchemy that there is one.
-        with closing(self._connection.begin()), super().transaction():
-            yield
-
-    @contextmanager
-    def lend(self) -> Iterator[Session]:
-        # Without `binds`, through which some rows would take another connection.
-        with self._sessions(bind=self._connection, binds={}, join_transaction_mode="create_savepoint") as session:
-            yield session
-            session.commit()
-
-    def is_ready(self) -> bool:
-        return super().is_ready() and not (self._connection.closed or self._connection.invalidated)
-
-    def close(self) -> None:
-        if not self._connection.closed:
-            self._connection.invalidate()
-        super().close()
+def _notice_stray(connection: sqlalchemy.Connection, cursor: object, statement: str, *_: object) -> None:
+    if not isinstance(connection, StandIn) and (watch := _strays.current()):
+        way = f"an engine's own connection to {connection.engine.url.database}"
+        watch.notice(cursor, statement, way, "use the handler's session for the job's database, and make other writes idempotent")

@@ -10,10 +10,9 @@ import json
 import shutil
 import subprocess
 import sysconfig
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from datetime import timedelta
 from typing import Any, Protocol, TypeVar
 
 import pytest
@@ -43,6 +42,7 @@ QUEUED = """select job_id, body, job.destination
              order by sequence
              limit 1"""
 UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
+END_LEASE = "update tailcar_outbox.job set lease_until = now() where job_id = %s and status = 'CLAIMED'"
 CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event; delete from tailcar_outbox.lane"
 HAS_PROTOCOL = "select exists (select from pg_proc where proname = 'tailcar_claim')"
 
@@ -61,7 +61,7 @@ class Jobs:
 
     def __init__(self, pipeline: Pipeline[Any], parameters: Mapping[str, str]) -> None:
         self._pipeline = pipeline
-        self._consumer = Consumer(pipeline, lambda: parameters)
+        self._consumer = _CrashingConsumer(pipeline, lambda: parameters)
 
     def run(self, job_type: JobType[P], payload: P) -> Outcome:
         """Enqueues a job, and delivers it."""
@@ -74,12 +74,17 @@ class Jobs:
         return dataclasses.replace(self._deliver(job_type, job_id), error=first.error)
 
     def crash_and_retry(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Like `run`, but crashes just after the handler has returned, and delivers it again. So the handler runs twice."""
-        job_id, handler = self._enqueue(job_type, payload), self._pipeline._handlers[job_type.name]
-        crashing = dataclasses.replace(handler, function=_crashing(handler.function, self._consumer))
-        with pytest.MonkeyPatch.context() as patch, suppress(_Crash):
-            patch.setitem(self._pipeline._handlers, job_type.name, crashing)
-            return self._deliver(job_type, job_id, _Expiring(TIMEOUT_SECONDS, 0))
+        """Like `run`, but crashes just before the job's commit, and delivers it again. So the handler runs twice."""
+        job_id = self._enqueue(job_type, payload)
+        self._consumer.crashes = True
+        try:
+            return self._deliver(job_type, job_id)
+        except _Crash:
+            # Temporary tables, locks and settings end with a process.
+            self._consumer.database.close()
+        finally:
+            self._consumer.crashes = False
+        self._consumer.database.call(END_LEASE, [job_id], patience=0)
         return self._deliver(job_type, job_id)
 
     def run_queued(self) -> list[Outcome]:
@@ -101,13 +106,15 @@ class Jobs:
         call = enqueuing([job_type.job(payload)])
         return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))[0].id
 
-    def _deliver(self, job_type: JobType[P], job_id: str, deadline: Deadline | None = None) -> Outcome:
+    def _deliver(self, job_type: JobType[P], job_id: str) -> Outcome:
         ids = {"event_id": f"{job_type.name}:{job_id}:0", "event_type": job_type.name, "job_id": job_id}
         message = json.dumps({"version": 1, **ids, "redrive_generation": 0})
-        return self._deliver_message(job_type.destination, job_id, message, deadline)
+        return self._deliver_message(job_type.destination, job_id, message)
 
-    def _deliver_message(self, destination: str, job_id: str, message: str, deadline: Deadline | None = None) -> Outcome:
-        delivered = self._consumer.deliver(destination, message, deadline or Deadline(TIMEOUT_SECONDS, 0))
+    def _deliver_message(self, destination: str, job_id: str, message: str) -> Outcome:
+        delivered = self._consumer.deliver(destination, message, Deadline(TIMEOUT_SECONDS, 0))
+        if isinstance(delivered.error, pytest.fail.Exception | pytest.skip.Exception):
+            raise delivered.error
         [state] = self._consumer.database.call(STATE, [job_id], patience=0)
         return Outcome(state, delivered.error)
 
@@ -152,20 +159,13 @@ def install(pipeline: Pipeline[Any], database_url: str | None = None) -> None:
             raise Error("this outbox belongs to a deployed stack or to workers: give the tests a database of their own")
 
 
-class _Crash(BaseException):
-    pass
+class _Crash(KeyboardInterrupt):
+    """The one kind of exception that a consumer does not catch."""
 
 
-class _Expiring(Deadline):
-    """A lease that has ended still lets its holder finish, and the next delivery need not wait for it."""
+class _CrashingConsumer(Consumer):
+    crashes = False
 
-    def lease(self) -> timedelta:
-        return timedelta(microseconds=1)
-
-
-def _crashing(function: Callable[..., object], consumer: Consumer) -> Callable[..., object]:
-    def crash(*arguments: object) -> None:
-        consumer.wait_for(function(*arguments))
-        raise _Crash
-
-    return crash
+    def _before_completion(self) -> None:
+        if self.crashes:
+            raise _Crash

@@ -1,0 +1,55 @@
+"""What `tailcar_claim` answers."""
+
+import json
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, TypeVar
+
+from ._handler import Job
+from ._job_type import JobType
+
+P = TypeVar("P")
+
+# A schema that lacks the setting fails the statement, and so costs the job no attempt.
+CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
+                  date_part('epoch', enqueued_at), current_setting('tailcar.job')
+             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
+PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+)?", re.ASCII)
+
+
+@dataclass(frozen=True)
+class Claim:
+    action: str
+    job_id: str
+    token: str
+    payload: str
+    key: str | None
+    attempt: int
+    max_attempts: int
+    deferrals: int
+    enqueued_at: float
+    job_type: str
+    group: str | None
+    dead_reason: str | None
+    """Only if this claim has found that the job cannot run again, as after a crash in its last attempt."""
+    last_error: str | None
+
+    @classmethod
+    def of(cls, row: Sequence[Any]) -> "Claim":
+        *columns, more = row
+        return cls(*columns, *map(json.loads(more).get, ("job_type", "group", "dead_reason", "last_error")))
+
+    def job(self, job_type: JobType[P]) -> Job[P]:
+        payload, tick = job_type._codec.decode(self.payload), self._tick()
+        enqueued_at = tick or datetime.fromtimestamp(self.enqueued_at, timezone.utc)
+        return Job(self.job_id, payload, self.key, self.attempt, self.max_attempts, self.deferrals, enqueued_at, self.group, tick)
+
+    def _tick(self) -> datetime | None:
+        """From the key, since a job that is enqueued after its tick is stored as due at once."""
+        if found := PERIODIC_KEY.fullmatch(self.key or ""):
+            with suppress(ValueError):
+                return datetime.fromisoformat(f"{found[1]}+00:00")
+        return None

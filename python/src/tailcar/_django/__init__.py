@@ -1,0 +1,1 @@
+"""What `tailcar.django` is made of."""

@@ -1,0 +1,114 @@
+"""Django's connection as the consumer's, and how its transaction is lent."""
+
+import inspect
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any
+
+from django.db import DatabaseError, connections, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
+
+from .. import _strays
+from .._driver import CallbackFailed, Connection
+from .._errors import Error
+from .._fence import Fence, fenced
+from .._handler import Handler, Isolation, Job
+from .._libpq import link
+from .._loop import Loop
+from .orm_thread import OrmThread
+from .tenant import Tenant, forget_search_path
+
+
+class DjangoConnection(Connection):
+    def __init__(self, database: BaseDatabaseWrapper) -> None:
+        super().__init__(link(database.connection))
+        self.database = database
+        # After `connection_created`, so what its receivers have set stays.
+        self.tenant = Tenant(database)
+        self._fence = Fence(self.link)
+        self._is_spent = False
+        """Whether a handler's thread may still use `database`, which then serves no other job."""
+
+    @contextmanager
+    def transaction(self, isolation: Isolation | None) -> Iterator[None]:
+        self.close_old_others()
+        committed = has_callbacks = False
+
+        def before_callbacks() -> None:
+            nonlocal committed
+            committed = True
+            during_callbacks.enter_context(self._fence.exempting_this_thread())
+            forget_search_path(self.database)
+
+        try:
+            with ExitStack() as during_callbacks, transaction.atomic(self.database.alias):
+                self.database.on_commit(before_callbacks)
+                self.set_isolation(isolation)
+                self.tenant.enter(self.database)
+                yield
+                has_callbacks = len(self.database.run_on_commit) > 1
+        except (Exception, SystemExit) as error:
+            if committed:
+                raise CallbackFailed from error
+            raise
+        finally:
+            self.tenant.restore_backend(self.database)
+            if self._is_spent:
+                self.close()
+            elif has_callbacks:
+                self.tenant.restore_server(self.database)
+        if not committed:
+            raise Error("Django has rolled the job's transaction back")
+
+    def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        depth = len(self.database.atomic_blocks)
+        try:
+            with self._lent(), _strays.watching(handler, self.database):
+                if inspect.isawaitable(returned := handler(job, self.database)):
+                    thread = OrmThread(self.database)
+                    try:
+                        thread.run(returned, loop)
+                    finally:
+                        self._is_spent |= thread.is_busy
+        finally:
+            is_unbalanced = len(self.database.atomic_blocks) != depth
+            self._is_spent |= is_unbalanced
+        if is_unbalanced:
+            raise Error(f"{handler} has returned from within an `atomic` block")
+        # Otherwise `atomic` would roll back without a word.
+        self.database.validate_no_broken_transaction()
+
+    def close_old_others(self) -> None:
+        """As before a request."""
+        for other in connections.all(initialized_only=True):
+            if other.alias != self.database.alias:
+                other.close_if_unusable_or_obsolete()
+
+    def close(self) -> None:
+        with suppress(DatabaseError):
+            self.database.close()
+        # One that was closed within `atomic` would never connect again.
+        if (self._is_spent or self.database.in_atomic_block) and connections[self.database.alias] is self.database:
+            del connections[self.database.alias]
+
+    @contextmanager
+    def _lent(self) -> Iterator[None]:
+        """Cursors are revoked by the fence. Django itself refuses `database` to other threads, unless it is shared."""
+        database: Any = self.database
+        sharers = database._thread_sharing_count
+
+        def share() -> None:
+            self._is_spent = True
+            type(database).inc_thread_sharing(database)
+
+        # `close_old_connections`, which tasks call by habit, takes any connection in a transaction for obsolete.
+        database.close_if_unusable_or_obsolete, database.inc_thread_sharing = lambda: None, share
+        try:
+            with fenced(self.link) as self._fence:
+                database.connection = self.link.lend(self._fence)
+                yield
+        finally:
+            del database.close_if_unusable_or_obsolete, database.inc_thread_sharing
+            database._thread_sharing_count = sharers
+            database.connection = self.link.raw
+            self.link.reclaim()

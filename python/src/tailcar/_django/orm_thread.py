@@ -1,0 +1,58 @@
+"""Django's async ORM runs each query in another thread, with that thread's connection. Here that is the job's."""
+
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from typing import Any, TypeVar
+
+from asgiref.sync import SyncToAsync, ThreadSensitiveContext
+from django.db import InterfaceError, connections
+from django.db.backends.base.base import BaseDatabaseWrapper
+
+from .._fence import GRACE_SECONDS, REVOKED
+from .._loop import Loop
+
+T = TypeVar("T")
+
+
+class OrmThread(ThreadPoolExecutor):
+    """Serves `sync_to_async` for one attempt. A task that outlives the attempt gets an error from it, and no other connection.
+
+    `async_to_sync` would give each job a new event loop, and so break the clients that handlers share.
+    """
+
+    def __init__(self, database: BaseDatabaseWrapper) -> None:
+        super().__init__(1, "tailcar-orm", connections.__setitem__, (database.alias, database))
+        self.is_busy = True
+        self._database, self._has_ended = database, False
+
+    def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
+        if self._has_ended:
+            raise InterfaceError(REVOKED)
+        return super().submit(function, *arguments, **options)
+
+    def run(self, handler: Awaitable[object], loop: Loop) -> None:
+        # Not the lent object's method, which would take this for a thread of the handler's own.
+        type(self._database).inc_thread_sharing(self._database)
+        patience: float | None = GRACE_SECONDS
+        try:
+            loop.run(self._serving(handler))
+            patience = None
+        finally:
+            left = self.submit(self._leave)
+            self._has_ended = True
+            self.shutdown(wait=False)
+            wait([left], patience)
+
+    async def _serving(self, handler: Awaitable[object]) -> None:
+        # It is never left, so that it lasts as long as any task that has inherited it.
+        context = ThreadSensitiveContext()
+        SyncToAsync.thread_sensitive_context.set(context)
+        SyncToAsync.context_to_thread_executor[context] = self
+        # So that the ORM sees what the handler sets on `django.db.connection`, such as a tenant.
+        connections[self._database.alias] = self._database
+        await handler
+
+    def _leave(self) -> None:
+        del connections[self._database.alias]
+        self.is_busy = False
+        connections.close_all()

@@ -1,0 +1,35 @@
+"""Finds what Django writes through a connection that is not the job's."""
+
+from collections.abc import Callable
+from typing import Any
+
+from django.db import connections
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.signals import connection_created
+
+from .. import _strays
+
+
+def watch_connections() -> None:
+    connection_created.connect(_watch)
+    for database in connections.all(initialized_only=True):
+        _watch(database)
+
+
+def _watch(connection: BaseDatabaseWrapper, **_: object) -> None:
+    if _notice not in connection.execute_wrappers:
+        # First, since `execute_wrapper` removes the last.
+        connection.execute_wrappers.insert(0, _notice)
+
+
+def _notice(execute: Callable[..., Any], sql: str, parameters: Any, many: bool, context: dict[str, Any]) -> Any:
+    result, database, watch = execute(sql, parameters, many, context), context["connection"], _strays.current()
+    if watch and isinstance(watch.lent, BaseDatabaseWrapper) and database is not watch.lent:
+        if database.alias == watch.lent.alias:
+            way = "Django's connection of another thread"
+            remedy = "write in the handler's own thread, or make the handler async and await the ORM"
+        else:
+            way = f"Django's database {database.alias!r}"
+            remedy = f"write with using={watch.lent.alias!r}, or make the write idempotent"
+        watch.notice(context["cursor"], sql, way, remedy)
+    return result

@@ -1,0 +1,99 @@
+"""What a handler writes through a lent connection is part of its job's transaction, or is refused.
+
+The fence stands in the client. It sets nothing on the server, and so holds behind a pooler.
+"""
+
+import os
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext, suppress
+
+from ._errors import Error
+from ._libpq import IDLE, Link, libpq
+
+# For which a failed attempt waits for a statement of one of its threads.
+GRACE_SECONDS = 0.1
+REVOKED = "the connection was lent to a handler that has ended: wait for your threads and tasks before you return"
+
+
+class Fence:
+    """A lock that each statement of one attempt holds. It is granted only while the job's transaction is open."""
+
+    def __init__(self, link: Link) -> None:
+        self.is_closed = False
+        self._link = link
+        # No RLock: psycopg holds it during a stream, which may end in another thread.
+        self._lock = threading.Lock()
+        self._holder: int | None = None
+        self._exempt: int | None = None
+
+    def __enter__(self) -> None:
+        self._lock.acquire()
+        self._holder = threading.get_ident()
+        if self._holder == self._exempt:
+            return
+        try:
+            self.require_open()
+            if self._link.raw.info.transaction_status == IDLE:
+                raise libpq().InterfaceError("the handler has ended its job's transaction, so it can run no more statements")
+        except BaseException:
+            self.__exit__()
+            raise
+
+    def __exit__(self, *_: object) -> None:
+        self._holder = None
+        self._lock.release()
+
+    def is_held_here(self) -> bool:
+        return self._holder == threading.get_ident()
+
+    @contextmanager
+    def exempting_this_thread(self) -> Iterator[None]:
+        """For callbacks that are meant to run after the commit."""
+        self._exempt = threading.get_ident()
+        try:
+            yield
+        finally:
+            self._exempt = None
+
+    def require_open(self) -> None:
+        if self.is_closed:
+            raise libpq().InterfaceError(REVOKED)
+
+    def close(self) -> None:
+        """After a success. A running statement may end, and commits with the job."""
+        self.is_closed = True
+        with nullcontext() if self.is_held_here() else self._lock:
+            if self._link.is_busy():
+                raise Error("the handler returned in the middle of a stream, a copy or a pipeline")
+
+    def abort(self) -> None:
+        """After a failure. A connection that is still in use is given up, which rolls back."""
+        self.is_closed = True
+        if self._is_free() and not self._link.is_busy():
+            return
+        # Otherwise the statement would keep its locks until it ends.
+        with suppress(libpq().Error):
+            self._link.cancel()
+        # This wakes the thread that waits for the server. libpq's memory must not be freed under it.
+        with suppress(libpq().Error, OSError), socket.socket(fileno=os.dup(self._link.raw.fileno())) as shared:
+            shared.shutdown(socket.SHUT_RDWR)
+        self._is_free()
+        self._link.raw.close()
+
+    def _is_free(self) -> bool:
+        if is_free := self._lock.acquire(timeout=GRACE_SECONDS):
+            self._lock.release()
+        return is_free
+
+
+@contextmanager
+def fenced(link: Link) -> Iterator[Fence]:
+    fence = Fence(link)
+    try:
+        yield fence
+        fence.close()
+    except BaseException:
+        fence.abort()
+        raise

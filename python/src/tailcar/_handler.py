@@ -1,0 +1,86 @@
+"""A user's handler, the job that it gets, and how it is called."""
+
+import inspect
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar, get_args
+
+from ._job_type import JobType
+
+P = TypeVar("P")
+
+Isolation = Literal["read committed", "repeatable read", "serializable"]
+# The weakest first.
+ISOLATIONS: tuple[Isolation, ...] = get_args(Isolation)
+
+
+@dataclass(frozen=True)
+class Job(Generic[P]):
+    """What a handler gets."""
+
+    id: str
+    """The same in every attempt, so it is a good idempotency key for other services."""
+    payload: P
+    key: str | None
+    """Its first 256 characters."""
+    attempt: int
+    """From 1."""
+    max_attempts: int
+    deferrals: int
+    """How often the handler has raised `Later`, `Busy` or `GroupBusy` for it."""
+    enqueued_at: datetime
+    """When it was enqueued or redriven; for a scheduled or periodic job, when it was due."""
+    group: str | None = None
+    tick: datetime | None = None
+    """The time in its schedule that a periodic job stands for, however late it runs."""
+
+
+@dataclass(frozen=True)
+class Handler:
+    job_type: JobType[Any]
+    function: Callable[..., object]
+    has_transaction: bool
+    isolation: Isolation | None = None
+    warned_of: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        parameters = ("job", "db") if self.has_transaction else ("job",)
+        try:
+            inspect.signature(self.function, follow_wrapped=False).bind(*parameters)
+        except TypeError:
+            raise TypeError(f"{self} must take ({', '.join(parameters)})") from None
+        if inspect.isgeneratorfunction(self.function) or inspect.isasyncgenfunction(self.function):
+            raise self._yields()
+        if self.isolation not in (None, *ISOLATIONS):
+            raise ValueError(f"isolation must be one of {', '.join(map(repr, ISOLATIONS))}, not {self.isolation!r}")
+
+    def __str__(self) -> str:
+        return f"the handler of {self.job_type.name} jobs"
+
+    def __call__(self, *arguments: object) -> object:
+        """A process that the handler has forked ends here. It shares the connection, and must not go on as a second consumer."""
+        process, status = os.getpid(), 0
+        try:
+            returned = self.function(*arguments)
+        except BaseException as error:
+            code = error.code if isinstance(error, SystemExit) else 1
+            status = code if isinstance(code, int) else int(code is not None)
+            raise
+        finally:
+            if os.getpid() != process:
+                os._exit(status)
+        # A decorator has hidden it.
+        if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
+            raise self._yields()
+        return returned
+
+    def is_async(self) -> bool:
+        return inspect.iscoroutinefunction(self.function) or inspect.iscoroutinefunction(type(self.function).__call__)
+
+    def package(self) -> str:
+        return str(getattr(self.function, "__module__", "")).partition(".")[0]
+
+    def _yields(self) -> TypeError:
+        return TypeError(f"{self} has a `yield`, so calling it would run none of it")

@@ -1,0 +1,120 @@
+"""psycopg2: a handler gets the connection itself, since the driver's functions in C take no stand-in.
+
+A cursor keeps the fence of the handler that made it. The connection cannot, so it is not lent again while an earlier
+handler's thread or task still refers to it.
+"""
+
+import sys
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from functools import cache
+from typing import Any, Literal
+
+from psycopg2 import extensions
+
+from .._fence import Fence
+from . import ACTIVE
+
+# What `closed` is after the connection was lost.
+LOST = 2
+STATEMENTS = ("execute", "executemany", "callproc", "copy_from", "copy_to", "copy_expert")
+STATEMENTS_IF_NAMED = (*STATEMENTS, "fetchone", "fetchmany", "fetchall", "__next__", "scroll", "close")
+
+
+class LendableConnection(extensions.connection):
+    fence: Fence | None = None
+    """That of the latest handler."""
+    owner: int | None = None
+    """The thread that may pass it by."""
+    was_lost = False
+    cursor_factory: Any
+
+    def cursor(self, name: Any = None, cursor_factory: Any = None, withhold: bool = False, scrollable: bool | None = None) -> Any:
+        factory: Any = cursor_factory or self.cursor_factory or extensions.cursor
+        if not self._is_lent():
+            return super().cursor(name, factory, withhold, scrollable)
+        if not isinstance(factory, type):
+            factory = type(factory(self))
+        cursor: Any = super().cursor(name, _fenced(factory, STATEMENTS_IF_NAMED if name else STATEMENTS), withhold, scrollable)
+        cursor.fence = self.fence
+        return cursor
+
+    def commit(self) -> None:
+        with self._gate():
+            if not self._is_lent():
+                super().commit()
+
+    def rollback(self) -> None:
+        with self._gate():
+            super().rollback()
+
+    def close(self) -> None:
+        self.was_lost |= self.closed == LOST
+        super().close()
+
+    def _is_lent(self) -> bool:
+        return self.fence is not None and self.owner != threading.get_ident()
+
+    def _gate(self) -> AbstractContextManager[None]:
+        return self.fence if self.fence and self._is_lent() else nullcontext()
+
+
+def required_options(given: Mapping[str, Any]) -> dict[str, object]:
+    own = given.get("connection_factory", extensions.connection)
+    return {"connection_factory": type(own.__name__, (LendableConnection, own), {})}
+
+
+class Link:
+    def __init__(self, raw: LendableConnection) -> None:
+        self.raw = raw
+        self._cursor_factory = raw.cursor_factory
+        self._own_references: int | None = None
+
+    def cursor(self) -> extensions.cursor:
+        return extensions.cursor(self.raw)
+
+    def begin(self) -> None:
+        self.raw.autocommit = False
+
+    def end(self, how: Literal["commit", "rollback"]) -> None:
+        getattr(extensions.connection, how)(self.raw)
+        # A cursor that was not made by `cursor()` has no fence. In autocommit its late statements would commit.
+        if self.can_lend():
+            self.raw.autocommit = True
+        else:
+            self.raw.close()
+
+    def lend(self, fence: Fence) -> LendableConnection:
+        if self._own_references is None:
+            self._own_references = sys.getrefcount(self.raw)
+        self.raw.fence, self.raw.owner, self.raw.cursor_factory = fence, None, self._cursor_factory
+        return self.raw
+
+    def reclaim(self) -> None:
+        self.raw.owner = threading.get_ident()
+
+    def can_lend(self) -> bool:
+        return self._own_references is None or sys.getrefcount(self.raw) <= self._own_references
+
+    def is_busy(self) -> bool:
+        return self.raw.info.transaction_status == ACTIVE
+
+    def is_broken(self) -> bool:
+        return self.raw.was_lost or self.raw.closed == LOST
+
+    def cancel(self) -> None:
+        self.raw.cancel()
+
+
+@cache
+def _fenced(factory: type, statements: tuple[str, ...]) -> type:
+    def fenced(statement: Callable[..., object]) -> Callable[..., object]:
+        def run(cursor: Any, *arguments: object, **options: object) -> object:
+            # A cursor class may build one statement from others.
+            with nullcontext() if cursor.fence.is_held_here() else cursor.fence:
+                return statement(cursor, *arguments, **options)
+
+        return run
+
+    return type(factory.__name__, (factory,), {name: fenced(getattr(factory, name)) for name in statements})

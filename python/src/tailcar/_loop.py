@@ -1,0 +1,83 @@
+"""The event loop of async handlers. There is one for all jobs, since the clients that handlers share are bound to it."""
+
+import asyncio
+import sys
+from collections.abc import Awaitable, Collection, Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
+from typing import Any
+from weakref import WeakKeyDictionary
+
+# A cancelled task gets this long for its `finally` blocks, and is then cancelled again.
+CANCEL_SECONDS = 0.1
+CANCEL_TRIES = 2
+# The functions of asyncio that create a task for their caller, and do not wait for it.
+SPAWNERS = ("create_task", "ensure_future", "_ensure_future")
+
+
+class Loop:
+    def __init__(self, own_packages: Collection[str]) -> None:
+        self._own_packages = own_packages
+        self._creators: WeakKeyDictionary[asyncio.Task[Any], str] = WeakKeyDictionary()
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def run(self, awaitable: Awaitable[object]) -> None:
+        self._loop = self._loop or self._new_loop()
+        with self.cancelling_on_failure():
+            self._loop.run_until_complete(awaitable)
+
+    @contextmanager
+    def cancelling_on_failure(self) -> Iterator[None]:
+        """Otherwise the tasks that began in the block would stand still, and go on during some later job."""
+        older = self._tasks()
+        try:
+            yield
+        except BaseException:
+            for _ in range(CANCEL_TRIES):
+                self._cancel({task for task in self._tasks() - older if not self._serves_library(task)})
+            raise
+
+    def close(self) -> None:
+        if self._loop:
+            self._cancel(self._tasks())
+            self._loop.close()
+
+    def _new_loop(self) -> asyncio.AbstractEventLoop:
+        """It notes the package that creates each task. A task factory could be replaced, as by Sentry's."""
+        loop = asyncio.new_event_loop()
+        create_task = loop.create_task
+
+        def noting_creator(*arguments: Any, **options: Any) -> asyncio.Task[Any]:
+            task, frame = create_task(*arguments, **options), sys._getframe(1)
+            while frame.f_code.co_name in SPAWNERS and frame.f_back:
+                frame = frame.f_back
+            self._creators[task] = frame.f_globals.get("__name__", "").partition(".")[0]
+            return task
+
+        vars(loop)["create_task"] = noting_creator
+        return loop
+
+    def _serves_library(self, task: asyncio.Task[Any]) -> bool:
+        """A pool or a client starts its background tasks in the first job that uses it, and later jobs need them."""
+        creator = self._creators.get(task, "asyncio")
+        return creator not in ("asyncio", *self._own_packages) and creator in _installed_packages()
+
+    def _tasks(self) -> set[asyncio.Task[Any]]:
+        return asyncio.all_tasks(self._loop) if self._loop else set()
+
+    def _cancel(self, tasks: set[asyncio.Task[Any]]) -> None:
+        if self._loop and tasks:
+            for task in tasks:
+                task.cancel()
+            ended = asyncio.gather(*tasks, return_exceptions=True)
+            # A task group raises these once more, if one of its tasks has.
+            with suppress(KeyboardInterrupt, SystemExit):
+                self._loop.run_until_complete(asyncio.wait([ended], timeout=CANCEL_SECONDS))
+
+
+@cache
+def _installed_packages() -> Collection[str]:
+    # Slow to import, and seldom needed.
+    from importlib.metadata import packages_distributions
+
+    return packages_distributions()

@@ -1,0 +1,130 @@
+"""The consumer's connection under SQLAlchemy, and how a session is made to join its transaction."""
+
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import Any
+from weakref import WeakSet
+
+from sqlalchemy import Dialect, Engine, NullPool, create_engine
+from sqlalchemy.orm import Session
+
+from .. import _strays
+from .._driver import Connection
+from .._fence import fenced
+from .._handler import Handler, Isolation, Job
+from .._libpq import Link, libpq
+from .._loop import Loop
+from .identity import JobsDatabase
+from .router import Router
+from .sample import Sample, plain
+from .sessions import Sessions, asynchronous
+from .settings import Settings, strictest
+from .stand_in import StandIn, StandInDialect
+from .transaction import Transaction
+
+
+class SQLAlchemyConnection(Connection):
+    def __init__(self, link: Link, sessions: Sessions) -> None:
+        super().__init__(link)
+        self._sessions, self._database = sessions, JobsDatabase(link)
+        # Prepares the connection as any engine would: its types, and what listens to all engines.
+        url = f"postgresql+{libpq().__name__}://"
+        self._base = create_engine(url, creator=lambda: link.raw, poolclass=NullPool, isolation_level="AUTOCOMMIT").connect()
+        self._dialects: list[tuple[object, StandInDialect]] = []
+        self._seen: WeakSet[Dialect] = WeakSet()
+        # Of the running attempt.
+        self._sample = Sample()
+        self._isolation: Isolation | None = None
+
+    def prepare(self, handler: Handler) -> Isolation | None:
+        self._sample = self._sessions.sample()
+        of_engines = (self._settings(engine).isolation for engine in self._sample.engines())
+        usual = handler.isolation or strictest(self._sample.isolation, *of_engines)
+        self._isolation = strictest(usual, self._sessions.isolations.get(handler.job_type.name))
+        return self._isolation
+
+    def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+        # After a failure the fence closes first, so that closing the session waits for no thread.
+        with ExitStack() as open_session, fenced(self.link) as fence, _strays.watching(handler, self):
+            transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
+            try:
+                router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
+                session = open_session.enter_context(self._session(router, loop))
+                # Also for the commit, whose listeners may use the scoped session.
+                with self._sessions.scoped_to(session):
+                    self._run(handler, job, session, loop)
+                    # The handler may have caught that error.
+                    transaction.require_isolation(None)
+                    self._call(_commit, session, loop)
+                    open_session.close()
+            finally:
+                self._sessions.isolations[handler.job_type.name] = transaction.wanted_isolation
+
+    def close(self) -> None:
+        self._base.invalidate()
+        super().close()
+
+    @contextmanager
+    def _session(self, router: Router, loop: Loop) -> Iterator[Any]:
+        made = self._sessions.make(router.default, self._sample)
+        if isinstance(plain(made), Session):
+            router.take_over(plain(made))
+        if self._sample.is_async:
+            try:
+                yield made
+            finally:
+                self._call(Session.close, made, loop)
+        else:
+            with made as session:
+                if session is not made:
+                    router.take_over(session)
+                yield session
+
+    def _run(self, handler: Handler, job: Job[Any], session: object, loop: Loop) -> None:
+        if self._sample.suits_async(handler):
+            loop.run(self._run_async(handler, job, session))
+        elif inspect.isawaitable(handler(job, plain(session))):
+            raise TypeError(f"{handler} has returned a coroutine: make it, or its decorator, `async def`")
+
+    async def _run_async(self, handler: Handler, job: Job[Any], session: object) -> None:
+        # Again, since the scope may be the task.
+        with self._sessions.scoped_to(session):
+            if inspect.isawaitable(returned := handler(job, asynchronous(session))):
+                await returned
+
+    def _call(self, step: Callable[[Session], None], session: Any, loop: Loop) -> None:
+        """An async session's engines for other databases need the event loop."""
+        if self._sample.is_async:
+            loop.run(session.run_sync(step))
+        else:
+            step(session)
+
+    def _stand_in(self, transaction: Transaction, handler: Handler, engine: Engine | None) -> StandIn:
+        settings = self._settings(engine)
+        if not handler.isolation:
+            transaction.require_isolation(settings.isolation)
+        return StandIn(self._dialect(settings), transaction, settings, is_async=self._sample.suits_async(handler))
+
+    def _settings(self, engine: Engine | None) -> Settings:
+        if engine is None:
+            return Settings()
+        if engine.dialect not in self._seen:
+            self._seen.add(engine.dialect)
+            self._sessions.name_ignored(engine)
+        return Settings.of(engine)
+
+    def _dialect(self, settings: Settings) -> StandInDialect:
+        """Kept with its compiled statements. A serializer need not be hashable."""
+        for arguments, dialect in self._dialects:
+            if arguments == settings.dialect_arguments:
+                return dialect
+        dialect = StandInDialect.of(self._base, settings.dialect_arguments)
+        self._dialects.append((settings.dialect_arguments, dialect))
+        return dialect
+
+
+def _commit(session: Session) -> None:
+    if session.autobegin or session.in_transaction():
+        session.commit()

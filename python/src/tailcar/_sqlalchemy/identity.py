@@ -1,0 +1,100 @@
+"""Whether an engine leads to another database than the job's.
+
+Its URL cannot tell: a replica, a pooler and a second user all change the host, the user or even the database's name. So the
+server is asked.
+"""
+
+import asyncio
+import logging
+import threading
+from concurrent.futures import Future
+from contextlib import closing, suppress
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary, WeakSet
+
+from sqlalchemy import Dialect, Engine
+from sqlalchemy.util import greenlet_spawn
+
+from .._libpq import Link
+
+log = logging.getLogger("tailcar")
+
+# A consumer may have no route to the host that the service uses.
+ASK_SECONDS = 5
+
+
+class Identity(NamedTuple):
+    name: str
+    cluster: str | None
+    """The same on a physical replica. None if this user may not read it."""
+
+    @classmethod
+    def read(cls, cursor: Any) -> "Identity":
+        with closing(cursor):
+            cursor.execute("select current_database()")
+            [name], cluster = cursor.fetchone(), None
+            with suppress(Exception):
+                cursor.execute("select system_identifier::text from pg_control_system()")
+                [cluster] = cursor.fetchone()
+        return cls(name, cluster)
+
+    def differs_from(self, other: "Identity") -> bool:
+        return self.name != other.name or (None not in (self.cluster, other.cluster) and self.cluster != other.cluster)
+
+
+# By the dialect, which an engine shares with those that `execution_options` makes of it.
+_answers: WeakKeyDictionary[Dialect, Identity] = WeakKeyDictionary()
+
+
+class JobsDatabase:
+    def __init__(self, link: Link) -> None:
+        self._identity = Identity.read(link.cursor())
+        self._host, self._port, self._name = link.raw.info.host, link.raw.info.port, link.raw.info.dbname
+        self._silent: WeakSet[Dialect] = WeakSet()
+
+    def differs_from(self, engine: Engine, *, may_guess: bool) -> bool:
+        """If the engine does not answer, it raises, or else guesses that a database of the same name is the same."""
+        url = engine.url
+        if engine.dialect.name != "postgresql":
+            return True
+        if (url.host, url.port or 5432, url.database) == (self._host, self._port, self._name):
+            return False
+        if engine.dialect not in _answers:
+            if may_guess and engine.dialect in self._silent:
+                return False
+            try:
+                _answers[engine.dialect] = _ask(engine)
+            except Exception as error:
+                if not may_guess or url.database not in (None, "", self._name, self._identity.name):
+                    raise
+                log.warning("the engine for %s does not answer, so it is taken for the job's database: %r", url.host, error)
+                self._silent.add(engine.dialect)
+                return False
+        return _answers[engine.dialect].differs_from(self._identity)
+
+
+def _ask(engine: Engine) -> Identity:
+    """In a thread, which limits the wait whatever the driver, and has no event loop yet."""
+    answer: Future[Identity] = Future()
+
+    def read() -> Identity:
+        # The engine's own pool would keep the connection.
+        pool = engine.pool.recreate()
+        try:
+            with closing(pool.connect()) as connection:
+                return Identity.read(connection.cursor())
+        finally:
+            pool.dispose()
+
+    def run() -> None:
+        try:
+            answer.set_result(asyncio.run(greenlet_spawn(read)) if engine.dialect.is_async else read())
+        except Exception as error:
+            answer.set_exception(error)
+
+    thread = threading.Thread(target=run, daemon=True)
+    thread.start()
+    thread.join(ASK_SECONDS)
+    if not answer.done():
+        raise TimeoutError(f"the database {engine.url.database} on {engine.url.host} did not answer within {ASK_SECONDS} s")
+    return answer.result()

@@ -1,0 +1,57 @@
+"""Replaces the engines that a session chooses during one attempt."""
+
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import Connection, Engine
+
+from .._errors import Error
+from .identity import JobsDatabase
+from .sample import Sample
+from .settings import Settings
+from .stand_in import StandIn
+
+Bind = Engine | Connection
+
+
+class Router:
+    def __init__(self, sample: Sample, database: JobsDatabase, stand_in_for: Callable[[Engine | None], StandIn]) -> None:
+        self._sample, self._database, self._stand_in_for = sample, database, stand_in_for
+        self.default = stand_in_for(sample.bind)
+        self._stand_ins = {sample.bind: self.default}
+
+    def take_over(self, session: Any) -> None:
+        if session.in_transaction() and not isinstance(session.get_bind(), StandIn) and session.get_transaction()._connections:
+            raise Error("the factory of sessions has run a statement outside the job: move it into a listener for after_begin")
+        # Also if the factory has dropped its arguments.
+        session.join_transaction_mode = "create_savepoint"
+        for key, engine in self._sample.binds.items():
+            # One connection where possible, so that options which the handler gives it hold for all rows.
+            is_alike = Settings.of(engine) == self.default.settings
+            session._add_bind(key, self.default if is_alike else self._stand_in(engine))
+        own_get_bind, own_connect = session.get_bind, session._connection_for_bind
+
+        def get_bind(*arguments: Any, **options: Any) -> Bind:
+            is_write = session._flushing or getattr(options.get("clause"), "is_dml", False)
+            return self._route(own_get_bind(*arguments, **options), is_write=is_write)
+
+        # A caller that names its bind comes here without asking `get_bind`.
+        def connect(bind: Bind, *arguments: Any, **options: Any) -> Any:
+            return own_connect(self._route(bind, is_write=False), *arguments, **options)
+
+        session.get_bind, session._connection_for_bind = get_bind, connect
+
+    def _route(self, bind: Bind, *, is_write: bool) -> Bind:
+        if isinstance(bind, StandIn):
+            return bind
+        engine = bind.engine
+        # An engine that does not answer may be a shard that is down, whose rows must not go to the job's database.
+        may_guess = not is_write or engine is self._sample.writer
+        if engine is not self._sample.bind and self._database.differs_from(engine, may_guess=may_guess):
+            return bind
+        return self._stand_in(engine)
+
+    def _stand_in(self, engine: Engine) -> StandIn:
+        if engine not in self._stand_ins:
+            self._stand_ins[engine] = self._stand_in_for(engine)
+        return self._stand_ins[engine]

@@ -1,0 +1,76 @@
+"""What a session is like that the service makes for itself. That tells the engines before the job's transaction begins."""
+
+import inspect
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any
+
+from sqlalchemy import Engine, event
+from sqlalchemy.orm import Session
+
+from .._handler import Handler, Isolation
+from .settings import isolation_of
+from .writing import writer
+
+_is_sampling = ContextVar("is_sampling", default=False)
+
+
+@dataclass
+class Sample:
+    is_async: bool = False
+    bind: Engine | None = None
+    binds: Mapping[object, Engine] = field(default_factory=dict)
+    writer: Engine | None = None
+    """What its `get_bind` answers for a write."""
+    isolation: Isolation | None = None
+
+    @classmethod
+    def of(cls, factory: Callable[..., Any]) -> "Sample":
+        sample = cls()
+        # A factory may insist on arguments, and a router on a mapper or an application context.
+        with suppress(Exception):
+            made = _unconnected(factory)
+            session = plain(made)
+            binds = getattr(session, "binds", None) or getattr(session, "_Session__binds", {})
+            sample.is_async, sample.binds = made is not session, {key: bind.engine for key, bind in binds.items()}
+            sample.bind = session.bind.engine if session.bind else next(iter(sample.binds.values()), None)
+            sample.isolation = isolation_of(getattr(session, "execution_options", {}).get("isolation_level"))
+            sample.writer = writer(session).engine
+        return sample
+
+    def engines(self) -> set[Engine]:
+        return {engine for engine in (self.bind, self.writer, *self.binds.values()) if engine}
+
+    def suits_async(self, handler: Handler) -> bool:
+        """A plain decorator may pass a coroutine on or run it. The service's kind of session tells which."""
+        return handler.is_async() or (self.is_async and inspect.iscoroutinefunction(inspect.unwrap(handler.function)))
+
+
+def plain(session: Any) -> Any:
+    """The `Session` inside an `AsyncSession`."""
+    return getattr(session, "sync_session", session)
+
+
+def _unconnected(factory: Callable[..., Any]) -> object:
+    """A factory that runs a statement is stopped there, before it logs in as the service."""
+    token = _is_sampling.set(True)
+    try:
+        with ExitStack() as stack:
+            made = factory()
+            return made if isinstance(plain(made), Session) else stack.enter_context(made)
+    except _Begins as begins:
+        return begins.args[0]
+    finally:
+        _is_sampling.reset(token)
+
+
+class _Begins(BaseException):
+    """Its argument is the session."""
+
+
+@event.listens_for(Session, "after_transaction_create")
+def _stop_sample(session: Session, _: object) -> None:
+    if _is_sampling.get():
+        raise _Begins(session)

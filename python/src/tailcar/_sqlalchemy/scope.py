@@ -1,0 +1,57 @@
+"""While a handler runs, a scoped session such as Flask-SQLAlchemy's `db.session` is the one that it was lent."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, NamedTuple
+
+
+class Lent(NamedTuple):
+    session: object
+    scope: object
+    """In which the handler began."""
+
+
+class Registry:
+    """Replaces a scoped session's own. The tasks and application contexts that a handler begins get its session too."""
+
+    def __init__(self, own: Any) -> None:
+        self._own = own
+        self._lent: ContextVar[Lent | None] = ContextVar("lent", default=None)
+
+    @classmethod
+    def install(cls, scoped: Any) -> "Registry":
+        registry = scoped.registry = scoped.registry if isinstance(scoped.registry, cls) else cls(scoped.registry)
+        return registry
+
+    @contextmanager
+    def lending(self, session: object) -> Iterator[None]:
+        token = self._lent.set(Lent(session, self._scope()))
+        try:
+            yield
+        finally:
+            self._lent.reset(token)
+
+    def __call__(self) -> object:
+        lent = self._lent.get()
+        return lent.session if lent else self._own()
+
+    def has(self) -> bool:
+        """`remove` asks this before it closes the session. The end of an inner scope must not discard the handler's rows."""
+        lent = self._lent.get()
+        return bool(lent.scope == self._scope() if lent else self._own.has())
+
+    def clear(self) -> None:
+        if not self._lent.get():
+            self._own.clear()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._own, name)
+
+    def _scope(self) -> object:
+        try:
+            return getattr(self._own, "scopefunc", threading.get_ident)()
+        except (RuntimeError, LookupError):
+            # Outside an application context, a task or a request.
+            return None

@@ -1,0 +1,54 @@
+"""The service's factory of sessions, which may be plain or async, and scoped or not."""
+
+import logging
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from sqlalchemy import Connection, Engine
+
+from .._handler import Isolation
+from .sample import Sample
+from .scope import Registry
+from .settings import ignored
+
+log = logging.getLogger("tailcar")
+
+
+class Sessions:
+    def __init__(self, factory: Any) -> None:
+        self._scoped = factory if hasattr(factory, "session_factory") and hasattr(factory, "registry") else None
+        self._factory: Callable[..., Any] = factory.session_factory if self._scoped else factory
+        self._named: set[str] = set()
+        self.isolations: dict[str, Isolation | None] = {}
+        """By job type, the level that its sessions have asked for while they ran."""
+
+    def sample(self) -> Sample:
+        """Taken for each job, since a service may configure its factory late. It connects to nothing."""
+        return Sample.of(self._factory)
+
+    def make(self, bind: Connection, sample: Sample) -> Any:
+        if sample.is_async:
+            from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
+
+            return self._joining(AsyncConnection(AsyncEngine(bind.engine), bind))
+        return self._joining(bind)
+
+    def scoped_to(self, session: object) -> AbstractContextManager[None]:
+        return Registry.install(self._scoped).lending(session) if self._scoped else nullcontext()
+
+    def name_ignored(self, engine: Engine) -> None:
+        if names := [name for name in ignored(engine) if name not in self._named]:
+            self._named.update(names)
+            log.warning("handlers use the consumer's connection, and so ignore these settings of the engine: %s", ", ".join(names))
+
+    def _joining(self, bind: object) -> Any:
+        return self._factory(bind=bind, binds={}, join_transaction_mode="create_savepoint")
+
+
+def asynchronous(session: Any) -> object:
+    # Late, since it needs the package greenlet.
+    from sqlalchemy.ext.asyncio import AsyncSession
+
+    same: Any = lambda **_: session  # noqa: E731
+    return session if isinstance(session, AsyncSession) else AsyncSession(sync_session_class=same)

@@ -1,0 +1,134 @@
+"""Reads from a service's engine what a handler's session takes over, and what it cannot."""
+
+import inspect
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any
+
+from sqlalchemy import Engine, NullPool, create_engine
+from sqlalchemy.engine.events import ConnectionEvents, DialectEvents
+from sqlalchemy.pool.events import PoolEvents
+
+from .._handler import ISOLATIONS, Isolation
+from .._libpq import libpq
+
+# Arguments of `create_engine`, and the attributes in which a dialect keeps them.
+DIALECT_ARGUMENTS = {
+    "json_serializer": "_json_serializer",
+    "json_deserializer": "_json_deserializer",
+    "native_inet_types": "_native_inet_types",
+    "use_native_hstore": "use_native_hstore",
+    "use_insertmanyvalues": "use_insertmanyvalues",
+    "insertmanyvalues_page_size": "insertmanyvalues_page_size",
+    "label_length": "label_length",
+    "max_identifier_length": "_user_defined_max_identifier_length",
+    "compiler_linting": "compiler_linting",
+}
+TAKEN_EVENTS = ("before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute")
+# Execution options that are about the whole transaction, which has to write.
+IGNORED_OPTIONS = ("postgresql_readonly", "postgresql_deferrable")
+IGNORED_CONNECT_ARGUMENTS = ("client_encoding", "connection_factory", "cursor_factory", "row_factory")
+# Those that any user may set within a transaction, and the service's own, whose names have a dot.
+TAKEN_VARIABLES = re.compile(
+    r"search_path|timezone|datestyle|intervalstyle|row_security|statement_timeout|lock_timeout|work_mem"
+    r"|default_text_search_config|default_transaction_isolation|.+\..+"
+)
+# `-c name=value` and `--name=value` in libpq's `options`, where a backslash escapes a space.
+STARTUP_OPTION = re.compile(r"(?:^|\s)(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)")
+
+
+@dataclass(frozen=True)
+class Settings:
+    isolation: Isolation | None = None
+    dialect_arguments: Mapping[str, Any] = field(default_factory=dict)
+    engine_arguments: Mapping[str, Any] = field(default_factory=dict)
+    execution_options: Mapping[str, Any] = field(default_factory=dict)
+    variables: Mapping[str, str] = field(default_factory=dict)
+    """The server's, such as `search_path`."""
+    listeners: tuple[tuple[str, Callable[..., Any]], ...] = ()
+
+    @classmethod
+    def of(cls, engine: Engine) -> "Settings":
+        if engine.dialect.name != "postgresql":
+            return cls()
+        dialect, options, variables = vars(engine.dialect), dict(engine.get_execution_options()), _variables(engine)
+        levels = (
+            options.pop("isolation_level", None),
+            dialect.get("_on_connect_isolation_level"),
+            variables.get("default_transaction_isolation"),
+        )
+        return cls(
+            isolation=next(filter(None, map(isolation_of, levels)), None),
+            dialect_arguments={name: dialect[kept] for name, kept in DIALECT_ARGUMENTS.items() if dialect.get(kept) is not None},
+            engine_arguments={"echo": engine.echo, "logging_name": engine.logging_name},
+            execution_options={name: value for name, value in options.items() if name not in IGNORED_OPTIONS},
+            variables={name: value for name, value in variables.items() if TAKEN_VARIABLES.fullmatch(name)},
+            listeners=tuple((name, each) for name in TAKEN_EVENTS for each in _own_listeners(engine, _bare_engine(), name)),
+        )
+
+
+def isolation_of(level: object) -> Isolation | None:
+    """None for AUTOCOMMIT."""
+    return next((known for known in ISOLATIONS if known == str(level).lower().replace("_", " ")), None)
+
+
+def strictest(*levels: Isolation | None) -> Isolation | None:
+    return max(filter(None, levels), key=ISOLATIONS.index, default=None)
+
+
+def ignored(engine: Engine) -> list[str]:
+    """What the service has set, and a handler's session lacks. Pool, login and autocommit go without saying."""
+    bare = _bare_engine()
+    targets = (engine, bare, ConnectionEvents), (engine.pool, bare.pool, PoolEvents), (engine.dialect, bare.dialect, DialectEvents)
+    return [
+        *(name for name in IGNORED_OPTIONS if engine.get_execution_options().get(name)),
+        *(name for name in IGNORED_CONNECT_ARGUMENTS if name in _connect_arguments(engine)),
+        *(name for name in _variables(engine) if not TAKEN_VARIABLES.fullmatch(name)),
+        *(
+            f"the listener {getattr(listener, '__name__', listener)} for {name}"
+            for target, bare_target, events in targets
+            for name in vars(events)
+            if not name.startswith("_") and name not in ("dispatch", *TAKEN_EVENTS)
+            for listener in _own_listeners(target, bare_target, name)
+            if not _is_builtin(listener)
+        ),
+    ]
+
+
+def _own_listeners(target: Any, bare: Any, event: str) -> Iterator[Callable[..., Any]]:
+    """Without those of its class, which hear the job's connection anyway."""
+    return (listener for listener in getattr(target.dispatch, event) if listener not in list(getattr(bare.dispatch, event)))
+
+
+def _is_builtin(listener: Callable[..., Any]) -> bool:
+    # SQLAlchemy wraps some listeners, and calls the original `fn`.
+    wrapped = _closure(listener).get("strong_fn") or _closure(listener).get("fn")
+    is_its_own = str(getattr(listener, "__module__", "")).startswith("sqlalchemy.")
+    return is_its_own and (wrapped is None or _is_builtin(wrapped))
+
+
+def _variables(engine: Engine) -> dict[str, str]:
+    arguments = _connect_arguments(engine)
+    found = {name: re.sub(r"\\(.)", r"\1", value) for name, value in STARTUP_OPTION.findall(str(arguments.get("options", "")))}
+    # The second are asyncpg's.
+    return {name.lower().replace("-", "_"): value for name, value in (found | (arguments.get("server_settings") or {})).items()}
+
+
+def _connect_arguments(engine: Engine) -> Mapping[str, Any]:
+    """`create_engine` keeps `connect_args` nowhere but in the function that connects."""
+    arguments: Mapping[str, Any] = _closure(engine.pool._creator).get("cparams", engine.url.query)
+    return arguments
+
+
+def _closure(function: object) -> dict[str, Any]:
+    if not inspect.isfunction(function) or not function.__module__.startswith("sqlalchemy."):
+        return {}
+    return {name: cell.cell_contents for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)}
+
+
+@cache
+def _bare_engine() -> Engine:
+    """It never connects."""
+    return create_engine(f"postgresql+{libpq().__name__}://", poolclass=NullPool)

@@ -1,0 +1,174 @@
+"""A `Connection` that stands in for an engine during one attempt, and runs its statements in the job's transaction."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cache
+from typing import Any, NoReturn
+
+from sqlalchemy import Connection, Engine, NullPool, PoolProxiedConnection, event, util
+from sqlalchemy.dialects.postgresql.base import PGDialect
+from sqlalchemy.exc import MissingGreenlet
+
+from .._errors import Error
+from .._libpq import libpq
+from .settings import Settings, isolation_of
+from .transaction import Transaction
+
+# As many as an engine keeps.
+COMPILED_STATEMENTS_MAX = 500
+# Renamed in SQLAlchemy 2.1.
+_await = getattr(util, "await_", None) or util.await_only
+
+
+class StandIn(Connection):
+    def __init__(self, dialect: "StandInDialect", transaction: Transaction, settings: Settings, *, is_async: bool) -> None:
+        self.shared, self.settings = transaction, settings
+        # An error's text is stored and shown, and its parameters would be the users' data.
+        engine = Engine(dialect.pool, dialect, dialect.url, query_cache_size=0, hide_parameters=True, **settings.engine_arguments)
+        super().__init__(engine, _Checkout(dialect, transaction, settings.variables, is_async=is_async))
+        self.execution_options(**{"compiled_cache": dialect.compiled, **settings.execution_options})
+        for name, listener in settings.listeners:
+            # The engine has wrapped them so that they return their arguments.
+            event.listen(self, name, listener, retval=name.startswith("before_"))
+        if not self.in_transaction():
+            # This only tells SQLAlchemy that there is one.
+            self.begin()
+
+    def _revalidate_connection(self) -> NoReturn:
+        # The driver's error, by which a lost connection is known.
+        raise libpq().InterfaceError("the job's connection is closed, or was lent to a handler that has ended")
+
+
+class StandInDialect(PGDialect):
+    """Mixed into the driver's dialect. It has an engine's serializers, and what else lasts from one job to the next."""
+
+    # Lets an `AsyncSession` wrap the connection.
+    is_async = True
+    _json_deserializer: Any
+
+    def __init__(self, base: Connection, arguments: Mapping[str, Any]) -> None:
+        super().__init__(dbapi=base.dialect.dbapi, **arguments)  # type: ignore[no-untyped-call]
+        # What `initialize` has asked the server for.
+        for name, value in vars(base.dialect).items():
+            if name not in vars(self) and isinstance(value, bool | str | tuple):
+                setattr(self, name, value)
+        self.url, self.pool = base.engine.url, NullPool(_refuse)
+        self.compiled: util.LRUCache[Any, Any] = util.LRUCache(COMPILED_STATEMENTS_MAX)
+        self.adapters = self._adapters(base.connection.driver_connection) if self.driver == "psycopg" else None
+
+    @staticmethod
+    def of(base: Connection, arguments: Mapping[str, Any]) -> "StandInDialect":
+        of_driver: type = type(base.dialect)
+        return _mixed_into(of_driver)(base, arguments)
+
+    def do_savepoint(self, connection: Any, name: str) -> None:
+        connection.shared.set_variables(connection.settings.variables)
+        connection.exec_driver_sql(f"SAVEPOINT {connection.shared.add_savepoint(connection, name)}")
+
+    def do_release_savepoint(self, connection: Any, name: str) -> None:
+        if savepoint := connection.shared.end_savepoint(connection, name):
+            connection.exec_driver_sql(f"RELEASE SAVEPOINT {savepoint.name}")
+
+    def do_rollback_to_savepoint(self, connection: Any, name: str) -> None:
+        # Behind a closed fence the session must still be able to close, and give back its other connections.
+        if not connection.shared.fence.is_closed and (savepoint := connection.shared.end_savepoint(connection, name)):
+            connection.exec_driver_sql(f"ROLLBACK TO SAVEPOINT {savepoint.name}")
+            connection.shared.rolled_back_to(savepoint)
+
+    def set_connection_execution_options(self, connection: Any, opts: Mapping[str, Any]) -> None:
+        connection.shared.require_isolation(isolation_of(opts.get("isolation_level")))
+
+    def _adapters(self, raw: Any) -> object:
+        """psycopg 3 converts values itself."""
+        from psycopg.adapt import AdaptersMap
+        from psycopg.types import json, string
+
+        adapters = AdaptersMap(raw.adapters)
+        if self._json_serializer:
+            json.set_json_dumps(self._json_serializer, adapters)
+        if self._json_deserializer:
+            json.set_json_loads(self._json_deserializer, adapters)
+        if getattr(self, "_native_inet_types", None) is False:
+            for name in ("inet", "cidr"):
+                adapters.register_loader(name, string.TextLoader)
+        return adapters
+
+
+class _Checkout(PoolProxiedConnection):
+    """What a pool would hand out. It keeps no reference to the driver's connection, which could then not be lent again."""
+
+    def __init__(self, dialect: StandInDialect, transaction: Transaction, variables: Mapping[str, str], *, is_async: bool) -> None:
+        self._dialect, self._transaction, self._variables, self._is_async = dialect, transaction, variables, is_async
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return getattr(self.driver_connection, name)
+
+    @property
+    def driver_connection(self) -> Any:  # type: ignore[override]
+        self._transaction.fence.require_open()
+        lent = self._transaction.link.lend(self._transaction.fence)
+        if self._dialect.adapters:
+            lent._adapters = self._dialect.adapters
+        return lent
+
+    dbapi_connection = driver_connection
+
+    @property
+    def info(self) -> Any:
+        return self._transaction.info
+
+    @property
+    def closed(self) -> bool:
+        return self._transaction.fence.is_closed or bool(self._transaction.link.raw.closed)
+
+    @property
+    def is_valid(self) -> bool:
+        return not self.closed
+
+    def cursor(self, *arguments: Any, **options: Any) -> Any:
+        self._transaction.set_variables(self._variables)
+        cursor = self.driver_connection.cursor(*arguments, **options)
+        if self._dialect.driver == "psycopg2" and (loads := self._dialect._json_deserializer):
+            from psycopg2.extras import register_default_json, register_default_jsonb
+
+            register_default_json(cursor, loads=loads)
+            register_default_jsonb(cursor, loads=loads)
+        return _AwaitedCursor(cursor) if self._is_async else cursor
+
+    def invalidate(self, e: BaseException | None = None, soft: bool = False) -> None:
+        # The rows so far must not commit, since the session has forgotten them.
+        if not self.closed:
+            self._transaction.fence.abort()
+            self._transaction.link.raw.close()
+
+    def close(self, **_: object) -> None:
+        """The consumer keeps the connection."""
+
+    _close_special = close
+
+
+class _AwaitedCursor:
+    """Passes for an async driver's. Its statements block the event loop, on which no other job runs."""
+
+    def __init__(self, cursor: Any) -> None:
+        self._cursor = cursor
+        # `AsyncConnection` takes a statement that has awaited nothing for a mistake.
+        with suppress(MissingGreenlet):
+            _await(self._async_soft_close())
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._cursor, name)
+
+    async def _async_soft_close(self) -> None:
+        """Where an async driver's cursor would fetch its rows."""
+
+
+@cache
+def _mixed_into(dialect: type) -> type[StandInDialect]:
+    return type(dialect.__name__, (StandInDialect, dialect), {"supports_statement_cache": True})
+
+
+def _refuse() -> NoReturn:
+    raise Error("a handler's session has only the job's connection: use session.connection(), or your own engine for another")

@@ -1,0 +1,57 @@
+"""The transaction in which a handler's rows commit with the completion of its job."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+from uuid import UUID
+
+from ._claim import Claim
+from ._driver import Connection
+from ._errors import Permanent, sqlstate
+from ._handler import Handler
+from ._libpq import libpq
+
+# Each script is one round trip, and so can have no parameters.
+# A handler may wait for another service within its transaction. If it is frozen, its locks last no longer than its claim.
+# A commit has to read the cursor, which fails: while that is open, no handler can commit its rows without the completion.
+OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {lease_ms};
+          select set_config('tailcar.role', current_setting('role'), true),
+                 set_config('tailcar.path', current_setting('search_path'), true);
+          declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
+          savepoint tailcar_handler"""
+# Deferred triggers run first, while the handler's role and search path hold. Those are restored even if it left out LOCAL.
+FINISH = """set constraints all immediate;
+            close tailcar_guard; close all;
+            select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
+                   pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
+            select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
+PROBE = "rollback to savepoint tailcar_handler"
+NO_TRANSACTION, NO_SAVEPOINT = "25P01", "3B001"
+ENDED = (
+    "its handler ended the transaction, by a commit or a rollback: "
+    "fix the handler, check which rows exist, then redrive or dismiss the job"
+)
+
+
+@contextmanager
+def completing(connection: Connection, handler: Handler, claim: Claim, lease: timedelta) -> Iterator[None]:
+    # Parsed, since they become part of a script.
+    job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
+    with connection.transaction(connection.prepare(handler)):
+        connection.execute(OPEN.format(token=token, lease_ms=max(int(lease.total_seconds() * 1000), 1000)))
+        try:
+            yield
+            connection.execute(FINISH.format(job_id=job_id, token=token))
+        except BaseException as error:
+            if _has_ended(connection):
+                raise Permanent("TRANSACTION_ENDED", ENDED) from error
+            raise
+
+
+def _has_ended(connection: Connection) -> bool:
+    """Whether a handler has committed or rolled back. It can tell even after a failed statement."""
+    try:
+        connection.execute(PROBE)
+    except libpq().Error as error:
+        return sqlstate(error) in (NO_TRANSACTION, NO_SAVEPOINT)
+    return False

@@ -1,0 +1,140 @@
+"""Each driver against `tests/failures.toml`, which says for all hosts and languages what a failure means."""
+
+import socket
+import sys
+from contextlib import closing, suppress
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+import sqlalchemy
+import tailcar
+from subject import LIBPQ, WORK, Work
+from tailcar._libpq import libpq
+
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
+
+CASES = tomllib.loads((Path(__file__).parents[2] / "tests/failures.toml").read_text())
+WAITS = {"later": tailcar.Later, "busy": tailcar.Busy, "group_busy": tailcar.GroupBusy}
+TERMINATE = CASES["loses_its_connection"]["sql"]
+
+
+class Panic(BaseException):
+    pass
+
+
+class Misbehaviour:
+    """Has a method for each case that is not data."""
+
+    def __init__(self, url, driver, job, db):
+        self.url, self.driver, self.job, self.db = url, driver, job, db
+
+    def __call__(self, name):
+        match CASES[name]:
+            case {"sql": sql}:
+                self.driver.execute(self.db, sql)
+            case {"says": "transient"}:
+                raise ValueError("it failed")
+            case {"says": "permanent", "word": word}:
+                raise tailcar.Permanent(word)
+            case {"says": kind, **case}:
+                raise WAITS[kind](after=timedelta(seconds=case["after"]) if "after" in case else None)
+            case _:
+                getattr(self, name)()
+
+    def fails_with_a_nul_in_a_long_text(self):
+        raise ValueError("\0é" * 100_000)
+
+    def panics(self):
+        raise Panic
+
+    def swallows_a_failed_statement(self):
+        with suppress(Exception):
+            self.driver.execute(self.db, "select 1 / 0")
+
+    def snoozes_because_of_a_conflict(self):
+        try:
+            self.enqueues_a_conflicting_job()
+        except tailcar.Conflict as conflict:
+            raise tailcar.Later from conflict
+
+    def enqueues_a_conflicting_job(self):
+        for name in ("one", "two"):
+            WORK.enqueue(self.db, Work(name), key="key")
+
+    def enqueues_a_bad_payload(self):
+        WORK.enqueue(self.db, Work("x" * 70_000))
+
+    def publishes_a_conflicting_event(self):
+        for body in ("one", "two"):
+            tailcar.publish(self.db, "audit", body, id="id")
+
+    def publishes_an_empty_event(self):
+        tailcar.publish(self.db, "audit", "")
+
+    def publishes_an_event_with_a_nul(self):
+        tailcar.publish(self.db, "audit", "a\0")
+
+    def rolls_back_writes_and_fails(self):
+        self.driver.execute(self.db, "rollback")
+        self.driver.write(self.job, self.db)
+        self.driver.execute(self.db, "select 1 / 0")
+
+    def uses_its_lost_connection(self):
+        with suppress(Exception):
+            self.driver.execute(self.db, TERMINATE)
+        self.driver.execute(self.db, "select")
+
+    def cannot_reach_another_database(self):
+        with socket.socket() as unused:
+            unused.bind(("127.0.0.1", 0))
+            libpq().connect(self.url, port=unused.getsockname()[1])
+
+    def cannot_reach_another_database_through_a_pool(self):
+        sqlalchemy.create_engine(f"postgresql+{LIBPQ}://", creator=self.cannot_reach_another_database).connect()
+
+    def is_refused_by_another_database(self):
+        libpq().connect(self.url, user="nobody")
+
+    def loses_another_database(self):
+        with closing(libpq().connect(self.url)) as other:
+            other.cursor().execute(TERMINATE)
+
+
+@pytest.mark.parametrize("is_wrapped", [False, True])
+@pytest.mark.parametrize("kind", ["transaction", "external"])
+def test_each_failure_means_what_the_file_says(outbox, driver, kind, is_wrapped, subtests):
+    pipeline = driver.pipeline()
+
+    @getattr(pipeline, kind)(WORK)
+    def handle(job, db=None):
+        if db is not None:
+            driver.write(job, db)
+        try:
+            Misbehaviour(outbox.url, driver, job, db)(job.payload.name)
+        except BaseException as error:
+            if is_wrapped:
+                raise RuntimeError("wrapped") from error
+            raise
+
+    for name in (name for name, case in CASES.items() if kind == "transaction" or case.get("external")):
+        with subtests.test(name):
+            case = CASES[name] | CASES[name].get("python", {})
+            assert "sql" in case or "says" in case or hasattr(Misbehaviour, name)
+            outbox.db.execute("delete from tailcar_outbox.lane")
+            job_id = outbox.add(name, tailcar.JobType("work", Work, max_attempts=case.get("max_attempts", 8)))
+            before = outbox.value("select now()")
+
+            outbox.deliver(pipeline, job_id)
+
+            job, state = outbox.job(job_id), WORK.state(outbox.db, name)
+            assert (state, job.attempt_count, job.effects) == (case["state"], case["attempts"], case.get("rows", 0)), job.last_error
+            assert outbox.value("select count(paused_until) > 0 from tailcar_outbox.lane") == case.get("paused", False)
+            if state == "dead":
+                assert job.dead_reason == case["reason"]
+            else:
+                assert case["wait"][0] <= (job.next_attempt_at - before).total_seconds()
+                assert job.wait <= case["wait"][1]
