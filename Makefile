@@ -145,6 +145,7 @@ test-deploy: ## Deploy the orders example to the emulator, and run jobs through 
 .PHONY: test-python
 test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
 	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
+	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
 .PHONY: test-wheels
 test-wheels: ## Install debug wheels without cargo, and follow the Python tutorial to a deploy
@@ -221,8 +222,8 @@ test-postgres: ## Run the store's tests on PostgreSQL 14 and 18 from conda-forge
 	$(E2E)/database --capture=no --only=version
 
 .PHONY: database-pooler
-database-pooler: ## Run the store's tests through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
-	$(E2E)/database --capture=no --only=pooler
+database-pooler: ## Run the tests of the store and of Python's handlers through pgbouncer in transaction mode (PGBOUNCER=program, if not Debian's)
+	$(E2E)/database tests/e2e/python --capture=no --only=pooler
 
 .PHONY: test-citus
 test-citus: ## Crash the nodes of a Citus cluster and check for losses (POSTGRES_BIN=folder of a PostgreSQL with Citus, ONLY="words")

@@ -16,9 +16,7 @@ PAGES = ("python.md", "python-tutorial.md")
 def test(arguments: list[str]) -> int:
     deploy.build(["orders", "tailcar"], HOME / "logs/build.log")
     with servers.temporary(["postgres"]) as (now, _):
-        variables = environment.variables() | {"DATABASE_URL": now["database_url"]}
-        pytest = ["pytest", "--quiet", "-p", "tailcar.testing", "-p", "no:cacheprovider", *arguments]
-        return subprocess.call(pytest, cwd=environment.LIBRARY, env=variables)
+        return environment.pytest(arguments, DATABASE_URL=now["database_url"])
 
 
 def types() -> None:

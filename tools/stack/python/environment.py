@@ -1,6 +1,7 @@
 """The virtual environment that has the library's drivers and tools, and finds the library in the working tree."""
 
 import os
+import subprocess
 from pathlib import Path
 
 from tools.stack import deploy, tools
@@ -17,3 +18,9 @@ def variables() -> dict[str, str]:
     # Without compiled modules, each process that a test starts would take seconds to import the ORMs.
     inherited = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     return inherited | {"VIRTUAL_ENV": str(VENV), "PATH": path, "PYTHONPATH": str(LIBRARY / "src")}
+
+
+def pytest(arguments: list[str], **more_variables: str) -> int:
+    """Runs the library's tests, and returns their exit status."""
+    command = ["pytest", "--quiet", "-p", "tailcar.testing", "-p", "no:cacheprovider", *arguments]
+    return subprocess.call(command, cwd=LIBRARY, env=variables() | more_variables)

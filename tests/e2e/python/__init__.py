@@ -1,0 +1,1 @@
+"""The tests of `python/tests`, with other drivers and behind a pooler."""
