@@ -85,7 +85,7 @@ impl Handler for Subject {
     }
 }
 
-/// The same jobs with a call outside in place of their effect.
+/// The same jobs with a call outside in place of their effect, or with a transaction of their own.
 pub struct External(pub Subject);
 
 impl ExternalHandler for External {
@@ -97,6 +97,12 @@ impl ExternalHandler for External {
 
     async fn run(&self, job: &Job<Value>) -> Result<(), Failure> {
         self.0.prepare(job).await?;
+        if text(job, "behave") == "finish-itself" {
+            let (finish, mut tx) = (job.finish_statement()?, self.0.notes.begin().await?);
+            self.0.apply(&mut tx, job, ()).await?;
+            sqlx::query(finish.sql).bind(finish.parameter).execute(&mut *tx).await?;
+            return Ok(tx.commit().await?);
+        }
         let call = sqlx::query("insert into subject_call (job_id) values ($1)").bind(job.id().as_str());
         call.execute(&self.0.notes).await?;
         Ok(())

@@ -35,6 +35,7 @@ jobs! {
 
 fn any<T>() -> T { unimplemented!() }
 async fn clean_up(_: &mut PgConnection, _: Job<CleanUp>) -> io::Result<()> { any() }
+async fn bonus(_: &PgPool, _: &Job<Bonus>) -> anyhow::Result<()> { any() }
 async fn credit(_: &mut PgConnection, _: i64, _: i64) -> io::Result<()> { any() }
 async fn welcome(_: &Mailer, _: Job<Welcome>) -> anyhow::Result<()> { any() }
 async fn require_admin(_: Request, _: Next) {}

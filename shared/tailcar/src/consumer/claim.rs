@@ -13,6 +13,7 @@ use sqlx::{PgExecutor, PgPool};
 use tracing::{error, info, warn};
 
 use super::Answer;
+use super::delegation::Delegation;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
@@ -36,6 +37,7 @@ pub struct Claim {
     job_age: Duration,
     group: Option<String>,
     key: Option<String>,
+    delegation: Delegation,
 }
 
 impl Claim {
@@ -80,6 +82,10 @@ impl Claim {
 
     pub(super) fn key(&self) -> Option<&str> {
         self.key.as_deref()
+    }
+
+    pub(super) fn delegation(&self) -> &Delegation {
+        &self.delegation
     }
 
     pub(super) fn workflow_generation(&self) -> i32 {
@@ -341,6 +347,7 @@ impl Row {
             job_age: milliseconds(self.age_ms?),
             group: self.group_name,
             key: self.job_key,
+            delegation: Delegation::default(),
         };
         let window = match (self.dataset, self.window_start, self.window_generation) {
             (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),

@@ -48,7 +48,7 @@ impl<H: Handler> AnyHandler for H {
 
     fn prepare(&self, claimed: ClaimedJob) -> BoxFuture<'_, Result<Box<dyn Effects + '_>, Failure>> {
         Box::pin(async {
-            let job = Job::read(&Handler::job_type(self), claimed)?;
+            let job = Job::read(&Handler::job_type(self), claimed)?.finished_in(self.finish_mode());
             let prepared = Handler::prepare(self, &job).await?;
             Ok(Box::new(Prepared { handler: self, job, prepared }) as Box<dyn Effects>)
         })

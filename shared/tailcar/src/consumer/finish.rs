@@ -59,16 +59,56 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
     Ok(done)
 }
 
-/// Completes jobs that write no rows. It gives up after `limit`, since a server that has died may never say so.
-pub(super) async fn complete_within(
-    db: &PgPool,
-    claims: &[&Claim],
-    limit: Duration,
-) -> Result<Vec<Uuid>, Error> {
-    let until = tokio::time::Instant::now() + limit;
-    let mut connection = timeout_at(until, db.acquire()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
-    timeout_at(until, complete(&mut *connection, claims)).await.unwrap_or_else(|_| {
-        drop(connection.detach());
-        Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into())
-    })
+/// The `claimed_by` of those `claims` that have completed their job. One that took a job over has a later attempt.
+pub(super) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Uuid>, Error> {
+    let guards = Guards::of(claims);
+    let done = sqlx::query_scalar!(
+        r#"
+        -- finish::confirm
+        select holder as "claimed_by!"
+          from unnest($1::text[], $2::uuid[], $3::integer[], $4::integer[]) as claim (id, holder, attempt, generation)
+         where (select (status, attempt_count, redrive_generation) = ('SUCCEEDED', attempt, generation)
+                  from tailcar_outbox.job
+                 where job_id = id)
+        "#,
+        &guards.job_ids as &[&str],
+        &guards.claimed_by,
+        &guards.attempt_counts,
+        &guards.redrive_generations,
+    )
+    .fetch_all(db)
+    .fault_point("finish::confirm")
+    .await?;
+    Ok(done)
+}
+
+/// One of the two statements above, outside any transaction.
+#[derive(Clone, Copy)]
+pub(super) enum Step {
+    /// For jobs that write no rows.
+    Complete,
+    /// For jobs that their handlers complete.
+    Confirm,
+}
+
+impl Step {
+    /// It gives up after `limit`, since a server that has died may never say so.
+    pub(super) async fn within(
+        self,
+        db: &PgPool,
+        claims: &[&Claim],
+        limit: Duration,
+    ) -> Result<Vec<Uuid>, Error> {
+        let until = tokio::time::Instant::now() + limit;
+        let mut connection =
+            timeout_at(until, db.acquire()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
+        let done = match self {
+            Self::Complete => timeout_at(until, complete(&mut *connection, claims)).await,
+            Self::Confirm => timeout_at(until, confirm(&mut *connection, claims)).await,
+        };
+        done.unwrap_or_else(|_| {
+            drop(connection.detach());
+            Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into())
+        })
+    }
 }

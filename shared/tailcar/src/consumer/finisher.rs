@@ -22,7 +22,7 @@ use super::attempt::{Attempt, Ready, Undone};
 use super::claim::{self, Claim, Standing};
 use super::deadline::Deadline;
 use super::failure::Failure;
-use super::finish::complete_within;
+use super::finish::Step;
 use super::leases::Hold;
 use super::mode::Writes;
 use super::patience::Patience;
@@ -64,13 +64,26 @@ pub(super) async fn finish<'d>(
 
 /// Completes a job that writes no rows, however many tries that takes until `deadline`.
 pub(super) async fn record(db: &PgPool, claim: &Claim, deadline: Deadline) -> Result<(), Undone> {
+    match is_done_after(Step::Complete, db, claim, deadline).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(Undone::Lost),
+        Err(error) if error.is_transient() => Err(Undone::Unrecorded(Chain(&error).to_string())),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether `claim` has completed its job. Repeats `step` until `deadline` while the database is unavailable.
+pub(super) async fn is_done_after(
+    step: Step,
+    db: &PgPool,
+    claim: &Claim,
+    deadline: Deadline,
+) -> Result<bool, crate::Error> {
     let mut patience = Patience::lasting(deadline.remaining());
     loop {
-        match complete_within(db, &[claim], completion_time(deadline)).await {
-            Ok(done) => return if done.is_empty() { Err(Undone::Lost) } else { Ok(()) },
-            Err(error) if !error.is_transient() => return Err(error.into()),
-            Err(_) if !db.is_closed() && patience.wait().await => {}
-            Err(error) => return Err(Undone::Unrecorded(Chain(&error).to_string())),
+        match step.within(db, &[claim], completion_time(deadline)).await {
+            Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}
+            done => return Ok(!done?.is_empty()),
         }
     }
 }
@@ -215,7 +228,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
 
     async fn in_one_statement(&self, jobs: Vec<Ready<'d>>) {
         let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
-        let Ok(done) = complete_within(self.db, &claims, completion_time(self.deadline)).await else {
+        let Ok(done) = Step::Complete.within(self.db, &claims, completion_time(self.deadline)).await else {
             self.count_fallback(jobs.len());
             return jobs.into_iter().for_each(|ready| drop(self.aside.unbounded_send(ready)));
         };

@@ -4,17 +4,20 @@ use chrono::{DateTime, Utc};
 use serde::de::DeserializeOwned;
 
 use super::claim::ClaimedJob;
+use super::delegation::Delegation;
 use super::failure::Failure;
-use crate::job::{JobId, JobType, Part, WindowRef, payload, tick};
+use super::mode::FinishMode;
+use crate::job::{JobId, JobType, Part, Statement, WindowRef, payload, tick};
 
 /// A claimed job with its payload.
 ///
-/// The claim stays with the engine, so a handler can neither complete a job nor lose it.
+/// The claim stays with the engine, which completes the job unless the handler [asks to](Self::finish_statement).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job<P> {
     /// The arguments that it was enqueued with.
     pub payload: P,
     claimed: ClaimedJob,
+    has_apply: bool,
 }
 
 impl<P: DeserializeOwned> Job<P> {
@@ -31,13 +34,17 @@ impl<P: DeserializeOwned> Job<P> {
         let payload = payload::read(&claimed.payload).map_err(|error| {
             Failure::permanent("BAD_PAYLOAD", format!("the payload is not that of a {name} job: {error}"))
         })?;
-        Ok(Self { payload, claimed })
+        Ok(Self { payload, claimed, has_apply: false })
+    }
+
+    pub(super) fn finished_in(self, mode: FinishMode) -> Self {
+        Self { has_apply: mode != FinishMode::NO_WRITES, ..self }
     }
 
     /// A copy, although a payload need not be `Clone`.
     pub(super) fn read_again(&self) -> Result<Self, Failure> {
         let payload = payload::read(&self.claimed.payload).map_err(Failure::transient)?;
-        Ok(Self { payload, claimed: self.claimed.clone() })
+        Ok(Self { payload, claimed: self.claimed.clone(), has_apply: self.has_apply })
     }
 }
 
@@ -102,5 +109,33 @@ impl<P> Job<P> {
     /// [`JobRequest::trace_header`](crate::JobRequest::trace_header).
     pub fn trace_header(&self) -> Option<&str> {
         self.claimed.trace_header.as_deref()
+    }
+
+    /// The statement with which an external handler completes this job in a transaction of its own, with any driver. The
+    /// rows of that transaction are then written **exactly once**.
+    ///
+    /// ```
+    /// async fn bonus(db: &sqlx::PgPool, job: tailcar::Job<i64>) -> Result<(), tailcar::Failed> {
+    ///     let finish = job.finish_statement()?;
+    ///     let mut tx = db.begin().await?;
+    ///     sqlx::query("insert into bonus (user_id) values ($1)").bind(job.payload).execute(&mut *tx).await?;
+    ///     sqlx::query(finish.sql).bind(finish.parameter).execute(&mut *tx).await?;
+    ///     Ok(tx.commit().await?)
+    /// }
+    /// ```
+    ///
+    /// It fails with the SQLSTATE `TC001` if the job was cancelled or taken over. Once a handler has called this, only the
+    /// commit counts: without it the job is retried even after `Ok`, and with it the job is done even after an error.
+    ///
+    /// # Errors
+    ///
+    /// The handler is not external. Its job is completed in the transaction that it is given.
+    pub fn finish_statement(&self) -> Result<Statement, Failure> {
+        if self.has_apply {
+            return Err(Failure::transient(
+                "only an external handler can take the finish statement: this one's job is completed in the transaction that it is given",
+            ));
+        }
+        Ok(Delegation::take(&self.claimed.claim))
     }
 }

@@ -1,18 +1,19 @@
 //! The claims that a worker holds. Lambda claims a job for its whole invocation; a worker claims it briefly, and
 //! renews that for as long as the job runs.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use sqlx::types::Uuid;
-use sqlx::{PgConnection, PgExecutor};
+use sqlx::{PgConnection, PgExecutor, PgPool};
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
 use super::FinishMode;
 use super::attempt::Undone;
-use super::claim::Claim;
+use super::claim::{Claim, ClaimedJob};
+use super::finish::confirm;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
@@ -63,6 +64,8 @@ pub(crate) struct Leases {
     /// Keeps the jobs' transactions from taking all of the service's connections.
     transactions: Semaphore,
     held: Mutex<HashMap<Uuid, Held>>,
+    /// The job types whose own transactions a renewal has failed. Their handlers declare no isolation level.
+    isolating: Mutex<HashSet<String>>,
     is_closing: AtomicBool,
     is_over: watch::Sender<bool>,
 }
@@ -70,6 +73,8 @@ pub(crate) struct Leases {
 struct Held {
     claim: Claim,
     since: Instant,
+    /// Its handler has completed the job, and may run to its end.
+    is_completed: bool,
     /// Dropped when the claim is lost.
     _is_held: watch::Sender<()>,
 }
@@ -82,6 +87,7 @@ impl Leases {
             server,
             transactions,
             held: Mutex::default(),
+            isolating: Mutex::default(),
             is_closing: AtomicBool::new(false),
             is_over: watch::Sender::new(false),
         }
@@ -96,17 +102,24 @@ impl Leases {
     pub fn lasting(&self) -> Vec<Claim> {
         let held = self.held();
         held.values()
-            .filter(|held| held.since.elapsed() >= self.interval())
+            .filter(|held| !held.is_completed && held.since.elapsed() >= self.interval())
             .map(|held| held.claim.clone())
             .collect()
     }
 
     /// Renews those of `claims` that have used a third of their lease, and stops the handlers of those that are lost.
     pub async fn renew(&self, db: &mut PgConnection, claims: &[Claim]) -> Result<(), Error> {
-        let kept = renew(db, claims, self.length, self.length * 2 / 3).await?;
+        let kept = renew(&mut *db, claims, self.length, self.length * 2 / 3).await?;
+        let ended = || claims.iter().filter(|claim| !kept.contains(&claim.claimed_by()));
+        let delegated: Vec<_> = ended().filter(|claim| claim.delegation().is_taken()).collect();
+        let done = if delegated.is_empty() { Vec::new() } else { confirm(db, &delegated).await? };
         let mut held = self.held();
-        for lost in claims.iter().map(Claim::claimed_by).filter(|holder| !kept.contains(holder)) {
-            held.remove(&lost);
+        for holder in ended().map(Claim::claimed_by) {
+            if done.contains(&holder) {
+                held.entry(holder).and_modify(|held| held.is_completed = true);
+            } else {
+                held.remove(&holder);
+            }
         }
         Ok(())
     }
@@ -125,11 +138,16 @@ impl Leases {
         self.is_over.send_replace(true);
     }
 
-    pub(super) fn hold(&self, claim: &Claim) -> Hold<'_> {
+    pub(super) fn hold(&self, job: &ClaimedJob) -> Hold<'_> {
         let (is_held, loss) = watch::channel(());
-        let held = Held { claim: claim.clone(), since: Instant::now(), _is_held: is_held };
+        let (claim, since) = (job.claim.clone(), Instant::now());
+        let held = Held { claim: claim.clone(), since, is_completed: false, _is_held: is_held };
         self.held().insert(claim.claimed_by(), held);
-        Hold { leases: self, claim: claim.clone(), loss }
+        Hold { leases: self, claim, job_type: job.job_type.clone(), since, loss }
+    }
+
+    fn isolating(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.isolating.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn held(&self) -> MutexGuard<'_, HashMap<Uuid, Held>> {
@@ -141,6 +159,8 @@ impl Leases {
 pub(super) struct Hold<'a> {
     leases: &'a Leases,
     claim: Claim,
+    job_type: String,
+    since: Instant,
     loss: watch::Receiver<()>,
 }
 
@@ -170,6 +190,30 @@ impl Hold<'_> {
         if !mode.isolates().unwrap_or(self.leases.server.isolates) {
             return Ok(Duration::MAX);
         }
+        self.extend(db).await
+    }
+
+    /// Does the same for a handler that is known to need it for a transaction of its own.
+    pub async fn before_handler(&self, db: &PgPool) -> Result<(), Undone> {
+        if self.leases.isolating().contains(&self.job_type) {
+            self.extend(db).await?;
+        }
+        Ok(())
+    }
+
+    /// For a handler whose own transaction has met a concurrent update. If that can have been a renewal, the jobs of its type
+    /// get their leases beforehand from now on. Returns `false` if it took too long even for those.
+    pub fn spare_next_attempt(&self) -> bool {
+        let (lasted, length) = (self.since.elapsed(), self.leases.length);
+        // The first renewal comes after a third, but the lease began before this hold.
+        if lasted >= length / 4 {
+            self.leases.isolating().insert(self.job_type.clone());
+        }
+        lasted < length * ISOLATED_LEASES
+    }
+
+    /// Returns for how long no renewal is needed.
+    async fn extend(&self, db: impl PgExecutor<'_>) -> Result<Duration, Undone> {
         let limit = self.leases.length * ISOLATED_LEASES;
         let lease = limit + self.leases.length;
         let kept =

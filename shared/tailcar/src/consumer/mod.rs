@@ -22,6 +22,7 @@ mod batch;
 pub mod claim;
 mod closure;
 mod deadline;
+mod delegation;
 pub(crate) mod delivery;
 pub(crate) mod dispatch;
 mod engine;

@@ -99,7 +99,7 @@ impl<H: Dispatch> Singly<H> {
 
     async fn run(&self, delivery: &Delivery, job: ClaimedJob, leases: &Leases) -> Ended {
         let (id, mut batch) = (job.claim.job_id().clone(), self.batch());
-        batch.hold = Some(leases.hold(&job.claim));
+        batch.hold = Some(leases.hold(&job));
         let decided = Box::pin(batch.work(vec![(delivery, job)])).await.pop();
         debug!(job.id = %id, end = batch.tally.end(), "the attempt has ended");
         (decided.map_or(MessageAction::Keep, |(_, action)| action), batch.tally.end())

@@ -220,7 +220,13 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
     }
 
     fn lost(&self, attempt: &Attempt<'_>) -> MessageAction {
-        warn!(job.claimed_by = %attempt.claim.claimed_by(), "the claim was lost; nothing was written");
+        // Its commit may have been on its way when the handler was stopped.
+        let unless = if attempt.claim.delegation().is_taken() {
+            ", unless its handler has just completed the job"
+        } else {
+            ""
+        };
+        warn!(job.claimed_by = %attempt.claim.claimed_by(), "the claim was lost; nothing was written{unless}");
         self.tally.count("lost");
         MessageAction::soon()
     }

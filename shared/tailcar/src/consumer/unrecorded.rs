@@ -9,7 +9,7 @@ use std::time::Duration;
 use sqlx::PgPool;
 
 use super::claim::Claim;
-use super::finish::complete_within;
+use super::finish::Step;
 use crate::Error;
 use crate::job::error::is_locked;
 
@@ -28,7 +28,7 @@ impl Unrecorded {
         // Not taken out, or a batch beside this one could claim them meanwhile.
         let claims = self.claims().clone();
         for claim in claims {
-            match complete_within(db, &[&claim], TRY_TIME).await {
+            match Step::Complete.within(db, &[&claim], TRY_TIME).await {
                 Err(Error::Database(error)) if is_locked(&error) => {}
                 Err(error) if error.is_transient() => return Err(error),
                 _ => self.claims().retain(|other| *other != claim),

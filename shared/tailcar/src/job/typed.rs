@@ -250,10 +250,10 @@ pub async fn enqueue_all(
     enqueued.collect()
 }
 
-/// What [`JobRequest::statement`] returns. Run it in the transaction that writes your rows.
+/// What [`JobRequest::statement`] and `Job::finish_statement` return. Run it in the transaction that writes your rows.
 ///
-/// Its one row has the text `job_id` and the boolean `is_new`. A key that exists with another payload or destination fails
-/// with `unique_violation`, unless the job [ignores conflicts](JobRequest::ignore_conflict).
+/// The one row of a request's has the text `job_id` and the boolean `is_new`. A key that exists with another payload or
+/// destination fails with `unique_violation`, unless the job [ignores conflicts](JobRequest::ignore_conflict).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a job does nothing until its statement is run"]
 #[non_exhaustive]

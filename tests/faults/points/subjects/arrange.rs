@@ -47,9 +47,8 @@ impl Subjects<'_> {
                 functions.relay().await.map(drop)
             }
             Case::Consumer => self.send(functions, &BEHAVIOURS).await,
-            Case::ConsumerChaining | Case::ConsumerSharing | Case::ConsumerExternal => {
-                self.send(functions, &["quick"; 3]).await
-            }
+            Case::ConsumerChaining | Case::ConsumerSharing => self.send(functions, &["quick"; 3]).await,
+            Case::ConsumerExternal => self.send(functions, &["quick", "quick", "finish-itself"]).await,
             Case::ConsumerFallingBack => self.send(functions, &["apply-fails"; 2]).await,
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;

@@ -25,6 +25,7 @@ macro_rules! in_each_host {
 }
 
 mod failures;
+mod finish_statement;
 mod job;
 mod log;
 
