@@ -1,6 +1,7 @@
 """The manual's examples for other drivers, languages and migration tools, with the real drivers."""
 
 import hashlib
+import itertools
 import re
 import subprocess
 import sys
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from e2e.support.programs import running, until
 from tools.stack import sql, tools, walk
 from tools.stack.paths import HOME, PROJECT
 
@@ -40,13 +42,26 @@ edition = "2024"
 
 [dependencies]
 anyhow = "1"
-diesel = { version = "2", features = ["postgres"] }
+diesel = { version = "2", features = ["postgres", "r2d2"] }
 sea-orm = { version = "2", default-features = false, features = ["sqlx-postgres", "runtime-tokio"] }
 serde = { version = "1", features = ["derive"] }
 sqlx = { version = "0.8", features = ["postgres", "runtime-tokio"] }
 tokio = { version = "1", features = ["full"] }
 tokio-postgres = "0.7"
 """
+# Holds a handler at the moment that the table names: within its finish statement, or within its commit.
+GATE = """
+create table gate (moment text);
+create function wait_at_gate() returns trigger language plpgsql security definer as $$ begin
+    while exists (select from public.gate where moment = tg_name) loop perform pg_sleep(0.05); end loop;
+    return null;
+end $$;
+create trigger "before" after update on tailcar_outbox.job
+    for each row when (new.status = 'SUCCEEDED') execute function wait_at_gate();
+create constraint trigger during after update on account initially deferred for each row execute function wait_at_gate();
+"""
+AT_GATE = "select exists (select from pg_stat_activity where wait_event = 'PgSleep')"
+DONE = "select status = 'SUCCEEDED' from tailcar_outbox.job"
 MIGRATORS = {
     "Alembic": f"""{ENGINE}
 from alembic import migration, operations
@@ -106,6 +121,37 @@ class TestDrivers:
         jobs = "select json_object_agg(job_key, json_build_array(payload, destination, max_attempts)) from tailcar_outbox.job"
         job = [{"user_id": USER_ID}, "mail", 3]
         assert service.value(jobs) == dict.fromkeys(("sqlx", "tokio-postgres", "sea-orm", "diesel"), job)
+
+    def test_every_rust_driver_writes_once_when_killed_before_during_or_after_its_commit(self, service, printed, subtests):
+        def execute(statements):
+            sql.execute(service.server, statements, service.database)
+
+        page = PROJECT / "docs/drivers.md"
+        [grant] = re.findall(r"(?m)^grant .*", page.read_text())
+        execute(FILES["migrations/0001_shop.sql"] + printed)
+        execute(f"{GATE} create role my_service login; grant select, update on account to my_service; {grant}")
+        service.environment["HANDLER_URL"] = service.url.replace("//postgres", "//my_service")
+        service.write("Cargo.toml", RUST_DRIVERS)
+        walk.follow(page, service.folder, service.environment)
+        modules = "".join(f"mod {file.stem};" for file in service.folder.glob("src/bonus_*.rs"))
+        service.write("src/main.rs", Path(__file__).with_name("finishing.rs").read_text() + modules)
+        source = ["--git", service.environment["TAILCAR"], "--no-default-features", "--features=worker"]
+        service.run("cargo", "add", "--quiet", "tailcar", *source)
+        worker = service.build("shop")
+
+        for driver, moment in itertools.product(("sqlx", "tokio-postgres", "sea-orm", "diesel"), ("before", "during", "after")):
+            with subtests.test(f"{driver}, {moment}"):
+                execute(f"""delete from account; delete from tailcar_outbox.job;
+                            insert into account values (17); insert into gate values ('{moment}');
+                            select tailcar_outbox.tailcar_enqueue_job('bonus', jsonb_build_object('user_id', 17))""")
+                with running([worker, driver], env=service.environment):
+                    until(lambda moment=moment: service.value(DONE if moment == "after" else AT_GATE))
+                execute("delete from gate")
+                with running([worker, driver], env=service.environment):
+                    until(lambda: service.value(DONE))
+
+                ended = service.value("select json_build_array(cents, attempt_count) from account, tailcar_outbox.job")
+                assert ended == [500, 2 if moment == "before" else 1]
 
     @pytest.mark.parametrize("tool", MIGRATORS)
     def test_migration_tools_apply_the_printed_sql_as_documented(self, service, printed, python, tool):
