@@ -79,7 +79,7 @@ class ReferencePage(unittest.TestCase):
     def test_dead_reasons_are_those_that_are_written(self):
         written = strings(code(BASE, MARKET), after=r"permanent\(") | strings(code(f"{BASE}/consumer/failure.rs"))
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
-        written |= strings(code(f"{BASE}/relay/classify.rs"), after="&str =")
+        written |= strings(code(f"{BASE}/relay/classify.rs", f"{BASE}/job/bad_write.rs"), after="&str =")
         written |= set(re.findall(f"dead_reason = '({WORD})'", code(BASE, "schema")))
         self.assertEqual(documented("Dead reasons"), written)
 
