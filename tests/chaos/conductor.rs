@@ -64,13 +64,13 @@ async fn inject(site: &Site, workers: &[Worker], what: Fault) {
             }
         }
         Fault::EndSession(who) => drop(end_session(&site.world.db, who).await),
-        Fault::LoseCommit => site.database.lose_response("COMMIT", 1),
+        Fault::LoseCommit => site.database.lose_response("COMMIT"),
         Fault::DatabaseAway(pause) => {
-            site.database.go_away();
-            let database = std::sync::Arc::clone(&site.database);
+            site.database.go_down();
+            let database = site.database.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(pause).await;
-                database.come_back();
+                database.come_up();
             });
         }
         Fault::Crash => drop(crash(&site.world.db).await),

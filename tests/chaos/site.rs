@@ -11,13 +11,13 @@ use system_tests::functions::Consumers;
 use system_tests::mapping::{Counts, InFlight};
 use system_tests::market::Market;
 use system_tests::plan::Fault;
-use system_tests::proxy::Proxy;
 use system_tests::queue::Queue;
 use system_tests::servers::Servers;
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
 use system_tests::world::World;
 use system_tests::{Result, subject};
 use tailcar::JobId;
+use testkit::network::Network;
 
 use crate::journal::Journal;
 use crate::worker::Worker;
@@ -36,7 +36,7 @@ pub struct Site {
     pub consumers: Consumers,
     pub world: World,
     /// The proxy that components use as PostgreSQL.
-    pub database: Arc<Proxy>,
+    pub database: Network,
     pub queues: SqsProxy,
     pub happened: Mutex<BTreeMap<&'static str, u64>>,
     /// The sum of all mappings.
@@ -61,7 +61,7 @@ impl Site {
         Ok(Self {
             name,
             consumers,
-            database: Arc::new(Proxy::start(&world.server).await?),
+            database: world.network().await,
             queues: SqsProxy::start(&endpoint).await?,
             happened: Mutex::default(),
             counts: Mutex::default(),
@@ -78,7 +78,7 @@ impl Site {
         let environment = self
             .world
             .environment_for(component, destination)
-            .through(self.database.address())
+            .through(&self.database)
             .with("AWS_ENDPOINT_URL_SQS", self.queues.url())
             .with("RELAY_LINGER_SECONDS", "1");
         environment.with(SWEEP_GRACE.0, SWEEP_GRACE.1)
@@ -137,7 +137,7 @@ impl Site {
 
     /// Stops all faults.
     pub fn end_faults(&self) {
-        self.database.come_back();
+        self.database.come_up();
         self.queues.set(SqsFault::None);
     }
 }

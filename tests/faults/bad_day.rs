@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use system_tests::Result;
 use system_tests::functions::{Consumers, Functions};
 use system_tests::mail_provider::MailProvider;
-use system_tests::proxy::Proxy;
 use system_tests::sandbox::{Invoked, Sandbox};
 use system_tests::servers::Servers;
 use system_tests::simulated_sqs::SimulatedSqs;
 use system_tests::subject::{self, CONSUMER, DESTINATION, MAIL_PROVIDER, OUTAGE};
 use system_tests::world::{FUNCTION_TIMEOUT, World};
+use testkit::network::Network;
 
 use crate::report::Finding;
 use crate::{Extent, SMALL, Scenario, scene};
@@ -37,9 +37,9 @@ pub fn all(servers: &Servers, extent: Extent) -> Vec<(&'static str, Scenario<'_>
 
 async fn bad_day(servers: &Servers, mails: u64) -> Result<Finding> {
     let world = servers.world("bad-day").await?;
-    let (provider, database) = (MailProvider::start().await?, Proxy::start(&world.server).await?);
+    let (provider, database) = (MailProvider::start().await, world.network().await);
     // Far fewer messages may be in flight than there are jobs, as with SQS's 120,000 in a large outage.
-    let sqs = SimulatedSqs::start(usize::try_from(mails)? / 5).await?;
+    let sqs = SimulatedSqs::start(usize::try_from(mails)? / 5).await;
     let mut day = Day::start(&world, &sqs, &provider, &database).await?;
     let mut finding = Finding::default();
 
@@ -77,12 +77,12 @@ async fn bad_day(servers: &Servers, mails: u64) -> Result<Finding> {
 }
 
 /// The worst moment: mails have gone out, and their jobs are not yet completed.
-async fn restart_during_calls(database: &Proxy, provider: &MailProvider) -> Result<()> {
+async fn restart_during_calls(database: &Network, provider: &MailProvider) -> Result<()> {
     let (mut books, before) = (provider.books.subscribe(), provider.books.borrow().sent.len());
     tokio::time::timeout(FUNCTION_TIMEOUT * 6, books.wait_for(|books| books.sent.len() > before)).await??;
-    database.go_away();
+    database.go_down();
     tokio::time::sleep(RESTART).await;
-    database.come_back();
+    database.come_up();
     Ok(())
 }
 
@@ -100,11 +100,11 @@ impl<'a> Day<'a> {
         world: &'a World,
         sqs: &'a SimulatedSqs,
         provider: &MailProvider,
-        database: &Proxy,
+        database: &Network,
     ) -> Result<Self> {
         let environment = world
             .environment(DESTINATION)
-            .through(database.address())
+            .through(database)
             .with("AWS_ENDPOINT_URL_SQS", sqs.url())
             .with(MAIL_PROVIDER, provider.url());
         let (relay, consumer) =

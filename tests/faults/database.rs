@@ -4,7 +4,6 @@ use serde_json::json;
 use sqlx::AssertSqlSafe;
 use system_tests::Result;
 use system_tests::functions::{Consumers, Functions};
-use system_tests::proxy::Proxy;
 use system_tests::sandbox::Invoked;
 use system_tests::servers::Servers;
 use system_tests::subject::{self, CONSUMER, DESTINATION};
@@ -95,12 +94,12 @@ async fn read_only(servers: &Servers) -> Result<Finding> {
 async fn database_away(servers: &Servers) -> Result<Finding> {
     let world = sent(servers, &["succeed", "succeed"]).await?;
     let mut finding = Finding::default();
-    let proxy = Proxy::start(&world.server).await?;
-    let environment = world.environment(DESTINATION).through(proxy.address());
+    let proxy = world.network().await;
+    let environment = world.environment(DESTINATION).through(&proxy);
     let mut functions = Functions::new(&world, Consumers::Subject);
     let mut sandbox = world.start(CONSUMER, &environment).await?;
     let warm = sandbox.invoke(json!({ "Records": [] }), FUNCTION_TIMEOUT).await;
-    proxy.go_away();
+    proxy.go_down();
     let failed = functions.mapping(DESTINATION).drain(&mut sandbox).await?;
     if !matches!((&warm, &failed), (Invoked::Answered(_), Some(Invoked::Failed(_)))) {
         finding.violate(format!("the batch neither succeeded nor failed as a whole: {failed:?}"));
@@ -110,7 +109,7 @@ async fn database_away(servers: &Servers) -> Result<Finding> {
         world.count("select sum(attempt_count)::bigint from job").await?,
         0,
     );
-    proxy.come_back();
+    proxy.come_up();
     functions.mapping(DESTINATION).time_passes().await;
     functions.mapping(DESTINATION).drain(&mut sandbox).await?;
     outcomes(&world, &mut finding, 2, 0).await?;

@@ -47,7 +47,7 @@ async fn frozen_consumer(
     world: &World,
     functions: &mut Functions<'_>,
     passage: &str,
-) -> Result<(Sandbox, Receiver<system_tests::runtime_api::Answer>)> {
+) -> Result<(Sandbox, Receiver<testkit::runtime_api::Answer>)> {
     let environment = world.environment(DESTINATION).with_fault(&format!("{passage}:stop:1"));
     let mut sandbox = world.start(CONSUMER, &environment).await?;
     let mapping = functions.mapping(DESTINATION);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use system_tests::functions::{Consumers, Functions, STEP};
 use system_tests::mapping::Mapping;
-use system_tests::proxy::Proxy;
 use system_tests::sandbox::Invoked;
 use system_tests::servers::Servers;
 use system_tests::subject::{CONSUMER, DESTINATION};
@@ -47,9 +46,9 @@ async fn rest(functions: Functions<'_>, world: &World, finding: &mut Finding, su
 async fn away_for_long(servers: &Servers) -> Result<Finding> {
     let world = sent(servers, &["succeed", "succeed", "succeed"]).await?;
     let mut finding = Finding::default();
-    let proxy = Proxy::start(&world.server).await?;
-    proxy.go_away();
-    let environment = world.environment(DESTINATION).through(proxy.address());
+    let proxy = world.network().await;
+    proxy.go_down();
+    let environment = world.environment(DESTINATION).through(&proxy);
     let mut functions = Functions::new(&world, Consumers::Subject);
     let mut sandbox = world.start(CONSUMER, &environment).await?;
     for _ in 0..=RECEIVES_MAX {
@@ -63,7 +62,7 @@ async fn away_for_long(servers: &Servers) -> Result<Finding> {
         world.count("select sum(attempt_count)::bigint from job").await?,
         0,
     );
-    proxy.come_back();
+    proxy.come_up();
     rest(functions, &world, &mut finding, 3).await?;
     world.end().await?;
     Ok(finding)

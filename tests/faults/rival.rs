@@ -3,12 +3,12 @@
 use serde_json::json;
 use system_tests::functions::{Consumers, Functions};
 use system_tests::mapping::Batch;
-use system_tests::runtime_api::Answer;
 use system_tests::sandbox::{Invoked, Sandbox};
 use system_tests::servers::Servers;
 use system_tests::subject::{self, CONSUMER, DESTINATION};
 use system_tests::world::{FUNCTION_TIMEOUT, World};
 use system_tests::{Result, invariants};
+use testkit::runtime_api::Answer;
 use tokio::sync::oneshot::Receiver;
 
 use crate::Scenario;

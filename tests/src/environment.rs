@@ -3,6 +3,7 @@ use std::str::FromStr;
 
 use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
+use testkit::network::Network;
 
 #[derive(Clone)]
 pub struct Environment(pub(crate) Vec<(String, String)>);
@@ -30,9 +31,9 @@ impl Environment {
         self.database(|options| options.username(login))
     }
 
-    /// Connects to the database through `address`.
-    pub fn through(self, address: std::net::SocketAddr) -> Self {
-        self.database(|options| options.host(&address.ip().to_string()).port(address.port()))
+    /// Connects to the database through `network`.
+    pub fn through(self, network: &Network) -> Self {
+        self.database(|options| options.port(network.options.get_port()))
     }
 
     fn database(self, change: impl FnOnce(PgConnectOptions) -> PgConnectOptions) -> Self {

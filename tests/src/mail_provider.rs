@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use testkit::http::Server;
 use tokio::sync::watch;
-
-use crate::Result;
-use crate::http::{Request, Server, response};
 
 /// Calls are held until a whole batch of them has arrived, so that a slow machine counts as many at once.
 const BATCH_SIZE: usize = 10;
@@ -22,18 +23,17 @@ pub struct Books {
     pub is_down: bool,
     pub refused: usize,
     /// The bodies of the accepted calls.
-    pub sent: Vec<Vec<u8>>,
+    pub sent: Vec<String>,
     /// The sizes of the groups in which those were answered.
     pub at_once: Vec<usize>,
     held: usize,
 }
 
 impl MailProvider {
-    pub async fn start() -> Result<Self> {
+    pub async fn start() -> Self {
         let books = Arc::new(watch::Sender::default());
-        let served = Arc::clone(&books);
-        let server = Server::start(move |request| answer(Arc::clone(&served), request)).await?;
-        Ok(Self { server, books })
+        let routes = Router::new().fallback(answer).with_state(Arc::clone(&books));
+        Self { server: Server::start(routes).await, books }
     }
 
     pub fn url(&self) -> String {
@@ -49,14 +49,14 @@ impl MailProvider {
     }
 }
 
-async fn answer(books: Arc<watch::Sender<Books>>, request: Request) -> Option<Vec<u8>> {
+async fn answer(State(books): State<Arc<watch::Sender<Books>>>, body: String) -> StatusCode {
     if books.borrow().is_down {
         books.send_modify(|books| books.refused += 1);
-        return Some(response("503 Service Unavailable", "", b""));
+        return StatusCode::SERVICE_UNAVAILABLE;
     }
     let (mut changes, mut group) = (books.subscribe(), 0);
     books.send_modify(|books| {
-        books.sent.push(request.body);
+        books.sent.push(body);
         (books.held, group) = (books.held + 1, books.at_once.len());
     });
     let is_released = changes.wait_for(|books| books.held >= BATCH_SIZE || books.at_once.len() > group);
@@ -66,5 +66,5 @@ async fn answer(books: Arc<watch::Sender<Books>>, request: Request) -> Option<Ve
             books.at_once.push(std::mem::take(&mut books.held));
         }
     });
-    Some(response("200 OK", "", b""))
+    StatusCode::OK
 }

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::runtime_api::RuntimeApi;
 use tokio::sync::watch;
 
 use crate::Result;
-use crate::runtime_api::RuntimeApi;
 
 /// How often to check whether a process is frozen.
 const LOOK: Duration = Duration::from_millis(2);
@@ -50,13 +50,9 @@ pub struct Sandbox {
 impl Sandbox {
     /// Starts `executable` with `environment`; only `PATH` is inherited. Appends its output to `log`.
     pub async fn start(executable: &Path, environment: &[(String, String)], log: &Path) -> Result<Self> {
-        let api = RuntimeApi::bind().await?;
+        let api = RuntimeApi::start().await;
         let mut command = command(executable, &[], environment, log)?;
-        command
-            .env("AWS_LAMBDA_RUNTIME_API", api.address())
-            .env("AWS_LAMBDA_FUNCTION_NAME", executable.file_name().unwrap_or_default())
-            .env("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "512")
-            .env("AWS_LAMBDA_FUNCTION_VERSION", "1");
+        command.envs(api.environment(&executable.file_name().unwrap_or_default().to_string_lossy()));
         Ok(Self { child: Child::spawn(command)?, api })
     }
 
@@ -85,7 +81,7 @@ impl Sandbox {
         &mut self,
         event: Value,
         timeout: Duration,
-    ) -> tokio::sync::oneshot::Receiver<crate::runtime_api::Answer> {
+    ) -> tokio::sync::oneshot::Receiver<testkit::runtime_api::Answer> {
         self.api.offer(event, timeout)
     }
 

@@ -93,7 +93,6 @@ impl Servers {
             role_prefix: String::new(),
             database: options.get_database().unwrap_or_default().to_owned(),
             admin_url: self.database_url.clone(),
-            server: format!("{}:{}", options.get_host(), options.get_port()),
             components: self.components.clone(),
             identities: self.identities.clone(),
             s3: self.s3.clone(),

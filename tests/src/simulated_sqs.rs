@@ -8,10 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use aws_sdk_sqs::types::{Message, MessageSystemAttributeName};
+use axum::Router;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use serde_json::{Value, json};
+use testkit::http::Server;
 
-use crate::Result;
-use crate::http::{Request, Server, response};
 use crate::mapping::Batch;
 use crate::sandbox::Invoked;
 use crate::world::VISIBILITY;
@@ -40,11 +41,11 @@ struct Stored {
 }
 
 impl SimulatedSqs {
-    pub async fn start(in_flight_max: usize) -> Result<Self> {
+    pub async fn start(in_flight_max: usize) -> Self {
         let queue = Arc::new(Mutex::new(Queue { in_flight_max, ..Queue::default() }));
         let served = Arc::clone(&queue);
-        let server = Server::start(move |request| std::future::ready(Some(lock(&served).answer(&request))));
-        Ok(Self { server: server.await?, queue })
+        let answer = async move |headers: HeaderMap, body: String| lock(&served).answer(&headers, &body);
+        Self { server: Server::start(Router::new().fallback(answer)).await, queue }
     }
 
     /// The value for `AWS_ENDPOINT_URL_SQS`.
@@ -103,19 +104,19 @@ impl Queue {
         received.collect()
     }
 
-    fn answer(&mut self, request: &Request) -> Vec<u8> {
-        let apply = match request.header("x-amz-target") {
-            Some("AmazonSQS.SendMessageBatch") => Self::send,
-            Some("AmazonSQS.ChangeMessageVisibilityBatch") => Self::hide,
-            _ => return response("400 Bad Request", "", br#"{"__type":"UnsupportedOperation"}"#),
+    fn answer(&mut self, headers: &HeaderMap, body: &str) -> (StatusCode, String) {
+        let apply = match headers.get("x-amz-target").map(HeaderValue::as_bytes) {
+            Some(b"AmazonSQS.SendMessageBatch") => Self::send,
+            Some(b"AmazonSQS.ChangeMessageVisibilityBatch") => Self::hide,
+            _ => return (StatusCode::BAD_REQUEST, json!({ "__type": "UnsupportedOperation" }).to_string()),
         };
-        let body = request.json();
+        let body: Value = body.parse().unwrap_or_default();
         let done = body["Entries"].as_array().into_iter().flatten().map(|entry| {
             apply(self, entry);
             json!({ "Id": entry["Id"], "MessageId": self.sent.to_string() })
         });
         let answer = json!({ "Successful": done.collect::<Vec<_>>(), "Failed": [] });
-        response("200 OK", "", answer.to_string().as_bytes())
+        (StatusCode::OK, answer.to_string())
     }
 
     fn send(&mut self, entry: &Value) {

@@ -6,10 +6,18 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use futures::stream;
 use serde_json::{Value, json};
+use testkit::http::Server;
 
 use crate::Result;
-use crate::http::{Request, Server, response};
 
 /// The affected calls, of the relay, the consumers and the dead-letter function.
 const CALLS: [&str; 2] = [".SendMessageBatch", ".ChangeMessageVisibilityBatch"];
@@ -53,12 +61,8 @@ impl SqsProxy {
         let client = tailcar::lambda::http::client().no_proxy().build()?;
         let upstream = upstream.trim_end_matches('/').to_owned();
         let shared = Arc::new(Shared { upstream, client, now: Mutex::default() });
-        let served = Arc::clone(&shared);
-        let server = Server::start(move |request| {
-            let served = Arc::clone(&served);
-            async move { served.answer(request).await.ok().flatten() }
-        });
-        Ok(Self { shared, server: server.await? })
+        let routes = Router::new().route("/", post(serve)).with_state(Arc::clone(&shared));
+        Ok(Self { shared, server: Server::start(routes).await })
     }
 
     /// The value for `AWS_ENDPOINT_URL_SQS`.
@@ -76,6 +80,22 @@ impl SqsProxy {
     }
 }
 
+struct Request {
+    headers: HeaderMap,
+    body: String,
+}
+
+type Answer = (StatusCode, String);
+
+async fn serve(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: String) -> Response {
+    // In a task of its own, so that a delayed call still arrives after its sender has died.
+    match tokio::spawn(async move { shared.answer(Request { headers, body }).await }).await {
+        Ok(Ok(Some(answer))) => answer.into_response(),
+        // A body that fails at once closes the connection before the head is sent.
+        _ => Body::from_stream(stream::iter([Err::<String, _>("no response")])).into_response(),
+    }
+}
+
 impl Shared {
     fn now(&self) -> std::sync::MutexGuard<'_, (SqsFault, u64)> {
         self.now.lock().unwrap_or_else(PoisonError::into_inner)
@@ -83,7 +103,8 @@ impl Shared {
 
     /// The fault for `request`, and how many calls had one before.
     fn fault_for(&self, request: &Request) -> (SqsFault, u64) {
-        let target = request.header("x-amz-target").unwrap_or_default();
+        let target =
+            request.headers.get("x-amz-target").and_then(|target| target.to_str().ok()).unwrap_or_default();
         let mut now = self.now();
         let fault = if CALLS.iter().any(|call| target.ends_with(call)) { now.0 } else { SqsFault::None };
         let before = now.1;
@@ -92,13 +113,15 @@ impl Shared {
     }
 
     /// The response; `None` closes the connection.
-    async fn answer(&self, request: Request) -> Result<Option<Vec<u8>>> {
+    async fn answer(&self, request: Request) -> Result<Option<Answer>> {
         let (fault, before) = self.fault_for(&request);
         match fault {
             SqsFault::None => self.pass(&request, None).await.map(Some),
-            SqsFault::Throttle => Ok(Some(error("400 Bad Request", "com.amazonaws.sqs#RequestThrottled"))),
+            SqsFault::Throttle => {
+                Ok(Some(error(StatusCode::BAD_REQUEST, "com.amazonaws.sqs#RequestThrottled")))
+            }
             SqsFault::ServerError => {
-                Ok(Some(error("503 Service Unavailable", "com.amazonaws.sqs#ServiceUnavailable")))
+                Ok(Some(error(StatusCode::SERVICE_UNAVAILABLE, "com.amazonaws.sqs#ServiceUnavailable")))
             }
             SqsFault::PartialFailure => self.half(&request, before, true).await.map(Some),
             SqsFault::Forget => self.half(&request, before, false).await.map(Some),
@@ -118,24 +141,23 @@ impl Shared {
     ///
     /// Keeps the Host header, since it is signed. A new body makes the signature wrong, so the request then
     /// uses the account's key, whose signature the server does not check.
-    async fn pass(&self, request: &Request, body: Option<Vec<u8>>) -> Result<Vec<u8>> {
-        let method = reqwest::Method::from_bytes(request.method.as_bytes())?;
-        let mut passed = self.client.request(method, format!("{}{}", self.upstream, request.path));
-        for (name, value) in &request.headers {
-            match name.to_ascii_lowercase().as_str() {
-                "content-length" | "connection" => {}
-                "authorization" if body.is_some() => passed = passed.header(name, of_the_account(value)?),
-                _ => passed = passed.header(name, value),
-            }
+    async fn pass(&self, request: &Request, body: Option<String>) -> Result<Answer> {
+        let mut headers = request.headers.clone();
+        headers.remove(CONTENT_LENGTH);
+        headers.remove(CONNECTION);
+        if body.is_some()
+            && let Some(authorization) = headers.get_mut(AUTHORIZATION)
+        {
+            *authorization = of_the_account(authorization.to_str()?)?.parse()?;
         }
-        let answer = passed.body(body.unwrap_or_else(|| request.body.clone())).send().await?;
-        let status = answer.status().to_string();
-        Ok(response(&status, "", &answer.bytes().await?))
+        let body = body.unwrap_or_else(|| request.body.clone());
+        let answer = self.client.post(&self.upstream).headers(headers).body(body).send().await?;
+        Ok((answer.status(), answer.text().await?))
     }
 
     /// Sends every second entry. Reports the others as failed or does not mention them.
-    async fn half(&self, request: &Request, before: u64, name_the_rest: bool) -> Result<Vec<u8>> {
-        let mut body = request.json();
+    async fn half(&self, request: &Request, before: u64, name_the_rest: bool) -> Result<Answer> {
+        let mut body: Value = request.body.parse()?;
         let Some(entries) = body["Entries"].as_array_mut() else { return self.pass(request, None).await };
         let first = usize::from(before % 2 == 1);
         let (kept, left): (Vec<_>, Vec<_>) =
@@ -144,15 +166,15 @@ impl Shared {
         let mut answer = json!({ "Successful": [] });
         // SQS refuses an empty batch as a whole.
         if !entries.is_empty() {
-            let body = serde_json::to_vec(&body)?;
-            answer = body_of(&self.pass(request, Some(body)).await?)?;
+            let (_, passed) = self.pass(request, Some(body.to_string())).await?;
+            answer = passed.parse()?;
         }
         if name_the_rest {
             let refused = answer["Failed"].as_array().cloned().unwrap_or_default();
             let failed = left.iter().map(|(_, entry)| failed(&entry["Id"]));
             answer["Failed"] = refused.into_iter().chain(failed).collect();
         }
-        Ok(response("200 OK", "", &serde_json::to_vec(&answer)?))
+        Ok((StatusCode::OK, answer.to_string()))
     }
 }
 
@@ -168,11 +190,48 @@ fn failed(id: &Value) -> Value {
     json!({ "Id": id, "Code": "InternalError", "SenderFault": false, "Message": "on purpose" })
 }
 
-fn body_of(response: &[u8]) -> Result<Value> {
-    let end = response.windows(4).position(|bytes| bytes == b"\r\n\r\n").ok_or("no head")?;
-    Ok(serde_json::from_slice(&response[end + 4..])?)
+fn error(status: StatusCode, code: &str) -> Answer {
+    (status, json!({ "__type": code, "message": "on purpose" }).to_string())
 }
 
-fn error(status: &str, code: &str) -> Vec<u8> {
-    response(status, "", json!({ "__type": code, "message": "on purpose" }).to_string().as_bytes())
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    /// Sends a call, and abandons it once the proxy has it if it `dies`. Returns whether a response came, and what arrived.
+    async fn call(fault: SqsFault, dies: bool) -> (bool, String) {
+        let (arrive, mut arrived) = mpsc::unbounded_channel();
+        let sqs =
+            Server::start(Router::new().fallback(async move |body: String| arrive.send(body).unwrap())).await;
+        let proxy = SqsProxy::start(&sqs.url()).await.unwrap();
+        proxy.set(fault);
+        let request = proxy.shared.client.post(proxy.url()).header("x-amz-target", CALLS[0]).body("entries");
+        let received = async {
+            while proxy.disturbed() == 0 {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        let is_answered = tokio::select! {
+            response = request.send() => response.is_ok(),
+            () = received, if dies => false,
+        };
+        (is_answered, timeout(Duration::from_secs(20), arrived.recv()).await.unwrap().unwrap())
+    }
+
+    #[tokio::test]
+    async fn call_whose_answer_is_lost_arrives_and_gets_not_even_a_status() {
+        assert_eq!(call(SqsFault::None, false).await, (true, "entries".to_owned()));
+        assert_eq!(call(SqsFault::LoseAnswer, false).await, (false, "entries".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn delayed_call_arrives_after_its_sender_has_died() {
+        assert_eq!(
+            call(SqsFault::Delay(Duration::from_millis(300)), true).await,
+            (false, "entries".to_owned())
+        );
+    }
 }

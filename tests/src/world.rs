@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::json;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, PgPool};
+use testkit::network::Network;
 
 use crate::Result;
 use crate::components::Components;
@@ -65,8 +66,6 @@ pub struct World {
     pub(crate) queues: BTreeMap<&'static str, (Queue, Queue)>,
     /// A FIFO queue of others, which nobody reads here.
     pub events: Option<Queue>,
-    /// The address of PostgreSQL, as `host:port`.
-    pub server: String,
     /// The logs of its processes, and input files written by scenarios.
     pub folder: PathBuf,
     /// Our own connections.
@@ -91,6 +90,11 @@ impl World {
     /// The path of this world's own configuration, if it has one.
     pub fn configuration(&self) -> PathBuf {
         self.folder.join("tailcar.toml")
+    }
+
+    /// A new network in front of its database, for [`Environment::through`].
+    pub async fn network(&self) -> Network {
+        Network::before(&self.db.connect_options()).await
     }
 
     pub fn mapping(&self, destination: &str) -> Mapping {

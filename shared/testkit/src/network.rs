@@ -1,13 +1,21 @@
-//! A network in front of PostgreSQL that goes down, or forgets its connections in silence. It passes TLS on, and counts
-//! round trips.
+//! A network in front of PostgreSQL that goes down, forgets its connections in silence, or loses a response. It passes
+//! TLS on, and counts round trips.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+mod statements;
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use sqlx::postgres::PgConnectOptions;
 use tokio::io::{self, AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+
+use statements::Statements;
+
+/// `ReadyForQuery`, which ends a response, without its last byte: the state of the transaction.
+const READY: &[u8] = b"Z\0\0\0\x05";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Event {
@@ -22,21 +30,25 @@ pub struct Network {
     /// They lead through it.
     pub options: PgConnectOptions,
     events: watch::Sender<Event>,
-    trips: Arc<AtomicUsize>,
+    link: Arc<Link>,
 }
 
 impl Network {
     pub async fn before(server: &PgConnectOptions) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        Self::serve(TcpListener::bind("127.0.0.1:0").await.unwrap(), server)
+    }
+
+    /// Not `async`, so that the tasks are compiled here and not again in each test binary.
+    fn serve(listener: TcpListener, server: &PgConnectOptions) -> Self {
         let options = server.clone().port(listener.local_addr().unwrap().port());
-        let (events, upstream) =
-            (watch::Sender::new(Event::Up), (server.get_host().to_owned(), server.get_port()));
-        let trips = Arc::default();
-        let network = Self { options, events: events.clone(), trips: Arc::clone(&trips) };
+        let upstream = (server.get_host().to_owned(), server.get_port());
+        let (events, link) = (watch::Sender::new(Event::Up), Arc::new(Link { upstream, ..Link::default() }));
+        let network = Self { options, events: events.clone(), link: Arc::clone(&link) };
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
+                let events = events.subscribe();
                 if *events.borrow() != Event::Down {
-                    tokio::spawn(carry(client, upstream.clone(), events.subscribe(), Arc::clone(&trips)));
+                    tokio::spawn(Arc::clone(&link).carry(client, events));
                 }
             }
         });
@@ -45,7 +57,7 @@ impl Network {
 
     /// How often clients have sent something since the last call.
     pub fn round_trips(&self) -> usize {
-        self.trips.swap(0, Ordering::Relaxed)
+        self.link.trips.swap(0, Ordering::Relaxed)
     }
 
     /// Closes all connections, and each new one.
@@ -54,39 +66,92 @@ impl Network {
     }
 
     pub fn come_up(&self) {
-        self.events.send_replace(Event::Up);
+        self.events.send_if_modified(|event| std::mem::replace(event, Event::Up) == Event::Down);
     }
 
     /// The open connections stay open, and no byte passes them any more. New ones work.
     pub fn swallow(&self) {
         self.events.send_replace(Event::Silence);
     }
+
+    /// The server executes the next statement that contains `text`, which may be a COMMIT. In place of the response, its
+    /// connection is closed. Not under TLS.
+    pub fn lose_response(&self, text: &str) {
+        *self.link.to_lose.lock().unwrap() = Some(text.to_owned());
+    }
+
+    /// How many responses were lost since the last call.
+    pub fn lost_responses(&self) -> usize {
+        self.link.lost.swap(0, Ordering::Relaxed)
+    }
 }
 
-async fn carry(
-    mut client: TcpStream,
+/// What all connections share.
+#[derive(Default)]
+struct Link {
     upstream: (String, u16),
-    mut events: watch::Receiver<Event>,
-    trips: Arc<AtomicUsize>,
-) {
-    let mut server = TcpStream::connect(upstream).await.unwrap();
-    let ((mut asks, mut to_client), (mut answers, mut to_server)) = (client.split(), server.split());
-    let up = async {
-        let mut buffer = vec![0; 1 << 16];
-        while let length @ 1.. = asks.read(&mut buffer).await? {
-            trips.fetch_add(1, Ordering::Relaxed);
-            to_server.write_all(&buffer[..length]).await?;
+    to_lose: Mutex<Option<String>>,
+    lost: AtomicUsize,
+    trips: AtomicUsize,
+}
+
+impl Link {
+    async fn carry(
+        self: Arc<Self>,
+        mut client: TcpStream,
+        mut events: watch::Receiver<Event>,
+    ) -> io::Result<()> {
+        let mut server = TcpStream::connect(&self.upstream).await?;
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+        let is_losing = AtomicBool::new(false);
+        let event = tokio::select! {
+            biased;
+            _ = events.changed() => *events.borrow(),
+            ended = self.requests(from_client, to_server, &is_losing) => return ended,
+            ended = self.responses(from_server, to_client, &is_losing) => return ended,
+        };
+        drop(server);
+        if event == Event::Silence {
+            std::future::pending::<()>().await;
         }
-        io::Result::Ok(())
-    };
-    let event = tokio::select! {
-        biased;
-        _ = events.changed() => *events.borrow(),
-        _ = up => return,
-        _ = io::copy(&mut answers, &mut to_client) => return,
-    };
-    drop(server);
-    if event == Event::Silence {
-        std::future::pending::<()>().await;
+        Ok(())
+    }
+
+    async fn requests(
+        &self,
+        mut from: ReadHalf<'_>,
+        mut to: WriteHalf<'_>,
+        is_losing: &AtomicBool,
+    ) -> io::Result<()> {
+        let (mut buffer, mut statements) = (vec![0; 1 << 16], Statements::default());
+        while let length @ 1.. = from.read(&mut buffer).await? {
+            self.trips.fetch_add(1, Ordering::Relaxed);
+            for statement in statements.read(&buffer[..length]) {
+                let chosen = self.to_lose.lock().unwrap().take_if(|text| statement.contains(text.as_str()));
+                is_losing.fetch_or(chosen.is_some(), Ordering::Relaxed);
+            }
+            to.write_all(&buffer[..length]).await?;
+        }
+        Ok(())
+    }
+
+    async fn responses(
+        &self,
+        mut from: ReadHalf<'_>,
+        mut to: WriteHalf<'_>,
+        is_losing: &AtomicBool,
+    ) -> io::Result<()> {
+        let mut buffer = vec![0; 1 << 16];
+        while let length @ 1.. = from.read(&mut buffer).await? {
+            if !is_losing.load(Ordering::Relaxed) {
+                to.write_all(&buffer[..length]).await?;
+            } else if buffer[..length - 1].ends_with(READY) {
+                self.lost.fetch_add(1, Ordering::Relaxed);
+                break;
+            }
+        }
+        Ok(())
     }
 }

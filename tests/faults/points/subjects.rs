@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use system_tests::environment::Environment;
 use system_tests::functions::{Functions, STEP};
 use system_tests::market::Market;
-use system_tests::proxy::Proxy;
 use system_tests::sandbox::{Invoked, Sandbox, is_137};
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
 use system_tests::world::{World, timeout_of};
 use system_tests::{Result, invariants, subject};
+use testkit::network::Network;
 
 use super::case::{Case, Source};
 
@@ -34,10 +34,9 @@ pub enum Blow {
 
 /// Runs a case repeatedly in its world.
 pub struct Subjects<'a> {
-    proxy: Proxy,
+    network: Network,
     /// In front of SQS, for the case with failing entries.
     queues: SqsProxy,
-    lost_responses: u64,
     world: &'a World,
     case: Case,
     round: i64,
@@ -46,10 +45,10 @@ pub struct Subjects<'a> {
 
 impl<'a> Subjects<'a> {
     pub async fn new(world: &'a World, case: Case) -> Result<Self> {
-        let proxy = Proxy::start(&world.server).await?;
+        let network = world.network().await;
         let queues = SqsProxy::start(&std::env::var("AWS_ENDPOINT_URL")?).await?;
         queues.set(SqsFault::PartialFailure);
-        Ok(Self { proxy, queues, lost_responses: 0, world, case, round: 0, market: Market::open(world)? })
+        Ok(Self { network, queues, world, case, round: 0, market: Market::open(world)? })
     }
 
     pub fn notes(&self) -> PathBuf {
@@ -98,8 +97,7 @@ impl<'a> Subjects<'a> {
         match (blow, ended) {
             (Blow::Kill(_), Some(ended)) if ended.was_killed() => Ok(true),
             (Blow::LoseAnswer(_), None | Some(Invoked::Answered(_) | Invoked::Failed(_))) => {
-                Ok(self.proxy.lost_responses()
-                    > std::mem::replace(&mut self.lost_responses, self.proxy.lost_responses()))
+                Ok(self.network.lost_responses() > 0)
             }
             (_, None | Some(Invoked::Answered(_))) => Ok(false),
             (_, Some(other)) => Err(format!("{other:?}").into()),
@@ -131,8 +129,8 @@ impl<'a> Subjects<'a> {
             Blow::Kill(passage) => environment.with_fault(&format!("{passage}:kill:1")),
             Blow::Freeze(passage) => environment.with_fault(&format!("{passage}:stop:1")),
             Blow::LoseAnswer(text) => {
-                self.proxy.lose_response(text, 1);
-                environment.through(self.proxy.address())
+                self.network.lose_response(text);
+                environment.through(&self.network)
             }
         }
     }
@@ -159,10 +157,7 @@ impl<'a> Subjects<'a> {
         let status = self.world.run_subject(&arguments, environment).await?;
         self.world.run_subject(&arguments, &self.world.environment("news")).await?;
         Ok(match blow {
-            Blow::LoseAnswer(_) => {
-                self.proxy.lost_responses()
-                    > std::mem::replace(&mut self.lost_responses, self.proxy.lost_responses())
-            }
+            Blow::LoseAnswer(_) => self.network.lost_responses() > 0,
             _ => is_137(status),
         })
     }

@@ -1,13 +1,9 @@
 //! The pool replaces connections that cannot write, at no cost to those that can.
 
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 use tailcar::database::pool;
+use testkit::network::Network;
 
 use crate::{execute, texts};
 
@@ -55,32 +51,14 @@ async fn check_takes_no_more_round_trips_than_a_ping(db: PgPool) {
     assert_eq!(checked.await, pinged.await);
 }
 
-/// How often the server says `ReadyForQuery` while a pool of one connection runs ten statements.
+/// How often a pool of one connection sends something while it runs ten statements.
 async fn round_trips(db: &PgPool, pool: impl FnOnce(PgConnectOptions) -> PgPool) -> usize {
-    let options = (*db.connect_options()).clone().ssl_mode(PgSslMode::Disable);
-    let mut server = TcpStream::connect((options.get_host(), options.get_port())).unwrap();
-    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let pool = pool(options.host("127.0.0.1").port(proxy.local_addr().unwrap().port()));
-    let count = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&count);
-    std::thread::spawn(move || -> std::io::Result<()> {
-        let (mut client, _) = proxy.accept()?;
-        client.set_nodelay(true)?;
-        let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
-        std::thread::spawn(move || std::io::copy(&mut from, &mut to));
-        loop {
-            let mut head = [0; 5];
-            server.read_exact(&mut head)?;
-            let [kind, length @ ..] = head;
-            let mut body = vec![0; u32::from_be_bytes(length) as usize - length.len()];
-            server.read_exact(&mut body)?;
-            counted.fetch_add(usize::from(kind == b'Z'), Ordering::SeqCst);
-            client.write_all(&[&head[..], &body].concat())?;
-        }
-    });
+    let network = Network::before(&db.connect_options()).await;
+    let pool = pool(network.options.clone().ssl_mode(PgSslMode::Disable));
     for _ in 0..10 {
         execute(&pool, "select 1").await;
     }
-    pool.acquire().await.unwrap().close().await.unwrap();
-    count.load(Ordering::SeqCst)
+    // The pool pings a connection that comes back, in the background. This waits for that.
+    let _held = pool.acquire().await.unwrap();
+    network.round_trips()
 }

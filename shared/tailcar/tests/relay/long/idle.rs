@@ -101,6 +101,7 @@ async fn watch_leaves_the_only_connection_to_the_lanes(db: PgPool) {
 async fn relay_goes_on_when_the_connection_that_watches_is_closed_or_falls_silent(db: PgPool) {
     beside_relay(&db, 4, async |network| {
         sent(&db, "a").await;
+        network.go_down();
         network.come_up();
         sent(&db, "closed").await;
         network.swallow();
