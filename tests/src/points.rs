@@ -14,7 +14,7 @@ const ROOTS: [&str; 3] = ["shared/tailcar", "shared/intraday", "functions"];
 pub fn passages() -> Result<BTreeSet<String>> {
     let mut passages = BTreeSet::new();
     for file in sources()? {
-        let text = std::fs::read_to_string(&file)?;
+        let text = code(&std::fs::read_to_string(&file)?);
         for name in arguments(&text, ".fault_point(\"") {
             passages.insert(format!("{name}.before"));
             passages.insert(format!("{name}.after"));
@@ -24,22 +24,18 @@ pub fn passages() -> Result<BTreeSet<String>> {
     Ok(passages)
 }
 
-/// How statements, COMMITs and AWS calls look in the source.
-const CALLS: [&str; 14] = [
-    ".execute(db",
-    ".execute(tx",
-    ".execute(&mut",
-    ".fetch_one(db",
-    ".fetch_one(tx",
-    ".fetch_one(&mut",
-    ".fetch_optional(db",
-    ".fetch_optional(tx",
-    ".fetch_optional(&mut",
-    ".fetch_all(db",
-    ".fetch_all(tx",
-    ".fetch_all(&mut",
-    ".commit()",
-    ".send()",
+/// The methods that run a statement, a COMMIT or an AWS call. Their number of arguments tells them from others of the name.
+const CALLS: [(&str, usize); 10] = [
+    ("execute", 1),
+    ("execute_many", 1),
+    ("fetch", 1),
+    ("fetch_all", 1),
+    ("fetch_many", 1),
+    ("fetch_one", 1),
+    ("fetch_optional", 1),
+    ("copy_in_raw", 1),
+    ("commit", 0),
+    ("send", 0),
 ];
 
 /// Statements and AWS calls without a fault point, as `path:line`. Ignores tests.
@@ -48,21 +44,60 @@ pub fn unguarded() -> Result<Vec<String>> {
     for file in sources()? {
         let text = std::fs::read_to_string(&file)?;
         let path = file.strip_prefix(workspace()).unwrap_or(&file).display().to_string();
-        found.extend(bare_calls(&text).map(|line| format!("{path}:{line}")));
+        found.extend(bare_calls(&text).into_iter().map(|line| format!("{path}:{line}")));
     }
     Ok(found)
 }
 
-/// The lines in `text` with calls that are awaited without a fault point. Ignores comments.
-fn bare_calls(text: &str) -> impl Iterator<Item = usize> {
-    let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-    let calls = CALLS.iter().flat_map(|call| code.match_indices(call));
-    let bare = calls.filter(|(start, _)| {
-        let line = code[..*start].rsplit('\n').next().unwrap_or_default();
-        let (passed, _) = code[*start..].split_once(".await").unwrap_or((&code[*start..], ""));
-        !line.trim_start().starts_with("//") && !passed.contains(".fault_point(\"")
+/// The lines in `text` with a call that gets no fault point before the next `await`, call or function.
+fn bare_calls(text: &str) -> Vec<usize> {
+    let code = code(text);
+    let calls: Vec<usize> =
+        code.match_indices(['.', ':']).map(|(at, _)| at).filter(|at| is_call(&code[*at..])).collect();
+    let ends = calls.iter().copied().skip(1).chain([code.len()]);
+    let bare = calls.iter().zip(ends).filter(|&(&start, end)| {
+        let point = code[start..end].split_once(".fault_point(\"");
+        point.is_none_or(|(between, _)| between.contains(".await") || between.contains("fn "))
     });
-    bare.map(|(start, _)| code[..start].lines().count().max(1))
+    bare.map(|(&start, _)| code[..=start].lines().count()).collect()
+}
+
+/// Whether `code` begins with one of [`CALLS`], as `.method(…)` or as `::method(receiver, …)`.
+fn is_call(code: &str) -> bool {
+    CALLS.iter().any(|(method, count)| {
+        let arguments = code[1..].strip_prefix(method).and_then(|rest| rest.strip_prefix('('));
+        arguments.is_some_and(|list| count_arguments(list) == count + usize::from(code.starts_with(':')))
+    })
+}
+
+/// `list` begins after the opening parenthesis.
+fn count_arguments(list: &str) -> usize {
+    let (mut depth, mut commas, mut last) = (0, 0, ',');
+    let outside_strings = list.split('"').step_by(2).flat_map(|code| code.chars().chain(['"']));
+    for sign in outside_strings.filter(|sign| !sign.is_whitespace()) {
+        match sign {
+            ')' if depth == 0 => break,
+            ',' if depth == 0 => commas += 1,
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth -= 1,
+            _ => {}
+        }
+        last = sign;
+    }
+    commas + usize::from(last != ',')
+}
+
+/// `text` with empty lines in place of comments and of the items that only tests have. It relies on rustfmt's indents.
+fn code(text: &str) -> String {
+    let mut is_test = false;
+    let lines = text.lines().map(|line| {
+        is_test |= line == "#[cfg(test)]";
+        let is_code = !is_test && !line.trim_start().starts_with("//");
+        let ends_item = !line.starts_with(' ') && line.ends_with([';', '}']);
+        is_test &= !ends_item;
+        if is_code { line } else { "" }
+    });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Every source file of the product, except tests and the fault points themselves.
@@ -101,7 +136,17 @@ mod tests {
     use super::*;
 
     /// Code whose calls need no fault point, with the reason.
-    const EXCUSED: [(&str, &str); 6] = [
+    const EXCUSED: [(&str, &str); 10] = [
+        (
+            "shared/tailcar/src/database/index_build.rs",
+            "the migrator's next run replaces an index that is half built",
+        ),
+        ("shared/tailcar/src/database/layout.rs", "only reads the catalog"),
+        ("shared/tailcar/src/database/permissions.rs", "only reads the catalog"),
+        (
+            "shared/tailcar/src/database/pool.rs",
+            "checks an idle connection, within the point of the statement that needs it",
+        ),
         (
             "shared/tailcar/src/database/migrate.rs",
             "one transaction per migration, before any component starts",
@@ -142,10 +187,31 @@ mod tests {
         let apart = "let call = s3.head_object().send();\nmatch call.fault_point(\"a::b\").await {";
         let comment = "/// tx.commit().await?;\n";
         let tests = "#[cfg(test)]\nmod tests { fn a() { s3.send().await } }";
-        assert_eq!(bare_calls(guarded).count(), 0);
-        assert_eq!(bare_calls(bare).collect::<Vec<_>>(), [3, 5]);
+        assert_eq!(bare_calls(guarded).len(), 0);
+        assert_eq!(bare_calls(bare), [3, 5]);
         for fine in [apart, comment, tests] {
-            assert_eq!(bare_calls(fine).count(), 0, "{fine}");
+            assert_eq!(bare_calls(fine).len(), 0, "{fine}");
         }
+    }
+
+    #[test]
+    fn statement_is_found_whatever_runs_it() {
+        for call in [
+            "query.execute(&self.db)",
+            "query.fetch(connection)",
+            "query.fetch_one(\n    pool(a, b),\n)",
+            "connection.execute(\"select 1, ')'\")",
+            "Executor::execute(db, query)",
+        ] {
+            assert_eq!(bare_calls(&format!("{call}.await")), [1], "{call}");
+        }
+        assert_eq!(bare_calls("self.fetch(source, asks).await; sender.send(report)").len(), 0);
+    }
+
+    #[test]
+    fn neither_a_neighbours_point_nor_a_module_of_tests_hides_a_statement() {
+        assert_eq!(bare_calls("join(a.execute(db),\nb.execute(db).fault_point(\"b\")).await"), [1]);
+        assert_eq!(bare_calls("a.execute(db)\n}\nfn b() { c().fault_point(\"c\").await"), [1]);
+        assert_eq!(bare_calls("#[cfg(test)]\nmod tests;\nfn a() { a.execute(db).await }"), [3]);
     }
 }
