@@ -1,9 +1,9 @@
 //! `make faults`: kills real components at every fault point, then checks the result.
 //!
 //! `N` is how often each reference scenario runs (100 by default), `POINTS_N` how often each fault point is
-//! tested. Without either it is the short run of `make proofs`. Arguments select the scenarios whose names
-//! contain one of them. The table goes to standard error, the JSON to standard output. The exit code is 1 if
-//! any property was violated.
+//! tested. Without either it is the short run of `make proofs`. `SEED` orders the faults, and chooses among them
+//! if a point gets only one. Arguments select the scenarios whose names contain one of them. The table goes to
+//! standard error, the JSON to standard output. The exit code is 1 if any property was violated.
 
 mod artifacts;
 mod bad_day;
@@ -18,6 +18,7 @@ mod rights;
 mod rival;
 mod run;
 mod scene;
+mod settling;
 mod sqs;
 mod verdict;
 mod workers;
@@ -25,8 +26,8 @@ mod workflow;
 
 use std::time::Duration;
 
-use system_tests::Result;
 use system_tests::servers::Servers;
+use system_tests::{Result, settings};
 
 use report::Finding;
 
@@ -37,21 +38,20 @@ const SMALL: u32 = 20;
 pub struct Extent {
     /// Repetitions of a reference scenario.
     pub n: u32,
-    /// Faults of each kind before and after each fault point. Zero: only one fault per point, with
-    /// alternating kinds.
+    /// Faults of each kind before and after each fault point. Zero: only one fault per point.
     pub points: u32,
+    pub seed: u64,
 }
 
 type Scenario<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Finding>> + 'a>>;
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let small = number("N").is_none() && number("POINTS_N").is_none();
-    let extent = Extent {
-        n: number("N").unwrap_or(SMALL),
-        points: number("POINTS_N").unwrap_or(if small { 0 } else { 3 }),
-    };
+    let (n, points) = (settings::number("N")?, settings::number("POINTS_N")?);
+    let is_short = n.is_none() && points.is_none();
+    let (n, points) = (n.unwrap_or(SMALL), points.unwrap_or(if is_short { 0 } else { 3 }));
+    let seed = settings::seed(is_short)?;
+    let extent = Extent { n, points, seed };
     let chosen: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
 
     let servers = Servers::new().await?;
@@ -66,6 +66,7 @@ async fn main() -> Result<()> {
         .chain(verdict::all(&servers))
         .chain(rival::all(&servers))
         .chain(odd::all(&servers))
+        .chain(settling::all(&servers))
         .chain(rights::all(&servers))
         .chain(workflow::all(&servers, extent))
         .chain(points::all(&servers, extent, &passed))
@@ -73,14 +74,21 @@ async fn main() -> Result<()> {
         .chain(artifacts::all(&servers, extent, &passed))
         .collect();
     let scenarios = select(scenarios, &chosen)?;
+    eprintln!("seed {seed}: {} scenarios", scenarios.len());
     let mut findings = run::all(scenarios).await;
     if chosen.is_empty() {
         findings.push(points::left_out(&passed)?.named("points: every one was passed", Duration::ZERO));
+    } else {
+        eprintln!("skipped: the check that every point was passed, which needs all scenarios");
     }
 
     eprintln!("{}", report::table(&findings));
-    println!("{}", report::json(&findings));
-    std::process::exit(i32::from(findings.iter().any(Finding::is_violated)));
+    let is_violated = findings.iter().any(Finding::is_violated);
+    if is_violated {
+        eprintln!("repeat these faults with: make faults SEED={seed} N={n} POINTS_N={points}");
+    }
+    println!("{}", report::json(&findings, seed));
+    std::process::exit(i32::from(is_violated));
 }
 
 /// The scenarios whose names contain one of `words`, or all if there is no word.

@@ -1,16 +1,17 @@
 //! Injects a fault before and after every fault point that a component passes, then lets the schedules repair
 //! the result.
 //!
-//! The points are not listed: a first run records which ones the component passes, and each of those is
-//! tested N times. A point in the source that no component passes is a violation too.
+//! The points are not listed: runs without a fault record which ones the component passes, and those that it passes
+//! in each run are tested N times. A point in the source that no component passes in each run is a violation too.
 
 mod case;
 mod subjects;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use fastrand::Rng;
 use system_tests::functions::Functions;
 use system_tests::servers::{RECEIVES_MAX, Servers};
 use system_tests::{Result, points};
@@ -22,6 +23,9 @@ use subjects::{Blow, Subjects};
 
 /// The points that any case has passed so far.
 pub type Passed = Rc<RefCell<BTreeSet<String>>>;
+
+/// How many runs without a fault must pass a point. The short run has one.
+const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
 const NOT_PASSED: [(&str, &str); 21] = [
@@ -76,6 +80,9 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     let mut functions = Functions::new(&world, case.consumers());
     let mut finding = Finding::default();
     let mut passages = discover(&mut subjects, &mut functions).await?;
+    for _ in 1..if extent.points == 0 { 1 } else { WATCHES } {
+        passages = &passages & &discover(&mut subjects, &mut functions).await?;
+    }
     // The jobs of other cases are ready together only by chance.
     passages.retain(|passage| case == Case::ConsumerChaining || !passage.starts_with("transaction::chain."));
     finding.note("passages", i64::try_from(passages.len())?);
@@ -105,28 +112,28 @@ async fn strike(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>, blow
     Ok(landed)
 }
 
-/// Every kind of fault for every passage, N times. In the short run only one fault per point, alternating
-/// between before and after and between the kinds.
-fn blows(case: Case, passages: &[String], extent: Extent) -> Vec<(String, Blow)> {
-    let mut blows = Vec::new();
-    for (position, passage) in passages.iter().enumerate() {
-        let mut kinds = vec![(format!("kill at {passage}"), Blow::Kill(passage.clone()))];
+/// Every kind of fault for every passage, N times, in the order of the seed. In the short run the seed chooses one fault
+/// for each point.
+fn blows(case: Case, passages: &BTreeSet<String>, extent: Extent) -> Vec<(String, Blow)> {
+    let mut by_point = BTreeMap::<&str, Vec<_>>::new();
+    for passage in passages {
+        let kinds =
+            by_point.entry(passage.trim_end_matches(".before").trim_end_matches(".after")).or_default();
+        kinds.push((format!("kill at {passage}"), Blow::Kill(passage.clone())));
         if case.can_freeze() {
             kinds.push((format!("freeze at {passage}"), Blow::Freeze(passage.clone())));
         }
         if let Some(text) = statement(passage) {
             kinds.push((format!("lose the answer of {passage}"), Blow::LoseAnswer(text)));
         }
-        if extent.points == 0 {
-            if position % 2 == position / 2 % 2 {
-                blows.push(kinds.swap_remove(position / 2 % kinds.len()));
-            }
-        } else {
-            for _ in 0..extent.points {
-                blows.extend(kinds.iter().cloned());
-            }
-        }
     }
+    // Cases that share a point try different faults there.
+    let mut dice = Rng::with_seed(extent.seed ^ ((case as u64) << 32));
+    let mut blows: Vec<_> = match extent.points {
+        0 => by_point.into_values().filter_map(|kinds| dice.choice(kinds)).collect(),
+        times => (0..times).flat_map(|_| by_point.values().flatten().cloned()).collect(),
+    };
+    dice.shuffle(&mut blows);
     blows
 }
 
@@ -141,8 +148,8 @@ fn statement(passage: &str) -> Option<String> {
     }
 }
 
-/// The points that the case passes, in order of their first passage.
-async fn discover(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>) -> Result<Vec<String>> {
+/// The points that the case passes in one run without a fault.
+async fn discover(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>) -> Result<BTreeSet<String>> {
     subjects.arrange(functions).await?;
     subjects.strike(functions, &Blow::Watch).await?;
     functions.settle().await?;
@@ -150,9 +157,7 @@ async fn discover(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>) ->
     if !broken.is_empty() {
         return Err(format!("broken without a fault: {}", broken.join(", ")).into());
     }
-    let mut seen = BTreeSet::new();
-    let noted = std::fs::read_to_string(subjects.notes())?;
-    Ok(noted.lines().filter(|name| seen.insert((*name).to_owned())).map(str::to_owned).collect())
+    Ok(std::fs::read_to_string(subjects.notes())?.lines().map(str::to_owned).collect())
 }
 
 /// Compares the points that were passed with those in the source.
@@ -174,7 +179,7 @@ pub fn left_out(passed: &Passed) -> Result<Finding> {
     let left_out: Vec<_> =
         all.iter().filter(|name| !passed.contains(*name) && !excused(name)).cloned().collect();
     if !left_out.is_empty() {
-        finding.violate(format!("never passed: {}", left_out.join(", ")));
+        finding.violate(format!("never passed, or only by chance: {}", left_out.join(", ")));
     }
     Ok(finding)
 }

@@ -84,7 +84,7 @@ pub fn table(findings: &[Finding]) -> Table {
     table
 }
 
-pub fn json(findings: &[Finding]) -> Value {
+pub fn json(findings: &[Finding], seed: u64) -> Value {
     let scenarios: Vec<Value> = findings
         .iter()
         .map(|finding| {
@@ -97,5 +97,5 @@ pub fn json(findings: &[Finding]) -> Value {
         })
         .collect();
     let violations: usize = findings.iter().map(|finding| finding.violations.len()).sum();
-    json!({ "scenarios": scenarios, "violations": violations })
+    json!({ "seed": seed, "scenarios": scenarios, "violations": violations })
 }

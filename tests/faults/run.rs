@@ -1,5 +1,6 @@
 //! Runs scenarios and shows their progress.
 
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
@@ -9,14 +10,14 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::Scenario;
 use crate::report::Finding;
 
-/// How many scenarios run at once. They mostly wait.
+/// How many scenarios run at once. One that ends frees its place at once.
 const SIDE_BY_SIDE: usize = 4;
 
 /// Returns the findings in the order of `scenarios`. A scenario that cannot run counts as a violation.
 pub async fn all(scenarios: Vec<(&str, Scenario<'_>)>) -> Vec<Finding> {
     let total = scenarios.len();
     let bar = progress(total);
-    let runs = scenarios.into_iter().map(|(name, scenario)| {
+    let runs = scenarios.into_iter().enumerate().map(|(position, (name, scenario))| {
         let bar = bar.clone();
         async move {
             let started = Instant::now();
@@ -27,17 +28,17 @@ pub async fn all(scenarios: Vec<(&str, Scenario<'_>)>) -> Vec<Finding> {
             bar.inc(1);
             bar.set_message(name.to_owned());
             if bar.is_hidden() {
-                eprintln!("{} of {total}: {name}", bar.position());
+                eprintln!("{} of {total}: {name} ({} s)", bar.position(), started.elapsed().as_secs());
             }
             if finding.is_violated() {
                 bar.suspend(|| eprintln!("violated: {}", finding.summary()));
             }
-            finding
+            (position, finding)
         }
     });
-    let findings = stream::iter(runs).buffered(SIDE_BY_SIDE).collect().await;
+    let findings: BTreeMap<_, _> = stream::iter(runs).buffer_unordered(SIDE_BY_SIDE).collect().await;
     bar.finish_and_clear();
-    findings
+    findings.into_values().collect()
 }
 
 fn progress(length: usize) -> ProgressBar {

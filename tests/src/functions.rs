@@ -1,7 +1,7 @@
 //! The functions of one world, invoked as the schedules and mappings of a deployed stack would.
 //!
 //! Sandboxes stay warm, as in Lambda, and are replaced when they die. [`Functions::settle`] moves time forward and
-//! runs everything until no work is left, or returns an error with what is left.
+//! runs everything until no work is left, or until nothing moves any more.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,13 +9,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::Result;
+use crate::backlog::Backlog;
 use crate::mapping::{Counts, Mapping};
 use crate::sandbox::{Invoked, Sandbox};
 use crate::world::{FUNCTION_TIMEOUT, Stack, World, timeout_of};
 
 pub const STEP: Duration = Duration::from_mins(15);
-/// Enough for every attempt of every job, and some more.
-const STEPS_MAX: u32 = 60;
+/// Work that has not moved for so many steps is stuck: they outlast every lease, back-off and pause.
+pub const STILL_STEPS_MAX: u32 = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consumers {
@@ -116,34 +117,31 @@ impl<'a> Functions<'a> {
     }
 
     /// Moves time forward and runs everything until every job is terminal and every event is sent.
+    /// Fails with the jobs that are stuck.
     pub async fn settle(&mut self) -> Result<()> {
-        let mut left = [0, 0, 0];
-        for step in 0..STEPS_MAX {
-            self.relay().await?;
-            self.consume().await?;
-            left = self.left().await?;
-            if left == [0, 0, 0] {
-                return Ok(());
+        let mut left = self.work().await?;
+        let (mut best, mut step, mut moved_at) = (left, 0, 0);
+        while !left.is_empty() {
+            if left.is_ahead_of(best) {
+                (best, moved_at) = (left, step);
+            } else if step - moved_at == STILL_STEPS_MAX {
+                return Err(format!("nothing moves any more: {}", left.describe(self.world).await?).into());
             }
             self.handle_dead_letters().await?;
             self.time_passes(STEP).await?;
             if step > 0 {
                 self.invoke("reconciler", json!({})).await?;
             }
+            (left, step) = (self.work().await?, step + 1);
         }
-        let [jobs, events, messages] = left;
-        Err(format!("not finished: {jobs} jobs, {events} events and {messages} messages are left").into())
+        Ok(())
     }
 
-    /// Unfinished jobs, unsent events, and messages in the queues.
-    async fn left(&self) -> Result<[i64; 3]> {
-        let jobs = self.world.count("select count(*) from job where finished_at is null").await?;
-        let events = self.world.count("select count(*) from outbox_event where status = 'NEW'").await?;
-        let mut messages = 0;
-        for &destination in self.world.stack.destinations() {
-            messages += i64::try_from(self.world.queue(destination).depth().await?)?;
-        }
-        Ok([jobs, events, messages])
+    /// Sends and consumes what is due.
+    async fn work(&mut self) -> Result<Backlog> {
+        self.relay().await?;
+        self.consume().await?;
+        Backlog::of(self.world).await
     }
 
     /// Panics if the world has no `destination`.

@@ -9,6 +9,7 @@ use tailcar::{JobRequest, JobType, Payload, enqueue_all};
 use tokio::time::{Instant, sleep};
 
 use crate::Result;
+use crate::backlog::Backlog;
 use crate::environment::Environment;
 use crate::sandbox::Sandbox;
 use crate::subject::{CONSUMER, DESTINATION};
@@ -84,18 +85,21 @@ impl<'a> Workers<'a> {
         calls
     }
 
-    /// Waits until at most `left` jobs have not succeeded, also through an outage of the database.
+    /// Waits until at most `left` jobs have not succeeded, also through an outage of the database. Fails with the jobs
+    /// that are stuck if none succeeds for as long as `patience`.
     pub async fn until_left(&self, left: i64, patience: Duration) -> Result<()> {
-        let end = Instant::now() + patience;
-        loop {
+        let (mut fewest, mut moved_at) = (i64::MAX, Instant::now());
+        while moved_at.elapsed() < patience {
             match self.world.count("select count(*) from job where status <> 'SUCCEEDED'").await {
                 Ok(count) if count <= left => return Ok(()),
-                count if Instant::now() > end => {
-                    return Err(format!("jobs left after {patience:?}: {count:?}").into());
-                }
-                _ => sleep(Duration::from_millis(50)).await,
+                Ok(count) if count < fewest => (fewest, moved_at) = (count, Instant::now()),
+                _ => {}
             }
+            sleep(Duration::from_millis(50)).await;
         }
+        let dead = self.world.count("select count(dead_reason) from job").await?;
+        let stuck = Backlog::of(self.world).await?.describe(self.world).await?;
+        Err(format!("nothing moves any more: {dead} jobs are dead; {stuck}").into())
     }
 
     /// The [`Credit`] jobs that do not have exactly one row.

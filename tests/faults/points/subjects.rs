@@ -22,7 +22,7 @@ const THAW_MAX: std::time::Duration = std::time::Duration::from_mins(1);
 /// A fault.
 #[derive(Clone)]
 pub enum Blow {
-    /// None; the passages are logged.
+    /// None.
     Watch,
     /// Kills the component at its first passage of this point.
     Kill(String),
@@ -51,8 +51,9 @@ impl<'a> Subjects<'a> {
         Ok(Self { network, queues, world, case, round: 0, market: Market::open(world)? })
     }
 
+    /// The log of the passages of this round.
     pub fn notes(&self) -> PathBuf {
-        self.world.folder.join("passages")
+        self.world.folder.join(format!("passages-{}", self.round))
     }
 
     pub async fn broken(&self) -> Result<Vec<String>> {
@@ -108,6 +109,7 @@ impl<'a> Subjects<'a> {
         let mut environment = self
             .world
             .environment_for(self.case.component(), self.destination())
+            .noting(&self.notes())
             .with(subject::FINISH_MODE, self.case.finish_mode());
         if self.case == Case::RelayInTrouble {
             let nowhere = json!({ subject::DESTINATION: "http://127.0.0.1:1/0/missing" });
@@ -125,7 +127,7 @@ impl<'a> Subjects<'a> {
             environment = environment.with("RELAY_LINGER_SECONDS", "5");
         }
         match blow {
-            Blow::Watch => environment.noting(&self.notes()),
+            Blow::Watch => environment,
             Blow::Kill(passage) => environment.with_fault(&format!("{passage}:kill:1")),
             Blow::Freeze(passage) => environment.with_fault(&format!("{passage}:stop:1")),
             Blow::LoseAnswer(text) => {

@@ -1,0 +1,16 @@
+//! The variables that `make faults` and `make chaos` pass on.
+
+use std::str::FromStr;
+
+use crate::Result;
+
+/// `None` if the variable is not set, or empty.
+pub fn number<T: FromStr>(name: &str) -> Result<Option<T>> {
+    let text = std::env::var(name).ok().filter(|text| !text.is_empty());
+    text.map(|text| text.parse().map_err(|_| format!("{name}={text} is not a number").into())).transpose()
+}
+
+/// `SEED`, or else a new one. A short run always has the same, since every change has to pass it.
+pub fn seed(is_short: bool) -> Result<u64> {
+    Ok(number("SEED")?.unwrap_or_else(|| if is_short { 1 } else { fastrand::u64(..1_000_000) }))
+}
