@@ -83,8 +83,10 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     for _ in 1..if extent.points == 0 { 1 } else { WATCHES } {
         passages = &passages & &discover(&mut subjects, &mut functions).await?;
     }
-    // The jobs of other cases are ready together only by chance.
-    passages.retain(|passage| case == Case::ConsumerChaining || !passage.starts_with("transaction::chain."));
+    passages.retain(|passage| case.strikes(passage));
+    if passages.is_empty() {
+        finding.violate("it passes no point");
+    }
     finding.note("passages", i64::try_from(passages.len())?);
 
     let blows = blows(case, &passages, extent);

@@ -1,6 +1,9 @@
 //! The components, each in every situation that has its own fault points.
 
+use std::time::Duration;
+
 use system_tests::functions::Consumers;
+use system_tests::world::timeout_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
@@ -11,6 +14,7 @@ pub enum Case {
     RelayShutOut,
     RelayRecovering,
     RelayLingering,
+    RelayRenewing,
     RelayInTrouble,
     RelayPostponing,
     RelayWithBadEvents,
@@ -25,6 +29,8 @@ pub enum Case {
     ConsumerOfSuspects,
     ConsumerOutOfTime,
     ConsumerOfGroups,
+    /// Apart from other failures, whose messages are hidden only if they end before the pause begins.
+    ConsumerPausing,
     Starter,
     Collector,
     CollectorCorrecting,
@@ -49,7 +55,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 43] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -57,6 +63,7 @@ impl Case {
         Self::RelayShutOut,
         Self::RelayRecovering,
         Self::RelayLingering,
+        Self::RelayRenewing,
         Self::RelayInTrouble,
         Self::RelayPostponing,
         Self::RelayWithBadEvents,
@@ -70,6 +77,7 @@ impl Case {
         Self::ConsumerOfSuspects,
         Self::ConsumerOutOfTime,
         Self::ConsumerOfGroups,
+        Self::ConsumerPausing,
         Self::Starter,
         Self::Collector,
         Self::CollectorCorrecting,
@@ -102,6 +110,7 @@ impl Case {
             Self::RelayShutOut => "points: relay, lanes backing off",
             Self::RelayRecovering => "points: relay, lanes recovering",
             Self::RelayLingering => "points: relay, lingering",
+            Self::RelayRenewing => "points: relay, renewing its lease",
             Self::RelayInTrouble => "points: relay, queue missing",
             Self::RelayPostponing => "points: relay, entries failing",
             Self::RelayWithBadEvents => "points: relay, events refused for ever",
@@ -115,6 +124,7 @@ impl Case {
             Self::ConsumerOfSuspects => "points: consumer, jobs tried before",
             Self::ConsumerOutOfTime => "points: consumer, no time to start",
             Self::ConsumerOfGroups => "points: consumer, a busy group",
+            Self::ConsumerPausing => "points: consumer, a busy destination",
             Self::Starter => "points: workflow starter",
             Self::Collector => "points: collector",
             Self::CollectorCorrecting => "points: collector, correcting",
@@ -156,6 +166,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerPausing
             | Self::News
             | Self::NewsRevised => "news-consumer",
             Self::Starter => "starter",
@@ -163,6 +174,7 @@ impl Case {
             | Self::RelayShutOut
             | Self::RelayRecovering
             | Self::RelayLingering
+            | Self::RelayRenewing
             | Self::RelayInTrouble
             | Self::RelayPostponing
             | Self::RelayWithBadEvents
@@ -189,6 +201,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerPausing
             | Self::Starter
             | Self::News
             | Self::NewsRevised
@@ -207,6 +220,31 @@ impl Case {
             Self::ConsumerExternal => "external",
             _ => "own",
         }
+    }
+
+    /// Whether it gets faults at `passage`. A point that depends on timing belongs to the one case that arranges for it.
+    pub fn strikes(self, passage: &str) -> bool {
+        match passage.split('.').next() {
+            Some("transaction::chain") => self == Self::ConsumerChaining,
+            Some("lease::renew") => self == Self::RelayRenewing,
+            // Each of its runs takes long, and `RelayLingering` has its other points.
+            _ => self != Self::RelayRenewing,
+        }
+    }
+
+    /// How long its relay waits for more events.
+    pub fn linger(self) -> Duration {
+        match self {
+            Self::RelayLingering => Duration::from_secs(3),
+            // A whole lease, which is renewed after a third.
+            Self::RelayRenewing => Duration::from_secs(10),
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// Long enough that a slow start does not shorten the linger.
+    pub fn timeout(self) -> Duration {
+        timeout_of(self.component()) + self.linger()
     }
 
     /// Only functions have others that continue while they are frozen.

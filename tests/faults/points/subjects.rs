@@ -10,7 +10,7 @@ use system_tests::functions::{Functions, STEP};
 use system_tests::market::Market;
 use system_tests::sandbox::{Invoked, Sandbox, is_137};
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
-use system_tests::world::{World, timeout_of};
+use system_tests::world::World;
 use system_tests::{Result, invariants, subject};
 use testkit::network::Network;
 
@@ -110,6 +110,8 @@ impl<'a> Subjects<'a> {
             .world
             .environment_for(self.case.component(), self.destination())
             .noting(&self.notes())
+            .with("RELAY_LINGER_SECONDS", self.case.linger().as_secs().to_string())
+            .with("FUNCTION_TIMEOUT_SECONDS", self.case.timeout().as_secs().to_string())
             .with(subject::FINISH_MODE, self.case.finish_mode());
         if self.case == Case::RelayInTrouble {
             let nowhere = json!({ subject::DESTINATION: "http://127.0.0.1:1/0/missing" });
@@ -121,10 +123,6 @@ impl<'a> Subjects<'a> {
         if self.case == Case::ConsumerOutOfTime {
             // Not enough to start a handler. A deadline this short would end the process on a busy machine.
             environment = environment.with("FUNCTION_TIMEOUT_SECONDS", "1");
-        }
-        if self.case == Case::RelayLingering {
-            // Long enough that the lease must be renewed.
-            environment = environment.with("RELAY_LINGER_SECONDS", "5");
         }
         match blow {
             Blow::Watch => environment,
@@ -174,7 +172,7 @@ impl<'a> Subjects<'a> {
         match self.case.source() {
             Source::Queue => functions.mapping(destination).drain(sandbox).await,
             Source::DeadLetters => functions.dead_letter_mapping(destination).drain(sandbox).await,
-            Source::Event => Ok(Some(sandbox.invoke(self.event(), timeout_of(self.case.component())).await)),
+            Source::Event => Ok(Some(sandbox.invoke(self.event(), self.case.timeout()).await)),
         }
     }
 
@@ -193,7 +191,7 @@ impl<'a> Subjects<'a> {
                 (mapping.event(&batch), Some(batch))
             }
         };
-        let answer = sandbox.begin(event, timeout_of(self.case.component()));
+        let answer = sandbox.begin(event, self.case.timeout());
         tokio::pin!(answer);
         tokio::select! {
             frozen = sandbox.frozen() => frozen?,

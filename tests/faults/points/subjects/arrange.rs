@@ -8,9 +8,9 @@ use tailcar::{JobRequest, NewEvent, enqueue_all, publish};
 use super::super::case::Case;
 use super::Subjects;
 
-/// One job for each way in which an attempt can end.
-const BEHAVIOURS: [&str; 9] =
-    ["set-path", "succeed", "fail-once", "refuse", "stale", "panic", "later-once", "busy-once", "follow-up"];
+/// One job for each way in which an attempt can end without a pause.
+const BEHAVIOURS: [&str; 8] =
+    ["set-path", "succeed", "fail-once", "refuse", "stale", "panic", "later-once", "follow-up"];
 
 impl Subjects<'_> {
     /// Prepares everything the component needs.
@@ -32,8 +32,8 @@ impl Subjects<'_> {
                 self.run("update lane set failure_count = 1, retry_at = now(), last_error = 'meant'").await
             }
             Case::ConsumerOutOfTime | Case::Starter => self.send(functions, &["succeed"; 2]).await,
-            Case::RelayLingering => self.commit_a_trickle().await,
-            Case::Relay | Case::RelayInTrouble | Case::RelayPostponing => {
+            Case::RelayRenewing => self.commit_a_trickle().await,
+            Case::Relay | Case::RelayLingering | Case::RelayInTrouble | Case::RelayPostponing => {
                 self.commit(&["succeed", "succeed"]).await
             }
             Case::RelayWithBadEvents => {
@@ -46,6 +46,7 @@ impl Subjects<'_> {
                 self.commit_in_group("group-busy-once").await?;
                 functions.relay().await.map(drop)
             }
+            Case::ConsumerPausing => self.send(functions, &["busy-once"]).await,
             Case::Consumer => self.send(functions, &BEHAVIOURS).await,
             Case::ConsumerChaining | Case::ConsumerSharing => self.send(functions, &["quick"; 3]).await,
             Case::ConsumerExternal => self.send(functions, &["quick", "quick", "finish-itself"]).await,
@@ -113,8 +114,8 @@ impl Subjects<'_> {
 
     /// So that a relay keeps its lane.
     async fn commit_a_trickle(&self) -> Result<()> {
-        self.commit(&["succeed"; 16]).await?;
-        self.run("update outbox_event set next_attempt_at = now() + sequence % 16 * interval '0.5 s' where status = 'NEW'").await
+        self.commit(&["succeed"; 40]).await?;
+        self.run("update outbox_event set next_attempt_at = now() + sequence % 40 * interval '0.5 s' where status = 'NEW'").await
     }
 
     async fn commit_under_a_rate(&self) -> Result<()> {
