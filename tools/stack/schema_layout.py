@@ -6,19 +6,19 @@ from collections.abc import Iterator
 from .say import Failed
 
 FOLDERS = {
-    "api": """cancel_job claim enqueue enqueue_in_group enqueue_job event_id fail finish job_id job_state publish reschedule_job
-        role try_enqueue_job""",
+    "api": """cancel_job claim enqueue enqueue_in_group enqueue_job fail finish forget_groups forget_job_types job_id
+        job_state publish reschedule_job role try_enqueue_job""",
     "enqueue": """due_at enqueue_error group_error insert_jobs insert_jobs_as_owner job_rows payload_is_too_long random_id
         refuse_writer with_groups write_job write_job_as_owner write_jobs write_request""",
     "relay": """advance_sequence bury delete_unsent_event due_destinations finish_event mark_published note_relay ordered_events
         postpone""",
     "consumer": """backoff claim_jobs claim_new complete complete_or_fail complete_unless_locked give_back hide keep_failure pause
         read_message receive renew resend wait_in_outbox""",
-    "groups": """admit apply_limit forget_groups hold_back let_in line_up long_groups look merge park park_jobs parked pause_group
+    "groups": """admit apply_limit hold_back let_in line_up long_groups look merge park park_jobs parked pause_group
         rate_room serve_groups turn_of turn_state wake""",
     "retention": "delete_events remove_jobs trim_events",
-    "operations": "carry_workflow cause end_smoke forget_job_types oldest_snapshot start_smoke",
-    "common": "check_event check_job event_ids message payload_text schema state",
+    "operations": "carry_workflow cause end_smoke oldest_snapshot start_smoke",
+    "common": "check_event check_job event_id event_ids message payload_text schema state",
 }
 """The outbox's functions, without their prefix. schema/README.md says what each folder is for."""
 
