@@ -7,7 +7,8 @@ import unittest
 from tools.stack import __main__ as stack
 from tools.stack.paths import PROJECT
 
-PAGES = [page for pages in ("*", "docs/**/*", "examples/*/*", "python/*/*", "tools/**/*") for page in PROJECT.glob(f"{pages}.md")]
+PLACES = ("*", "docs/**/*", "examples/*/*", "python/*/*", "schema/*", "tools/**/*")
+PAGES = [page for pages in PLACES for page in PROJECT.glob(f"{pages}.md")]
 FOLDERS = ("docs/", "examples/", "functions/", "migrations/", "python/", "schema/", "shared/", "tests/", "tools/")
 """Names that begin with one of these are files of the project."""
 
