@@ -59,15 +59,15 @@ proofs: ## Run the long tests: kills at every fault point and at random, many ca
 	ORDER_EVENTS=100 $(TOOL) test --test relay -- sqs::
 
 .PHONY: faults
-faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, ONLY="words")
+faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, SEED=number, ONLY="words")
 	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
 		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
 
 .PHONY: chaos
 chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
-	MINUTES=$(or $(MINUTES),5) SEED=$(SEED) \
-		$(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos
-	JOBS=5000 SEED=$(SEED) python3 -m tools.stack.python test -k chaos --capture=no
+	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
+	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
+	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no
 
 .PHONY: compat
 compat: ## Upgrade from each release and roll back; check its programs, templates, commands and API (ONLY="words")
