@@ -28,7 +28,12 @@ const MAILS_BEFORE: u64 = 30;
 const RECEIVES_MAX: u32 = 20;
 
 pub fn all(servers: &Servers, extent: Extent) -> Vec<(&'static str, Scenario<'_>)> {
-    let mails = if extent.n > SMALL { 5_000 } else { 200 };
+    // Its steps follow each other, so with 5,000 mails it outlasts one round of all other scenarios.
+    let mails = match (extent.n > SMALL, extent.points) {
+        (false, _) => 200,
+        (true, ..=1) => 1_000,
+        (true, _) => 5_000,
+    };
     vec![
         ("bad day", Box::pin(bad_day(servers, mails)) as Scenario),
         ("consumer that cannot start", Box::pin(cannot_start(servers))),

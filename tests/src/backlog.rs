@@ -14,7 +14,8 @@ pub struct Backlog {
     jobs: i64,
     /// Unsent.
     events: i64,
-    messages: i64,
+    /// Counted only once nothing else is left, since asking the queues is a large part of a step.
+    messages: Option<u64>,
     finished_jobs: i64,
     attempts: i64,
 }
@@ -27,20 +28,17 @@ impl Backlog {
         )
         .fetch_one(&world.db)
         .await?;
-        let mut messages = 0;
-        for &destination in world.stack.destinations() {
-            messages += i64::try_from(world.queue(destination).depth().await?)?;
-        }
+        let messages = if (jobs, events) == (0, 0) { Some(messages(world).await?) } else { None };
         Ok(Self { jobs, events, messages, finished_jobs, attempts })
     }
 
     pub fn is_empty(self) -> bool {
-        self.jobs + self.events + self.messages == 0
+        self.messages == Some(0)
     }
 
     /// Counts only what cannot go on for ever, so a message that is sent again and again is no progress.
     pub fn is_ahead_of(self, other: Self) -> bool {
-        let progress = |of: Self| (of.finished_jobs, of.attempts, Reverse(of.events + of.messages));
+        let progress = |of: Self| (of.finished_jobs, of.attempts, Reverse((of.events, of.messages)));
         progress(self) > progress(other)
     }
 
@@ -60,9 +58,17 @@ impl Backlog {
         .bind(DESCRIBED_MAX)
         .fetch_all(&world.db)
         .await?;
-        let Self { jobs, events, messages, .. } = self;
+        let (jobs, events, messages) = (self.jobs, self.events, messages(world).await?);
         Ok(format!("{jobs} jobs, {events} events and {messages} messages are left{}", lines.concat()))
     }
+}
+
+async fn messages(world: &World) -> Result<u64> {
+    let mut messages = 0;
+    for &destination in world.stack.destinations() {
+        messages += world.queue(destination).depth().await?;
+    }
+    Ok(messages)
 }
 
 #[cfg(test)]
@@ -71,12 +77,12 @@ mod tests {
 
     #[test]
     fn only_an_end_an_attempt_or_fewer_messages_are_progress() {
-        let before = Backlog { jobs: 2, events: 1, messages: 1, finished_jobs: 5, attempts: 7 };
+        let before = Backlog { jobs: 0, events: 0, messages: Some(2), finished_jobs: 5, attempts: 7 };
 
         assert!(Backlog { finished_jobs: 6, jobs: 9, events: 9, ..before }.is_ahead_of(before));
         assert!(Backlog { attempts: 8, ..before }.is_ahead_of(before));
-        assert!(Backlog { messages: 0, ..before }.is_ahead_of(before));
-        assert!(!Backlog { events: 0, messages: 2, ..before }.is_ahead_of(before));
-        assert!(!Backlog { messages: 2, ..before }.is_ahead_of(before));
+        assert!(Backlog { messages: Some(1), ..before }.is_ahead_of(before));
+        assert!(!Backlog { events: 1, messages: None, ..before }.is_ahead_of(before));
+        assert!(!Backlog { messages: Some(3), ..before }.is_ahead_of(before));
     }
 }

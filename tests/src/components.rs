@@ -50,7 +50,18 @@ impl Components {
         if !built.success() {
             return Err("the components do not compile with fault points".into());
         }
-        Ok(Self { folder })
+        let components = Self { folder };
+        let roots = include_str!("../../shared/tailcar/certificates/rds.pem");
+        let first = roots.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
+        if !components.root_certificate().exists() {
+            std::fs::write(components.root_certificate(), first)?;
+        }
+        Ok(components)
+    }
+
+    /// Nothing here uses TLS, but HTTP clients need some root. Reading all of the system's slows down each start.
+    pub fn root_certificate(&self) -> PathBuf {
+        self.folder.join("root.pem")
     }
 
     pub fn path(&self, component: &str) -> PathBuf {

@@ -127,9 +127,9 @@ impl<'a> Functions<'a> {
             } else if step - moved_at == STILL_STEPS_MAX {
                 return Err(format!("nothing moves any more: {}", left.describe(self.world).await?).into());
             }
-            self.handle_dead_letters().await?;
             self.time_passes(STEP).await?;
             if step > 0 {
+                self.handle_dead_letters().await?;
                 self.invoke("reconciler", json!({})).await?;
             }
             (left, step) = (self.work().await?, step + 1);

@@ -120,6 +120,7 @@ impl World {
         let own = [
             ("DATABASE_URL", self.database_url.clone()),
             ("DATABASE_CONNECTIONS_MAX", "3".to_owned()),
+            ("SSL_CERT_FILE", self.components.root_certificate().display().to_string()),
             ("ARTIFACT_BUCKET", self.id.clone()),
             ("QUEUE_URL", self.queue(destination).url.clone()),
             ("QUEUE_URLS", urls(dead_letters)),
