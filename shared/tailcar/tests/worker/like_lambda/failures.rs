@@ -188,7 +188,7 @@ async fn act_outside<E: AnyError>(name: &str, server: PgConnectOptions) -> Resul
             PgPoolOptions::new().acquire_timeout(Duration::from_millis(50)).connect_with(nowhere).await?;
         }
         "is_refused_by_another_database" => {
-            drop(PgConnection::connect_with(&server.username("nobody")).await?)
+            PgConnection::connect_with(&server.username("nobody")).await?;
         }
         "loses_another_database" => run(&mut PgConnection::connect_with(&server).await?, DISCONNECT).await?,
         _ => Err(Failure::permanent("UNKNOWN_CASE", name))?,
@@ -233,8 +233,9 @@ async fn compare(db: &PgPool, applies: fn(&Case) -> bool) {
 async fn each_failure_in_a_transaction_ends_as_listed(db: PgPool, host: Host) {
     execute(&db, TABLES).await;
     let server = (*db.connect_options()).clone();
-    let handler =
-        transaction(async move |tx: &mut PgConnection, job: Job<Trial>| handle(Some(tx), job, server).await);
+    let handler = transaction(async move |tx: &mut PgConnection, job: Job<Trial>| {
+        Box::pin(handle(Some(tx), job, server)).await
+    });
 
     host.during(&db, handler, compare(&db, |_| true)).await;
 }
@@ -242,7 +243,7 @@ async fn each_failure_in_a_transaction_ends_as_listed(db: PgPool, host: Host) {
 async fn each_failure_of_an_external_handler_ends_as_listed(db: PgPool, host: Host) {
     execute(&db, TABLES).await;
     let server = (*db.connect_options()).clone();
-    let handler = external(async move |job: Job<Trial>| handle(None, job, server).await);
+    let handler = external(async move |job: Job<Trial>| Box::pin(handle(None, job, server)).await);
 
     host.during(&db, handler, compare(&db, |case| case.external)).await;
 }

@@ -59,7 +59,7 @@ async fn periodic_job_knows_its_tick_after_an_outage_and_after_a_redrive(db: PgP
     host.during(&db, compare, async {
         assert_eq!(verdict().await, "RIGHT");
         for id in ids {
-            testkit::jobs::redrive(&db, &id.try_into().unwrap()).await;
+            Box::pin(testkit::jobs::redrive(&db, &id.try_into().unwrap())).await;
         }
         assert_eq!(verdict().await, "RIGHT");
     })
