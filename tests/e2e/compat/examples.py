@@ -13,7 +13,7 @@ from e2e.support.release import FIRST, Release
 from tools.stack.paths import HOME, PROJECT
 
 from . import shop
-from .workspace import TARGET, Workspace, add_ledger
+from .workspace import TARGET, Workspace, add_programs
 
 
 @functools.cache
@@ -26,7 +26,7 @@ def on_todays_crates(release: Release) -> Workspace:
         _write_greetings(source, examples)
     else:
         shop.write(source, examples / "shop")
-        add_ledger(examples)
+    add_programs(release, examples)
     return workspace_around(examples)
 
 

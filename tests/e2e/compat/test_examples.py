@@ -2,7 +2,7 @@
 
 import pytest
 
-from e2e.support.release import FIRST, RELEASES
+from e2e.support.release import FIRST, WITH_PIPELINE, WITH_WORKERS
 
 from . import shop
 from .examples import on_todays_crates
@@ -14,6 +14,10 @@ class TestExamples:
         names = ["documents", "orders", "released_types", *(["greetings"] if release == FIRST else [])]
         on_todays_crates(release).cargo("test", *(f"--test={name}" for name in names), **servers.variables)
 
-    @pytest.mark.releases(*RELEASES[1:])
+    @pytest.mark.releases(*WITH_PIPELINE)
     def test_programs_of_the_released_readme_and_tutorial_run_their_jobs(self, release, servers):
         shop.run(on_todays_crates(release), servers)
+
+    @pytest.mark.releases(*WITH_WORKERS)
+    def test_worker_of_the_released_readme_needs_only_the_feature_that_it_names(self, release):
+        shop.check_without_aws(release.source())

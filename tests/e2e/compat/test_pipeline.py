@@ -2,7 +2,7 @@
 
 import pytest
 
-from e2e.support.release import RELEASES
+from e2e.support.release import WITH_PIPELINE
 
 from . import snapshot
 from .examples import on_todays_crates
@@ -25,7 +25,7 @@ LEFT = {
 FINISHED = dict.fromkeys(LEFT, "succeeded") | {"cancelled": "cancelled"}
 
 
-@pytest.mark.releases(*RELEASES[1:])
+@pytest.mark.releases(*WITH_PIPELINE)
 class TestPipeline:
     def test_upgrade_and_rollback_of_a_pipeline_keep_every_row_and_finish_all_work_once(self, release, old, servers):
         self.old, new = old, on_todays_crates(release)

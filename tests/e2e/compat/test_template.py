@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from e2e.support.release import RELEASES
+from e2e.support.generated import DESTINATIONS, PYTHON
+from e2e.support.release import WITH_PIPELINE, WITH_PYTHON, WITH_WORKERS
 from e2e.template.translated import WAYS
 from tools.stack import filled, template
 from tools.stack.paths import PROJECT
@@ -79,7 +80,8 @@ class TestMarket:
         alarms = [each["Properties"] for each in resources if each["Type"] == "AWS::CloudWatch::Alarm"]
         assert len(alarms) > 10
         for alarm in alarms:
-            page, section = alarm["AlarmDescription"].partition("What to do: ")[2].split(", ")
+            text, _, section = alarm["AlarmDescription"].rpartition(", ")
+            page = text.partition("What to do: ")[2] or "docs/alarms.md"  # only the first two releases name the file
             assert f"## {section}" in (PROJECT / page).read_text().splitlines()
 
     def test_new_parameters_are_optional(self):
@@ -92,10 +94,11 @@ class TestMarket:
                 assert self.after["Outputs"].get(name, {}).get(key) == old.get(key), name
 
 
-@pytest.mark.releases(*RELEASES[1:])
+@pytest.mark.releases(*WITH_PIPELINE)
 class TestPipeline(TestMarket):
     """The same for the template that each version's `tailcar init` writes."""
 
+    DESCRIBED = (("artifacts", True),)
     REQUIRED = (("DatabaseName", "shop"), ("AuditFifoQueueArn", "arn:aws:sqs:us-east-1:123456789012:audit.fifo"))
 
     @pytest.fixture(autouse=True)
@@ -103,5 +106,15 @@ class TestPipeline(TestMarket):
         with tempfile.TemporaryDirectory() as folder:
             files = {workspace: Path(folder, workspace.name) for workspace in (old, TODAY)}
             for workspace, file in files.items():
-                file.write_text(pipeline.template_of(workspace, artifacts=True))
+                file.write_text(pipeline.template_of(workspace, **dict(self.DESCRIBED)))
             self.before, self.after = map(template.translated, files.values())
+
+
+@pytest.mark.releases(*WITH_PYTHON)
+class TestPython(TestPipeline):
+    DESCRIBED = (("python", PYTHON),)
+
+
+@pytest.mark.releases(*WITH_WORKERS)
+class TestWithWorkers(TestPipeline):
+    DESCRIBED = (("destinations", DESTINATIONS),)

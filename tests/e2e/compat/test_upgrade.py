@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from e2e.support.release import FIRST
+from e2e.support.release import FIRST, WITH_GROUPS
 from tools.stack.rehearsal import session
 from tools.stack.say import step
 
@@ -46,7 +46,8 @@ class TestUpgrade:
         # Now the release writes to today's schema, and today's functions get the release's variables and permissions.
         self.hand_over(range(44, 48), self.old, TODAY, template=self.old)
         self.release_obeys_schedules_cancels_and_pauses()
-        self.release_starts_no_parked_job_until_groups_are_forgotten()
+        if self.release not in WITH_GROUPS:  # test_workers.py has the others
+            self.release_starts_no_parked_job_until_groups_are_forgotten()
 
     def release_obeys_schedules_cancels_and_pauses(self):
         stack = self.stack

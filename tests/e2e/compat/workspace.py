@@ -9,11 +9,13 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from e2e.support.release import FIRST, Release
+from e2e.support.release import WITH_PIPELINE, WITH_WORKERS, Release
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
 TARGET = PROJECT / os.environ.get("CARGO_TARGET_DIR", "target")
+PROGRAMS = {"ledger": WITH_PIPELINE, "bank": WITH_WORKERS}
+"""Folders beside this file, and the releases that can compile them."""
 
 
 @dataclass(frozen=True)
@@ -41,12 +43,13 @@ TODAY = Workspace("today", PROJECT, TARGET)
 
 @functools.cache
 def released(release: Release) -> Workspace:
-    if release != FIRST:
-        add_ledger(release.source() / "examples")
+    add_programs(release, release.source() / "examples")
     return Workspace(release.commit, release.source(), TARGET / "compat" / release.commit)
 
 
-def add_ledger(examples: Path) -> None:
-    """Makes the program in `ledger/` a member of a workspace. Its manifest has another name here, so that Cargo passes it by."""
-    ledger = shutil.copytree(Path(__file__).with_name("ledger"), examples / "ledger", dirs_exist_ok=True)
-    (ledger / "Cargo.toml.txt").rename(ledger / "Cargo.toml")
+def add_programs(release: Release, examples: Path) -> None:
+    """Makes them members of a workspace. Their manifests have another name here, so that Cargo passes them by."""
+    for name, releases in PROGRAMS.items():
+        if release in releases:
+            copy = shutil.copytree(Path(__file__).with_name(name), examples / name, dirs_exist_ok=True)
+            (copy / "Cargo.toml.txt").rename(copy / "Cargo.toml")

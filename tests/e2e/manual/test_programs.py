@@ -1,8 +1,6 @@
 """Today's README and tutorial, with the workspace's lock file. `adoption/` follows them in a service that has its own."""
 
 from e2e.compat import examples, shop
-from e2e.support import pages
-from e2e.support.outside import SERDE_AND_TOKIO, service
 from tools.stack.paths import PROJECT
 
 
@@ -13,7 +11,4 @@ def test_programs_of_the_readme_and_the_tutorial_run_their_jobs(servers):
 
 
 def test_program_of_the_readme_needs_only_the_feature_that_it_names():
-    with service(["worker"], SERDE_AND_TOKIO) as outside:
-        outside.require_accepted(
-            pages.files(PROJECT / "README.md")["src/bin/welcome.rs"].replace("async fn main", "pub async fn main")
-        )
+    shop.check_without_aws(PROJECT)

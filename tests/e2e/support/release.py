@@ -63,7 +63,9 @@ def _share_dependencies(root: Path) -> None:
     (root / "Cargo.toml").write_text(manifest)
 
 
-RELEASES = (Release("ff18eb1"), Release("52ddbe0"))
+RELEASES = (Release("ff18eb1"), Release("52ddbe0"), Release("c84f16d"))
 """Oldest first. Add each new one."""
 
 FIRST, LAST = RELEASES[0], RELEASES[-1]
+WITH_PIPELINE = RELEASES[1:]
+WITH_WORKERS = WITH_GROUPS = WITH_PYTHON = RELEASES[2:]

@@ -1,0 +1,99 @@
+"""The release's programs in Python on today's library, and the release's library on today's schema."""
+
+import os
+import shutil
+import subprocess
+
+import griffe
+import pytest
+
+from e2e.support import pages
+from e2e.support.programs import ALL_DONE, run_until
+from e2e.support.release import WITH_PYTHON
+from tools.stack import postgres
+from tools.stack.python import environment
+
+from .workspace import TODAY
+
+pytestmark = pytest.mark.releases(*WITH_PYTHON)
+
+SIGN_UP = """
+import asyncio, sqlalchemy
+from shop import models, web
+models.Base.metadata.create_all(sqlalchemy.create_engine(web.engine.url))
+asyncio.run(web.sign_up())
+"""
+ORDER = "from django.test import Client; Client(SERVER_NAME='localhost').post('/orders', {'email': 'buyer@example.com'})"
+
+
+class Project:
+    def __init__(self, folder, servers, library, command):
+        command.build("tailcar")
+        variables = environment.variables() | servers.variables
+        variables |= {
+            "PATH": os.pathsep.join([str(command.program("tailcar").parent), variables["PATH"]]),
+            "PYTHONPATH": str(library.root / "python/src"),
+            "TAILCAR_PORT": "0",
+            "TEST_DATABASE_URL": postgres.ensure_database(servers.now["postgres"], "shop_test"),
+        }
+        self.folder, self.rows, self.options = folder, servers.rows, {"cwd": folder, "env": variables}
+
+    def run(self, *command):
+        subprocess.check_call(command, **self.options)
+
+    def work(self, module):
+        return run_until(lambda: self.rows(ALL_DONE), ["tailcar", "run", module], **self.options)
+
+
+@pytest.fixture(params=["new-schema", "new-command", "new-library"])
+def project(request, tmp_path, servers, old):
+    """A project after each step of its upgrade."""
+    library, command = {"new-schema": (old, old), "new-command": (old, TODAY), "new-library": (TODAY, TODAY)}[request.param]
+    project = Project(tmp_path, servers, library, command)
+    for workspace in (old, TODAY):
+        workspace.build("tailcar")
+        project.run(workspace.program("tailcar"), "migrate")
+    return project
+
+
+def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, old):
+    for page in ("python.md", "python-tutorial.md"):
+        pages.write(project.folder, pages.files(old.root / "docs" / page))
+
+    project.run("python", "welcome.py")
+    assert "Welcome, user 17!" in project.work("welcome")
+    project.run("python", "-c", SIGN_UP)
+    assert "Dear user 1" in project.work("shop.jobs")
+
+    assert project.rows("select cents from account") == [[500]]
+    project.run("pytest", "-p", "tailcar.testing", "test_jobs.py")
+
+
+def test_django_example_runs_its_jobs(project, old):
+    shutil.copytree(old.root / "python/example", project.folder, dirs_exist_ok=True)
+    project.run("python", "manage.py", "migrate")
+    project.run("python", "manage.py", "shell", "--command", ORDER)
+
+    assert "To: buyer@example.com" in project.work("worker")
+    assert project.rows("select order_id from shop_receipt") == [[1]]
+
+
+def test_template_that_the_release_wrote_is_updated_in_place(tmp_path, servers, old):
+    pages.write(tmp_path, pages.files(old.root / "docs/python.md"))
+    Project(tmp_path, servers, old, old).run("tailcar", "init", "welcome", "--stack=shop-jobs")
+    upgraded = Project(tmp_path, servers, TODAY, TODAY)
+
+    upgraded.run("tailcar", "init")
+
+    upgraded.run("tailcar", "init", "--check")
+    assert "Handler: tailcar.function.handler" in (tmp_path / "template.yaml").read_text()
+
+
+def test_library_keeps_its_public_names_and_their_parameters(old):
+    before, after = (griffe.load("tailcar", search_paths=[each.root / "python/src"], resolve_aliases=True) for each in (old, TODAY))
+    assert "key" in before["JobType.enqueue"].parameters
+    # The value of an attribute is the source text that computes it.
+    breaks = [
+        each for each in griffe.find_breaking_changes(before, after) if each.kind != griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
+    ]
+    assert [each.explain() for each in breaks] == []
