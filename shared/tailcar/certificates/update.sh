@@ -1,10 +1,8 @@
 #!/bin/sh
-# Writes rds.pem from the npm package aws-ssl-profiles. Needs npm and node.
+# Writes rds.pem from AWS's Python package awslabs.postgres-mcp-server, whose version it takes as an argument. Needs pip and unzip.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 folder=$(mktemp -d)
 trap 'rm -r "$folder"' EXIT
-cd "$folder"
-npm pack --silent "aws-ssl-profiles@${1:-1.1.2}" >/dev/null
-tar xzf aws-ssl-profiles-*.tgz
-node -e 'for (const ca of require("./package").default.ca) console.log(ca.trim())' >"$here/rds.pem"
+python3 -m pip download --quiet --no-deps --only-binary=:all: --dest "$folder" "awslabs.postgres-mcp-server==${1:-1.2.2}"
+unzip -p "$folder"/*.whl '*/aws_ca_bundle.pem' >"$here/rds.pem"
