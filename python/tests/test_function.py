@@ -2,13 +2,16 @@
 
 import json
 import os
+import re
+import ssl
 import subprocess
 import sys
 from pathlib import Path
 
+import botocore.session
 import pytest
-from tailcar import Error
-from tailcar._login import RDS_ROOTS, Login
+from tailcar import Error, _roots
+from tailcar._login import Login
 
 INVOKE = """
 import json, sys, types
@@ -84,10 +87,26 @@ def test_login_with_iam_signs_a_token_and_verifies_the_server(monkeypatch):
     login = Login(variables).parameters()
 
     assert login["password"].startswith("db.example:5432/?Action=connect&DBUser=consumer&")
-    assert (login["sslmode"], login["sslrootcert"], login["dbname"]) == ("verify-full", str(RDS_ROOTS), "shop")
-    assert "BEGIN CERTIFICATE" in RDS_ROOTS.read_text()
+    assert (login["sslmode"], login["sslrootcert"], login["dbname"]) == ("verify-full", _roots.default(), "shop")
     assert "statement_timeout" in login["options"]
     assert "options" not in Login(variables | {"DATABASE_POOLER": "transaction"}).parameters()
+
+
+def test_default_roots_have_lets_encrypt_and_each_region_that_the_manual_does_not_except(monkeypatch):
+    monkeypatch.setenv("SSL_CERT_FILE", "/a/system/without/roots")
+
+    names = str([root["subject"] for root in ssl.create_default_context(cafile=_roots.default.__wrapped__()).get_ca_certs()])
+
+    assert "ISRG Root X1" in names
+    regions = botocore.session.get_session().get_available_regions("rds")
+    assert [region for region in regions if f"RDS {region} Root" not in names] == ["sa-west-1"]
+
+
+def test_consumer_that_cannot_connect_logs_why_and_fires_the_alarm(outbox):
+    metrics, error = invoke(outbox.url, records(outbox, "a"), DATABASE_TLS="verify-full")
+
+    assert metrics["FailingDestinations"] == 1
+    assert re.search("message a stays: .*SSL", error)
 
 
 def test_wrong_login_is_named_without_its_password():

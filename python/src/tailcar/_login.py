@@ -4,19 +4,17 @@ import importlib
 import json
 import logging
 import re
-import tempfile
 from collections.abc import Mapping
 from functools import cache
-from pathlib import Path
 from typing import Any
 
+from . import _roots
 from ._errors import Error
 from ._libpq import libpq
 
 log = logging.getLogger("tailcar")
 
 WAYS = ("DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER")
-RDS_ROOTS = Path(__file__).with_name("rds.pem")
 # The server enforces these, also while the sandbox is frozen.
 SESSION_LIMITS = "-c statement_timeout=30s -c lock_timeout=5s -c idle_in_transaction_session_timeout=30s -c jit=off"
 # So that a server which has gone without a word fails a statement well before the invocation ends.
@@ -57,7 +55,7 @@ class Login:
     def _tls(self) -> dict[str, str]:
         if self._variables.get("DATABASE_TLS") == "disable":
             return {"sslmode": "disable"}
-        return {"sslmode": "verify-full", "sslrootcert": self._variables.get("DATABASE_TLS_ROOT", str(RDS_ROOTS))}
+        return {"sslmode": "verify-full", "sslrootcert": self._variables.get("DATABASE_TLS_ROOT") or _roots.default()}
 
     def _with_token(self, login: dict[str, str]) -> dict[str, str]:
         # Signing it needs no call.
@@ -103,15 +101,8 @@ def _of_secret(arn: str, text: str) -> dict[str, str]:
     if secret.get("sslmode") == "disable":
         found["sslmode"] = "disable"
     elif secret.get("sslrootcert"):
-        found["sslrootcert"] = _as_file(secret["sslrootcert"])
+        found["sslrootcert"] = _roots.as_file(secret["sslrootcert"].encode())
     return found
-
-
-@cache
-def _as_file(roots: str) -> str:
-    with tempfile.NamedTemporaryFile("w", prefix="tailcar-roots-", suffix=".pem", delete=False) as file:
-        file.write(roots)
-    return file.name
 
 
 @cache

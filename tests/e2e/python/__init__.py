@@ -1,1 +1,1 @@
-"""The tests of `python/tests`, with other drivers and behind a pooler."""
+"""The Python library with other drivers, behind a pooler, and over TLS."""
