@@ -56,10 +56,6 @@ pub fn with_limits(options: PgConnectOptions) -> PgConnectOptions {
 
 /// A pool of at most `max_connections` connections with `options`; none is opened yet.
 pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
-    let options = match options.get_application_name() {
-        Some(_) => options,
-        None => options.application_name(APPLICATION_NAME),
-    };
     let check = Arc::new(Check::default());
     PgPoolOptions::new()
         .max_connections(max_connections)
@@ -73,7 +69,14 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
             let check = Arc::clone(&check);
             Box::pin(async move { check.is_usable(connection, meta.idle_for).await })
         })
-        .connect_lazy_with(options)
+        .connect_lazy_with(named(options))
+}
+
+fn named(options: PgConnectOptions) -> PgConnectOptions {
+    match options.get_application_name() {
+        Some(_) => options,
+        None => options.application_name(APPLICATION_NAME),
+    }
 }
 
 /// The pools of one process, which share a database and a login.
@@ -128,7 +131,7 @@ impl Pools {
     /// New connections use `options`; open ones stay.
     #[cfg(feature = "lambda")]
     pub fn connect_with(&self, options: PgConnectOptions) {
-        self.main.set_connect_options(options);
+        self.main.set_connect_options(named(options));
         self.share_login();
     }
 }

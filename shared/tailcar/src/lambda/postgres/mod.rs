@@ -214,8 +214,9 @@ mod tests {
 
             postgres.connectable().await.unwrap();
 
-            sqlx::query("select").execute(postgres.pool()).await.unwrap();
-            assert_eq!(manager.reads(), reads);
+            let name: String =
+                sqlx::query_scalar("show application_name").fetch_one(postgres.pool()).await.unwrap();
+            assert_eq!((name.as_str(), manager.reads()), ("tailcar", reads));
         }
         postgres.pool().close().await;
     }
