@@ -17,6 +17,7 @@ const BATCH_WITHOUT_WINDOW_MAX: i64 = 10;
 const QUIET_WAIT_SECONDS: i64 = 20;
 /// The oldest that the library supports.
 const PYTHON_MINOR_MIN: u32 = 10;
+const DEPRECATED_RUNTIMES: [&str; 1] = ["python3.10"];
 const MEMORY_MB: RangeInclusive<i64> = 128..=10_240;
 const LOG_RETENTION_DAYS: [i64; 22] =
     [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
@@ -39,6 +40,13 @@ pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a Strin
             .map_err(|error| format!("batches of {name}: {error}"))?;
     }
     Ok(())
+}
+
+/// The consumers' runtime, if Lambda no longer supports it.
+pub(super) fn deprecated_runtime(text: &str) -> Option<&'static str> {
+    let documents = YamlLoader::load_from_str(text).ok()?;
+    let runtime = documents.first()?["Metadata"]["PythonRuntime"].as_str()?;
+    DEPRECATED_RUNTIMES.into_iter().find(|deprecated| *deprecated == runtime)
 }
 
 fn check_settings(template: &Yaml) -> Result<(), String> {
@@ -183,5 +191,12 @@ mod tests {
             assert_eq!(checked(from, right), Ok(()));
             assert!(checked(from, wrong).unwrap_err().starts_with(place), "{wrong}");
         }
+    }
+
+    #[test]
+    fn only_a_deprecated_runtime_is_warned_of() {
+        let of = |runtime| deprecated_runtime(&format!("Metadata: {{ PythonRuntime: &name {runtime} }}"));
+
+        assert_eq!((of("python3.10"), of("python3.13")), (Some("python3.10"), None));
     }
 }

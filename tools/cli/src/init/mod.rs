@@ -73,6 +73,9 @@ impl Init {
             .map_err(|mistake| format!("{shown}: {mistake}; nothing was written"))?;
         if description.python.is_some() && !description.needs.destinations.is_empty() {
             requirements::warn();
+            if let Some(runtime) = check::deprecated_runtime(&new.to_string()) {
+                eprintln!("warning: Lambda has deprecated {runtime}: set a later PythonRuntime in {shown}");
+            }
         }
         if self.check {
             output::line(format_args!(

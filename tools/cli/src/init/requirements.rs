@@ -6,6 +6,8 @@ use std::path::Path;
 const NO_LIBRARY: &str =
     "lacks the path of tailcar's wheel. SAM cannot install it from a git URL, and it is not on PyPI";
 const NO_DRIVER: &str = "lacks a driver for PostgreSQL, such as psycopg[binary]";
+const NO_LIBPQ: &str =
+    "has a driver without libpq, which Lambda lacks: use psycopg[binary] or psycopg2-binary";
 const COMMAND: &str = "has tailcar-cli, which no consumer needs";
 
 /// Only warns, since another package may bring what seems to be missing.
@@ -30,6 +32,7 @@ fn mistakes(text: &str) -> Vec<String> {
     let of_list = [
         (is_whole && !has(is_library), NO_LIBRARY),
         (is_whole && !has(is_driver), NO_DRIVER),
+        (is_whole && has(is_driver) && !has(brings_libpq), NO_LIBPQ),
         (has(is_command), COMMAND),
     ];
     let absent = lines.iter().map(Path::new).filter(|line| is_absent_wheel(line));
@@ -45,6 +48,10 @@ fn mistakes(text: &str) -> Vec<String> {
 /// `psycopg-binary` and `psycopg-pool` do not bring psycopg itself.
 fn is_driver(line: &str) -> bool {
     line.contains("psycopg") && !line.replace('_', "-").starts_with("psycopg-")
+}
+
+fn brings_libpq(line: &str) -> bool {
+    line.contains("psycopg") && line.contains("binary")
 }
 
 fn is_command(line: &str) -> bool {
@@ -76,13 +83,19 @@ mod tests {
             ),
             ("\u{feff}-r base.txt\n", &[]),
             ("--find-links vendor\ntailcar\n", &[]),
+            ("./vendor/tailcar\npsycopg==3.2\npsycopg_binary==3.2\n", &[]),
+            ("./vendor/tailcar\npsycopg[c] # not binary\n", &[NO_LIBPQ]),
+            ("./vendor/tailcar\npsycopg2\nbinaryornot\n", &[NO_LIBPQ]),
             ("", &[NO_LIBRARY, NO_DRIVER]),
             ("./vendor/tailcar\nsqlalchemy # psycopg\n", &[NO_DRIVER]),
             ("./vendor/tailcar\npsycopg-binary\npsycopg_pool\n", &[NO_DRIVER]),
-            ("tailcar==0.1.1\npsycopg \\\n    --hash=sha256:0\n", &[NO_LIBRARY]),
-            ("git+https://example.com/tailcar#subdirectory=python\npsycopg\n", &[NO_LIBRARY]),
-            ("tailcar-cli @ file:///w/tailcar_cli-1.whl\npsycopg\n", &[NO_LIBRARY, COMMAND]),
-            ("./vendor/tailcar-0.whl\npsycopg\n", &["names ./vendor/tailcar-0.whl, which does not exist"]),
+            ("tailcar==0.1.1\npsycopg[pool,binary] \\\n    --hash=sha256:0\n", &[NO_LIBRARY]),
+            ("git+https://example.com/tailcar#subdirectory=python\npsycopg[binary]\n", &[NO_LIBRARY]),
+            ("tailcar-cli @ file:///w/tailcar_cli-1.whl\npsycopg[binary]\n", &[NO_LIBRARY, COMMAND]),
+            (
+                "./vendor/tailcar-0.whl\npsycopg[binary]\n",
+                &["names ./vendor/tailcar-0.whl, which does not exist"],
+            ),
         ] {
             assert_eq!(mistakes(text), expected, "{text}");
         }
