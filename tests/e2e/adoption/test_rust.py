@@ -23,18 +23,19 @@ FINISHED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
 class TestReadme:
     def test_program_of_40_lines_runs_its_job_serves_its_pages_and_refuses_a_misspelt_field(self, service):
         port = free_port(service.folder)
-        service.write("steps.md", (PROJECT / "README.md").read_text().split("\n## ")[1].replace(":4781", f":{port}"))
+        service.write("steps.md", (PROJECT / "README.md").read_text().split("\n## ")[1])
         service.write("Cargo.toml", '[package]\nname = "shop"\nedition = "2024"\n')
         walk.follow(service.folder / "steps.md", service.folder, service.environment)
         source = (service.folder / "src/bin/welcome.rs").read_text()
         assert len(source.splitlines()) <= 40
 
-        with running(service.build("welcome"), env=service.environment) as (process, log):
+        service.run(program := service.build("welcome"), "sign-up")
+        with running(program, env=service.environment | {"TAILCAR_PORT": str(port)}) as (process, log):
             until(lambda: "Welcome, user 17!" in log.read_text())
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/pipeline") as page:
                 assert "welcome" in page.read().decode()
             interrupt(process)
-        assert service.value(FINISHED) == 1
+        assert (service.value(FINISHED), service.value("select count(*) from voucher")) == (1, 1)
 
         service.write("src/bin/welcome.rs", source.replace("user_id: 17", "userid: 17"))
         with pytest.raises(subprocess.CalledProcessError) as refused:

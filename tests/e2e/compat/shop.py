@@ -57,8 +57,8 @@ def check_without_aws(source: Path) -> None:
         outside.require_accepted(program.replace("async fn main", "pub async fn main"))
 
 
-def run(workspace: Workspace, servers: Servers) -> None:
-    """Runs the tutorial's tests, and each program until its jobs are done."""
+def run(workspace: Workspace, servers: Servers, *, signs_up_first: bool = False) -> None:
+    """Runs the tutorial's tests, and each program until its jobs are done. Some READMEs enqueue in a step of its own."""
     variables = servers.variables | {"TAILCAR_PORT": "0"}
     environment = os.environ | variables
     servers.rows(FILES["migrations/0001_shop.sql"])
@@ -71,6 +71,8 @@ def run(workspace: Workspace, servers: Servers) -> None:
         return run_until(lambda: rows(IS_INSTALLED) and rows(ALL_DONE), workspace.program(program), env=own)
 
     # The tutorial's local run refuses a database in which a worker has run.
+    if signs_up_first:
+        subprocess.check_call([workspace.program("welcome"), "sign-up"], env=environment)
     assert "Welcome, user 17!" in work("welcome", "readme")
     subprocess.check_call(workspace.program("sign-up"), env=environment)
     assert "mail to user 1" in work("worker", DATABASE)

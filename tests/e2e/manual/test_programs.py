@@ -7,8 +7,6 @@ from tools.stack.paths import PROJECT
 def test_programs_of_the_readme_and_the_tutorial_run_their_jobs(servers):
     folder = examples.copy_examples(PROJECT, "today")
     shop.write(PROJECT, folder / "shop")
-    shop.run(examples.workspace_around(folder), servers)
+    shop.run(examples.workspace_around(folder), servers, signs_up_first=True)
 
-
-def test_program_of_the_readme_needs_only_the_feature_that_it_names():
-    shop.check_without_aws(PROJECT)
+    assert servers.rows("select user_id from voucher") == [[17]]

@@ -193,6 +193,18 @@ async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn statement_in_the_refusal_clears_the_mark_of_a_worker(db: PgPool) {
+    runner::mark_deployed(&db).await.unwrap();
+    add(&db, [Mail]).await;
+    let refusal = format!("{:?}", mailer().run_until(&db, async {}).await.unwrap_err());
+
+    sqlx::raw_sql(sqlx::AssertSqlSafe(refusal.split('`').nth(1).unwrap())).execute(&db).await.unwrap();
+
+    mailer().run_until(&db, until(&db, ALL_TRIED)).await.unwrap();
+    assert_eq!(whole(&db, "select sum(attempt_count) from job").await, 1);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn deploy_ends_a_local_run_and_refuses_the_next(db: PgPool) {
     let deploy = async {
         runner::mark_deployed(&db).await.unwrap();

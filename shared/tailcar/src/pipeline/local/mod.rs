@@ -76,7 +76,9 @@ fn require_local(runner: Runner) -> Result<(), Failed> {
         Runner::Local => Ok(()),
         Runner::Stack => {
             Err("this outbox belongs to a deployed stack or to workers, whose jobs a local run would take: \
-                              point DATABASE_URL at a development database, or set TAILCAR_TAKE_OVER=true"
+                              point DATABASE_URL at a development database, or set TAILCAR_TAKE_OVER=true. \
+                              If a worker has marked your development database, stop it and clear the mark: \
+                              `update tailcar_outbox.tailcar_runner set is_local = true`"
                 .into())
         }
     }
