@@ -67,7 +67,7 @@ def folder(tmp_path_factory):
 def kept(folder, outbox, bodies, milliseconds=45_000):
     event = {"Records": [{"messageId": name, "body": body} for name, body in bodies.items()]}
     command = ["node", "--input-type=module", "-e", INVOKE, json.dumps(event), str(milliseconds)]
-    printed = subprocess.check_output(command, cwd=folder, env=os.environ | {"DATABASE_URL": outbox.url})
+    printed = subprocess.check_output(command, cwd=folder, env=os.environ | {"DATABASE_URL": outbox.url}, timeout=120)
     return [each["itemIdentifier"] for each in json.loads(printed)["batchItemFailures"]]
 
 
@@ -200,6 +200,20 @@ def test_role_and_search_path_of_a_job_reach_no_other(folder, outbox):
     jobs = run(folder, outbox, "await db.query('set search_path = tenant; set role pg_monitor')", "")
 
     assert ends(jobs) == [("SUCCEEDED", 1, 1)] * 2
+
+
+def test_setting_of_a_tenant_reaches_no_other_job(folder, outbox):
+    jobs = run(folder, outbox, "await db.query('set app.tenant = acme')", "throw (await db.query('show app.tenant')).rows")
+
+    assert jobs[1].last_error == "[ { 'app.tenant': '' } ]"
+
+
+def test_statement_that_a_failed_handler_leaves_running_holds_up_no_job(folder, outbox):
+    outbox.db.execute("select pg_advisory_lock(1)")
+
+    jobs = run(folder, outbox, "await Promise.all([db.query('select pg_advisory_lock(1)'), Promise.reject(new Error())])", "")
+
+    assert ends(jobs) == [("RETRY", 1, 0), ("SUCCEEDED", 1, 1)]
 
 
 def test_job_that_is_cancelled_while_it_runs_leaves_no_row(folder, outbox):
