@@ -5,21 +5,15 @@ import os
 import re
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 import tailcar
 from subject import Work
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
+from test_failures import CASES
 
 PAGE = Path(__file__).parents[2] / "docs/protocol.md"
 WELCOME = tailcar.JobType("welcome", Work, destination="mail")
-CASES = tomllib.loads((PAGE.parents[1] / "tests/failures.toml").read_text())
 # Node enqueues and publishes only through SQL, which has cases of its own.
 OF_A_LIBRARY = {name for name, case in CASES.items() if name.startswith(("enqueues", "publishes")) and "sql" not in case}
 DISCONNECT = json.dumps(CASES["loses_its_connection"]["sql"])
