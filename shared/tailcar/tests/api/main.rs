@@ -220,6 +220,8 @@ async fn no_page_reads_finished_history(db: PgPool) {
     // One connection, so that its own counts include everything.
     let one =
         PgPoolOptions::new().max_connections(1).connect_with((*db.connect_options()).clone()).await.unwrap();
+    // The counts hold only within a transaction. sqlx knows of this one, so a page's own becomes a savepoint.
+    std::mem::forget(sqlx::Connection::begin(&mut *one.acquire().await.unwrap()).await.unwrap());
 
     for path in [
         "/pipeline",
@@ -231,12 +233,12 @@ async fn no_page_reads_finished_history(db: PgPool) {
         &format!("/pipeline/jobs/{id}"),
     ] {
         let tables = ["job", "outbox_event", "job_failure", "operator_action"];
-        sqlx::query("begin").execute(&one).await.unwrap();
         let before = buffers(&one, &tables).await.unwrap();
         let (status, _) = get(&one, path).await;
         let buffers = buffers(&one, &tables).await.unwrap() - before;
-        sqlx::query("commit").execute(&one).await.unwrap();
+        sqlx::query("commit and chain").execute(&one).await.unwrap();
         assert_eq!(status, StatusCode::OK, "{path}");
         assert!((1..=BUFFERS_MAX).contains(&buffers), "{buffers} buffers for {path}");
     }
+    one.close().await;
 }
