@@ -9,7 +9,7 @@ import pytest
 import sqlalchemy as sa
 import tailcar
 from asgiref.sync import sync_to_async
-from django.db import connection, transaction
+from django.db import DatabaseError, connection, transaction
 from psycopg_pool import AsyncConnectionPool
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session
@@ -140,6 +140,19 @@ def test_django_s_thread_that_outlasts_the_timeout_does_not_touch_the_next_job(o
 
     assert [job.status for job in jobs] == ["SUCCEEDED", "RETRY", "SUCCEEDED"]
     assert outbox.value("select count(*) from effect") == 2
+
+
+def test_thread_of_an_async_django_handler_cannot_write_during_the_next_job(outbox):
+    pipeline, lent = DRIVERS["django"].pipeline(), []
+
+    @pipeline.transaction(WORK)
+    async def handle(_, db):
+        if lent:
+            with pytest.raises(DatabaseError, match="same thread"):
+                await asyncio.to_thread(lent[0].cursor)
+        lent.append(db)
+
+    assert [outbox.run(pipeline).last_error for _ in range(2)] == [None, None]
 
 
 def test_django_s_async_code_cannot_enqueue_without_a_transaction():

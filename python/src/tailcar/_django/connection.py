@@ -95,7 +95,7 @@ class DjangoConnection(Connection):
     def _lent(self) -> Iterator[None]:
         """Cursors are revoked by the fence. Django itself refuses `database` to other threads, unless it is shared."""
         database: Any = self.database
-        sharers = database._thread_sharing_count
+        owner, sharers = database._thread_ident, database._thread_sharing_count
 
         def share() -> None:
             self._is_spent = True
@@ -109,6 +109,6 @@ class DjangoConnection(Connection):
                 yield
         finally:
             del database.close_if_unusable_or_obsolete, database.inc_thread_sharing
-            database._thread_sharing_count = sharers
+            database._thread_ident, database._thread_sharing_count = owner, sharers
             database.connection = self.link.raw
             self.link.reclaim()

@@ -1,5 +1,6 @@
 """Django's async ORM runs each query in another thread, with that thread's connection. Here that is the job's."""
 
+import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any, TypeVar
@@ -31,8 +32,8 @@ class OrmThread(ThreadPoolExecutor):
         return super().submit(function, *arguments, **options)
 
     def run(self, handler: Awaitable[object], loop: Loop) -> None:
-        # Not the lent object's method, which would take this for a thread of the handler's own.
-        type(self._database).inc_thread_sharing(self._database)
+        # Handed over and not shared, so that Django still refuses it to every other thread. The lender takes it back.
+        vars(self._database)["_thread_ident"] = self.submit(threading.get_ident).result()
         patience: float | None = GRACE_SECONDS
         try:
             loop.run(self._serving(handler))
