@@ -70,10 +70,10 @@ def run(workspace: Workspace, servers: Servers, *, signs_up_first: bool = False)
         own = environment | {"DATABASE_URL": postgres.ensure_database(servers.now["postgres"], database)}
         return run_until(lambda: rows(IS_INSTALLED) and rows(ALL_DONE), workspace.program(program), env=own)
 
-    # The tutorial's local run refuses a database in which a worker has run.
     if signs_up_first:
         subprocess.check_call([workspace.program("welcome"), "sign-up"], env=environment)
-    assert "Welcome, user 17!" in work("welcome", "readme")
+    # The other READMEs start a worker, whose database the tutorial's local run would refuse.
+    assert "Welcome, user 17!" in work("welcome", DATABASE if signs_up_first else "readme")
     subprocess.check_call(workspace.program("sign-up"), env=environment)
     assert "mail to user 1" in work("worker", DATABASE)
     assert servers.rows("select cents from account") == [[500]]
