@@ -58,7 +58,8 @@ def _share_dependencies(root: Path) -> None:
     """Gives a workspace today's versions and features, so that neither sqlx nor the AWS SDK is compiled again."""
     shutil.copy(PROJECT / "Cargo.lock", root)
     manifest = (root / "Cargo.toml").read_text()
-    for crate, feature in (("axum", "original-uri"), ("tokio", "process")):
+    credentials = [("aws-config", "credentials-login"), ("aws-config", "credentials-process")]
+    for crate, feature in [("axum", "original-uri"), ("tokio", "process"), *credentials]:
         manifest = re.sub(rf"(?m)^({crate} = .* features = \[)", rf'\1"{feature}", ', manifest)
     (root / "Cargo.toml").write_text(manifest)
 
