@@ -234,7 +234,7 @@ test-model: ## Test the deployed functions with llama.cpp and a small language m
 	$(E2E)/model --only="$(ONLY)"
 
 .PHONY: test-oldest-rust
-test-oldest-rust: ## Check that the lock file builds with the oldest supported Rust, from conda-forge
+test-oldest-rust: ## Check that the workspace builds with the oldest supported Rust, from conda-forge
 	$(E2E)/crate --capture=no --only=oldest_rust
 
 .PHONY: test-newest-crates
