@@ -148,6 +148,11 @@ impl InputSource {
         }
     }
 
+    /// Whether each request begins a minute early, because the first bar of a response has no volume.
+    pub fn first_bar_lacks_volume(&self) -> bool {
+        matches!(&self.location, Location::Http(request) if request.first_bar_lacks_volume)
+    }
+
     /// Whether a request says from when it wants data.
     pub fn takes_times(&self) -> bool {
         matches!(&self.location, Location::Http(request) if request.url.contains("{from}"))

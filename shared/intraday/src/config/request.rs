@@ -21,6 +21,8 @@ pub struct Request {
     /// Joined by commas.
     pub symbols_per_request: usize,
     pub minutes_per_request: u32,
+    /// The provider gives the first bar of each response the volume 0.
+    pub first_bar_lacks_volume: bool,
 }
 
 impl Request {

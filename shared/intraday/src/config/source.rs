@@ -112,5 +112,6 @@ fn request(table: &mut Section, url: &str) -> Request {
         throttled: table.optional("throttled", PATH, parsed),
         symbols_per_request: table.number("symbols_per_request", 1..=10_000, 1) as usize,
         minutes_per_request: table.number("minutes_per_request", 1..=MINUTES_MAX, u32::MAX),
+        first_bar_lacks_volume: table.flag("first_bar_lacks_volume"),
     }
 }

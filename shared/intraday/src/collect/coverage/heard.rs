@@ -11,7 +11,7 @@ use super::{Coverage, Progress};
 use crate::collect::plan::LOOK_BACK;
 use crate::config::calendar::WINDOW;
 use crate::config::{Dataset, InputSource};
-use crate::input::bars::{Bars, FoundBars, parse};
+use crate::input::bars::{Bar, Bars, FoundBars, parse};
 use crate::input::error::{InputErrors, Origin};
 use crate::input::sources::{Ask, Fetched, Outcome, read_each};
 
@@ -72,6 +72,9 @@ impl<'d> Heard<'d> {
                     found.add(file, origin);
                 });
             found.incomplete |= !is_read;
+            if source.first_bar_lacks_volume() {
+                found.discard_lead_in(reply.ask.from);
+            }
             for instrument in &reply.ask.instruments {
                 by_symbol.entry(&dataset.instruments[*instrument].symbol).or_default().push(responses.len());
             }
@@ -99,6 +102,11 @@ impl<'d> Heard<'d> {
 
     pub fn has_bar(&self, symbol: &str, start: DateTime<Utc>) -> bool {
         self.bars.get(&start).is_some_and(|minute| minute.contains_key(symbol))
+    }
+
+    /// Whether `bar` lacks its volume only because it came first in its response.
+    pub fn has_cut_volume(&self, bar: &Bar) -> bool {
+        bar.volume_missing && self.source.first_bar_lacks_volume()
     }
 
     /// Whether a response about this bar was read without a loss.

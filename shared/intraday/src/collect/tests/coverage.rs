@@ -263,6 +263,24 @@ async fn rows_touched(db: &PgPool, collector: &PgPool) -> i64 {
     sqlx::query_scalar(rows).fetch_one(db).await.unwrap()
 }
 
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn first_bar_of_a_response_takes_no_volume_away(db: PgPool) {
+    let market = Market::new(&db, 2, 9, "first_bar_lacks_volume = true");
+    market.provider().cuts_first_volume = true;
+    market.provider().closes.remove(&(symbol(1), 2));
+    market.run(6).await;
+    market.tick(9);
+
+    // S0001 has no bar in the minute before this range, and a corrected price in its first.
+    market.provider().closes.insert((symbol(1), 3), 101);
+    market.bench.range("13:33:00", "13:35:00", false).await;
+    market.bench.range("13:36:00", "13:38:00", false).await;
+
+    market.assert_all_stored("the prices").await;
+    let without = sqlx::query_as("select window_start, volume_missing from price_bar where volume = 0");
+    assert_eq!(vec![(start(0), true); 2], without.fetch_all(&db).await.unwrap(), "no bar precedes the open");
+}
+
 mod long {
     use super::*;
 

@@ -28,6 +28,8 @@ pub(super) struct Provider {
     pub refused: BTreeSet<String>,
     /// Requests a minute; more get status 429.
     pub limit: Option<usize>,
+    /// The first bar of each symbol in a response has the volume 0, and not 1.
+    pub cuts_first_volume: bool,
     /// Of the current minute.
     pub requests: usize,
     pub bytes: usize,
@@ -68,11 +70,10 @@ impl Provider {
                 (self.now - self.lags.get(symbol).unwrap_or(&0)).min(self.stale_from.unwrap_or(i32::MAX));
             let span = (symbol.to_owned(), from)..(symbol.to_owned(), to.min(published).max(from));
             let bars = self.closes.range(span);
-            rows.extend(
-                bars.map(|((_, at), close)| {
-                    format!("{},{symbol},1,999,1,{close},1\n", start(*at).timestamp())
-                }),
-            );
+            rows.extend(bars.enumerate().map(|(place, ((_, at), close))| {
+                let volume = u8::from(place > 0 || !self.cuts_first_volume);
+                format!("{},{symbol},1,999,1,{close},{volume}\n", start(*at).timestamp())
+            }));
         }
         let body =
             if rows.is_empty() { "[]".to_owned() } else { format!("t,symbol,o,h,l,c,v\n{}", rows.concat()) };

@@ -19,6 +19,9 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>) {
         read_each(std::slice::from_ref(source), fetched, &mut trial.errors, |_, document, origin| {
             found.add(parse(&document.bytes, origin, dataset, &source.shape, |_| true), origin);
         });
+    if source.first_bar_lacks_volume() && found.bars.range(trial.hour.start..).next().is_some() {
+        found.discard_lead_in(trial.hour.start);
+    }
     trial.has_failed |= !is_read || found.incomplete;
     trial.errors.append(found.errors);
     check_labels(trial, &found.bars);

@@ -73,9 +73,15 @@ pub(super) fn decide(
     for (symbol, (rank, bar)) in offered {
         let source_rank = i16::try_from(*rank).ok();
         let may_outrank = |old: &StoredBar| old.source_rank.is_none() || old.source_rank > source_rank;
+        let bar = match stored.get(*symbol) {
+            Some(StoredBar { bar: old, .. }) if heard[*rank].has_cut_volume(bar) => {
+                &Bar { volume: old.volume, volume_missing: old.volume_missing, ..(*bar).clone() }
+            }
+            _ => *bar,
+        };
         let corrections = match stored.get(*symbol) {
             None => 0,
-            Some(old) if old.bar == **bar && !(old.from_backfill && purpose == Purpose::Replay) => continue,
+            Some(old) if old.bar == *bar && !(old.from_backfill && purpose == Purpose::Replay) => continue,
             Some(old) if may_outrank(old) && !have_answered(&heard[rank + 1..], *symbol) => {
                 decision.is_unanswered |= purpose == Purpose::Replay;
                 continue;
@@ -92,7 +98,7 @@ pub(super) fn decide(
             }
         };
         decision.changes.written.push(StoredBar {
-            bar: (*bar).clone(),
+            bar: bar.clone(),
             corrections,
             source_rank,
             from_backfill,

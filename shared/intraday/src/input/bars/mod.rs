@@ -80,6 +80,16 @@ impl FoundBars {
         }
     }
 
+    /// For a response whose first bar has no volume: discards the bars before `from`, which were requested for that.
+    /// A symbol that did not trade then has the volume of its first bar flagged as missing.
+    pub(crate) fn discard_lead_in(&mut self, from: DateTime<Utc>) {
+        let mut seen = BTreeSet::new();
+        for bar in self.bars.values_mut().flat_map(Minute::values_mut) {
+            bar.volume_missing |= seen.insert(bar.symbol.clone()) && bar.volume.is_zero();
+        }
+        self.bars = self.bars.split_off(&from);
+    }
+
     /// Whether a row that may be of this minute was left out.
     pub fn lacks_rows(&self, start: DateTime<Utc>) -> bool {
         self.rejected.contains(&None) || self.rejected.contains(&Some(start))

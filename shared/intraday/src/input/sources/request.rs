@@ -55,7 +55,7 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
         name: if let [symbol] = symbols[..] { symbol.to_owned() } else { last_part(request) },
         symbols: spelled.join(","),
         month: ask.from.with_timezone(&dataset.zone).format("%Y-%m").to_string(),
-        from: time(ask.from),
+        from: time(if request.first_bar_lacks_volume { ask.from - WINDOW } else { ask.from }),
         to: time(ask.until + source.shape.label_offset()),
     }
 }

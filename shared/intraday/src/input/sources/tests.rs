@@ -58,6 +58,7 @@ fn web(url: &str) -> Location {
         time: None,
         next_page: None,
         throttled: None,
+        first_bar_lacks_volume: false,
         symbols_per_request: 1,
         minutes_per_request: u32::MAX,
     })

@@ -37,7 +37,7 @@ fn symbol_and_times_are_sent_as_the_provider_writes_them() {
             "api.massive.com/v2/aggs/ticker/AAPL/range/1/minute/1525118400000/1525181460000?",
         ),
         ("preset = 'polygon'\nsymbols = { AAPL = 'AAPLpB' }", "/ticker/AAPLpB/"),
-        ("preset = 'yahoo'", "/chart/AAPL?interval=1m&period1=1525118400&period2=1525181460"),
+        ("preset = 'yahoo'", "/chart/AAPL?interval=1m&period1=1525118340&period2=1525181460"),
         ("url = 'https://e.org/{symbol}/{to}'\nurl_time = '%H%M'\ntime_label = 'end'", "e.org/aapl/0932"),
     ] {
         let dataset = dataset("bars", entries);
