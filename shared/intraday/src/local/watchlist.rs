@@ -55,6 +55,13 @@ mod tests {
     }
 
     #[test]
+    fn watch_list_for_alpaca_has_the_rules_of_the_default_one() {
+        let [alpaca, default] = [include_str!("alpaca.toml"), include_str!("watchlist.toml")]
+            .map(|text| Config::load(text).unwrap().datasets.remove(0));
+        assert_eq!((alpaca.thresholds, alpaca.triggers), (default.thresholds, default.triggers));
+    }
+
+    #[test]
     fn missing_or_wrong_symbol_is_refused() {
         assert!(configuration(None, &[]).unwrap_err().to_string().contains("SYMBOLS"));
         assert!(

@@ -138,6 +138,7 @@ impl Market {
 
     /// Moves the provider's clock to the start of `minute`, and returns the request of the schedule.
     pub(super) fn tick(&self, minute: i32) -> Value {
+        self.bench.collector.fetcher.end_pauses();
         let mut provider = self.provider();
         (provider.now, provider.requests, provider.bytes) = (minute, 0, 0);
         json!({ "dataset": "us8", "at": start(minute) })

@@ -2,7 +2,7 @@
 //!
 //! Follows a few redirects, never from HTTPS to HTTP, and to other hosts only at public addresses and without the
 //! key. Sends no Referer, since a source's address may hold a key. Counts the bytes as they arrive, because a
-//! server's Content-Length may be wrong. A host that asks for a pause gets it.
+//! server's Content-Length may be wrong. A throttled source gets a pause.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,12 +25,12 @@ use super::batches::{Sent, send_all};
 use super::intake::{Document, FetchError, Fetched};
 use super::kept::{Kept, Versions};
 use super::key::{self, KeyTexts};
-use super::pauses::Pauses;
+use super::pauses::{Pauses, retry_after};
 use super::public::{PrivateAddress, PublicOnly, is_private};
 use super::request::{self, Question, Request};
 use crate::config::request::filled;
 use crate::config::{Dataset, InputSource};
-use crate::input::error::quoted;
+use crate::input::error::{Severity, quoted};
 use crate::input::records;
 use crate::input::text::{end_last_line, from_response, unpacked};
 
@@ -44,6 +44,9 @@ const REDIRECTS_MAX: usize = 5;
 const PAGES_MAX: usize = 100;
 /// Publishers block clients that send none.
 const USER_AGENT: &str = concat!("tailcar/", env!("CARGO_PKG_VERSION"));
+/// Yahoo judges a client by its address and its TLS handshake, so fewer requests would not help.
+const REFUSED: &str = ". It has never answered since Tailcar started, so it may refuse this client at any rate. \
+                       If that lasts, change the provider: shared/intraday/src/local/alpaca.toml is a watch list for Alpaca";
 
 pub(super) struct Http {
     /// For configured hosts, which may be in a private network.
@@ -51,7 +54,7 @@ pub(super) struct Http {
     /// For hosts that a redirect points to.
     redirected: Client,
     kept: Kept,
-    pauses: Pauses,
+    pub(super) pauses: Pauses,
 }
 
 impl Http {
@@ -86,7 +89,15 @@ impl Http {
             Ok(run) => run,
             Err(error) => return Fetched::failed(source, &error),
         };
-        let fetched = send_all(source, asks, |ask| run.send(dataset, ask, end, timeout)).await;
+        let mut fetched = send_all(source, asks, |ask| run.send(dataset, ask, end, timeout)).await;
+        // With a key, the limit is that of a plan.
+        if request.key.is_none()
+            && self.pauses.is_refused(&request.url)
+            && let Some(failure) =
+                fetched.errors.kept.iter_mut().find(|one| one.severity == Severity::SourceFailed)
+        {
+            failure.message.push_str(REFUSED);
+        }
         self.kept.put(&source.name, run.current.into_inner().unwrap_or_else(PoisonError::into_inner));
         fetched
     }
@@ -166,7 +177,7 @@ impl Run<'_> {
     }
 
     async fn get(&self, url: &Url) -> Result<Vec<u8>, FetchError> {
-        if let Some(until) = self.http.pauses.until(url) {
+        if let Some(until) = self.http.pauses.until(&self.request.url, url, Utc::now()) {
             if until > self.waits_until {
                 return Err(FetchError::Paused(until));
             }
@@ -179,6 +190,7 @@ impl Run<'_> {
         if response.status() == StatusCode::NOT_MODIFIED
             && let Some((version, bytes)) = self.previous.get(url.as_str())
         {
+            self.http.pauses.answered(&self.request.url);
             self.keep(url, version, bytes);
             return Ok(bytes.to_vec());
         }
@@ -188,8 +200,10 @@ impl Run<'_> {
         let version = version.map(str::to_owned);
         let bytes = self.body(response).await?;
         if request::is_throttled(self.request, &bytes, &self.source.shape) {
+            self.http.pauses.throttled(&self.request.url, url, None, Utc::now());
             return Err(FetchError::Throttled(StatusCode::OK.as_u16(), self.said(&bytes)));
         }
+        self.http.pauses.answered(&self.request.url);
         if let Some(version) = version {
             self.keep(url, &version, &bytes);
         }
@@ -217,15 +231,17 @@ impl Run<'_> {
         Ok(bytes)
     }
 
-    /// Fails unless the status is a success. Notes the pause that the host asks for.
+    /// Fails unless the status is a success. Begins a pause if the source is throttled.
     async fn check(&self, url: &Url, response: Response) -> Result<Response, FetchError> {
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
-        let retry_after = response.headers().get(RETRY_AFTER).and_then(|after| after.to_str().ok());
-        let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || retry_after.is_some();
-        self.http.pauses.begin(url, retry_after.unwrap_or_default());
+        let wait = response.headers().get(RETRY_AFTER).and_then(|after| after.to_str().ok());
+        let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || wait.is_some();
+        if is_throttled {
+            self.http.pauses.throttled(&self.request.url, url, wait.and_then(retry_after), Utc::now());
+        }
         let error = if is_throttled { FetchError::Throttled } else { FetchError::Status };
         Err(error(status.as_u16(), self.said(&self.body(response).await.unwrap_or_default())))
     }

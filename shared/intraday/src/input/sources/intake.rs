@@ -105,7 +105,7 @@ pub(super) enum FetchError {
     Packed(String),
     #[error("has more than {0} pages")]
     Pages(usize),
-    #[error("wants a pause: it is asked again after {0}")]
+    #[error("limits its requests, so none is sent before {}", crate::instant::text(*.0))]
     Paused(DateTime<Utc>),
     #[error("limits its requests (status {0}){1}; see requests_per_minute and interval_minutes")]
     Throttled(u16, String),

@@ -106,7 +106,10 @@ async fn host_that_wants_a_pause_is_left_alone() {
 
     let second = fetcher.fetch(&source, wanted(FileKind::Bars), MOST).await;
     assert!(second.incomplete && second.documents.is_empty(), "{second:?}");
-    assert!(messages(&second)[0].starts_with("bars: wants a pause: it is asked again after "), "{second:?}");
+    assert!(
+        messages(&second)[0].starts_with("bars: limits its requests, so none is sent before "),
+        "{second:?}"
+    );
     assert_eq!(asked(&said).len(), 0);
 }
 
@@ -134,16 +137,17 @@ async fn budget_counts_pages_and_is_no_failure() {
 }
 
 #[tokio::test]
-async fn limit_ends_only_its_own_run_and_its_text_is_shown() {
-    for (status, header) in [("429 No", ""), ("429 No", "retry-after: 1\r\n"), ("200 OK", "")] {
+async fn limit_is_shown_and_holds_back_the_next_run_unless_it_names_a_short_wait() {
+    for (status, header, again) in [("429 No", "", 0), ("429 No", "retry-after: 1\r\n", 1), ("200 OK", "", 0)]
+    {
         let (address, said) = provider(move |_| answer(status, header, "{\"Note\": \"5 a minute\"}"));
         let source =
             declared(&format!("url = '{address}/{{symbol}}'\nconcurrency = 1\nthrottled = '$.Note'"));
         let fetcher = fetcher();
-        for _ in 0..2 {
+        for (requests, text) in [(1, "5 a minute"), (again, "has never answered")] {
             let fetched = fetcher.fetch(&source, wanted(FileKind::Bars), MOST).await;
-            assert!(fetched.incomplete && messages(&fetched)[0].contains("5 a minute"), "{fetched:?}");
-            assert_eq!(asked(&said).len(), 1, "{status} {header}");
+            assert!(fetched.incomplete && messages(&fetched)[0].contains(text), "{fetched:?}");
+            assert_eq!(asked(&said).len(), requests, "{status} {header}");
         }
     }
 }
