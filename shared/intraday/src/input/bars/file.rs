@@ -9,6 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::header::{Header, SymbolColumn, is_ticker_row, repeats_prices};
 use super::row::{Content, RejectedRow, RowReader, Signs};
+use super::running_total::RunningTotal;
 use super::spacing::Spacing;
 use super::{Bar, FoundBars};
 use crate::config::{Dataset, Symbols};
@@ -54,6 +55,7 @@ struct BarsFile<'f, W> {
     tickers: Vec<String>,
     has_data: bool,
     spacing: Spacing,
+    running_total: RunningTotal,
     /// The symbols that were reported as unknown.
     unknown: BTreeSet<String>,
     /// The first row without prices, and how many there are.
@@ -121,6 +123,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             tickers: Vec::new(),
             has_data: false,
             spacing: Spacing::default(),
+            running_total: RunningTotal::default(),
             unknown: BTreeSet::new(),
             without_trade: None,
             without_volume: 0,
@@ -135,6 +138,13 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             Ok(0) => {
                 self.found.incomplete = false;
                 self.found.errors.push(self.origin.noted(None, None, "has no rows: nothing was traded"));
+            }
+            Ok(_) if self.reader.split_minutes.are_most() && !self.has_live_quote => {
+                // The first bar of each minute would pass for the whole.
+                self.found = FoundBars { incomplete: true, ..FoundBars::default() };
+                let message =
+                    "its bars are shorter than a minute, so none is used; bars of one minute are expected";
+                self.found.errors.push(self.origin.left_out(None, None, message));
             }
             Ok(_) => self.check_all(),
             Err(message) => self.found.errors.push(self.origin.left_out(None, None, message)),
@@ -215,6 +225,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         let dataset = self.reader.dataset;
         self.found.incomplete = false;
         self.spacing.add(start);
+        self.running_total.add(start, bar);
         self.without_volume += usize::from(bar.volume_missing);
         self.in_session = self.in_session || dataset.session_date(start).is_some();
         if start > self.tomorrow {
@@ -262,7 +273,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
     }
 
     /// What may have been misread without an error.
-    fn doubts(&self) -> [Option<String>; 4] {
+    fn doubts(&self) -> [Option<String>; 5] {
         let RowReader { shape, signs, has_milliseconds, .. } = self.reader;
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         let has_unread_columns = self.tickers.is_empty() && shape.fields.is_empty() && repeats_prices(&names);
@@ -270,6 +281,9 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         [
             self.spacing.minutes().map(|minutes| {
                 format!("its bars are {minutes} minutes apart, but each is read as one minute")
+            }),
+            self.running_total.is_likely().then(|| {
+                "its volume looks like a running total, but is read as each minute's own".to_owned()
             }),
             has_unread_columns.then(|| {
                 "has several columns for each price, and no row `Ticker`; the first are read".to_owned()

@@ -6,6 +6,7 @@
 mod file;
 mod header;
 mod row;
+mod running_total;
 mod spacing;
 
 use std::collections::{BTreeMap, BTreeSet};

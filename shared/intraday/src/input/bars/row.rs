@@ -8,6 +8,7 @@ use rust_decimal::Decimal;
 
 use super::Bar;
 use super::header::{Header, NUMBERS, SymbolColumn, TimeColumns};
+use super::spacing::SplitMinutes;
 use crate::config::{Dataset, Shape, calendar};
 use crate::input::error::quoted;
 use crate::input::number::Numbers;
@@ -65,6 +66,7 @@ pub(super) struct RowReader<'d> {
     /// The date in the file's name, for times that are milliseconds since midnight, and whether there was such a time.
     date: Option<NaiveDate>,
     pub has_milliseconds: bool,
+    pub split_minutes: SplitMinutes,
     /// Neighbouring rows often have the same time, which is then parsed once.
     last_time: Option<(String, DateTime<Utc>)>,
 }
@@ -79,7 +81,16 @@ impl<'d> RowReader<'d> {
     ) -> Self {
         let mut digits = file.split(|c: char| !c.is_ascii_digit()).filter(|digits| digits.len() == 8);
         let date = digits.find_map(|digits| NaiveDate::parse_from_str(digits, "%Y%m%d").ok());
-        Self { dataset, shape, numbers, signs, date, has_milliseconds: false, last_time: None }
+        Self {
+            dataset,
+            shape,
+            numbers,
+            signs,
+            date,
+            has_milliseconds: false,
+            split_minutes: SplitMinutes::default(),
+            last_time: None,
+        }
     }
 
     /// The minute and the content of `fields`, which are in the order of `header`.
@@ -147,6 +158,7 @@ impl<'d> RowReader<'d> {
         // Some sources name the last second or millisecond of the minute as its end.
         let is_last_second = self.shape.labelled_by_end && label.second() == 59;
         let start = if is_last_second { calendar::floor(label) } else { label - self.shape.label_offset() };
+        self.split_minutes.add(start);
         self.last_time = Some((text.to_owned(), start));
         Ok(start)
     }

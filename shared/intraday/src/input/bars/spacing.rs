@@ -1,9 +1,13 @@
-//! Notices a file whose bars are longer than a minute.
+//! Notices a file whose bars are longer or shorter than a minute.
 
 use chrono::{DateTime, Utc};
 
+use crate::config::calendar::floor;
+
 /// With fewer times, a thinly traded symbol may have only even minutes by chance.
 const STEPS_MIN: u64 = 12;
+/// Fewer times within the minute of their neighbour are stray rows.
+const SPLITS_MIN: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Spacing {
@@ -31,5 +35,33 @@ impl Spacing {
         let (first, last) = self.span?;
         let places = (last - first).num_minutes().unsigned_abs().checked_div(self.divisor)?;
         (self.divisor > 1 && self.steps.min(places) >= STEPS_MIN).then_some(self.divisor)
+    }
+}
+
+/// Counts the minutes whose rows have several times.
+#[derive(Debug, Default)]
+pub(super) struct SplitMinutes {
+    last: Option<DateTime<Utc>>,
+    is_last_split: bool,
+    minutes: usize,
+    split_minutes: usize,
+    splits: usize,
+}
+
+impl SplitMinutes {
+    pub(super) fn add(&mut self, time: DateTime<Utc>) {
+        match self.last.replace(time) {
+            Some(last) if last == time => {}
+            Some(last) if floor(last) == floor(time) => {
+                self.splits += 1;
+                self.split_minutes += usize::from(!self.is_last_split);
+                self.is_last_split = true;
+            }
+            _ => (self.minutes, self.is_last_split) = (self.minutes + 1, false),
+        }
+    }
+
+    pub(super) fn are_most(&self) -> bool {
+        self.splits >= SPLITS_MIN && self.split_minutes * 2 >= self.minutes
     }
 }

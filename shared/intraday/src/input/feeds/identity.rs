@@ -3,6 +3,7 @@
 //! It is the link without tracking parameters; without a link, or with one to a front page, the guid; without
 //! a guid, the title. Nothing else of the feed goes into it, so an item has the same identity in every feed.
 
+use chrono::{DateTime, Utc};
 use tailcar::sha256_hex;
 use url::Url;
 
@@ -38,6 +39,11 @@ pub(super) fn item_id(link: Option<&Url>, guid: Option<&str>, title: &str) -> St
         (None, None) => format!("title:{title}"),
     };
     sha256_hex(name.as_bytes())
+}
+
+/// For a source whose titles come back, and whose items have neither link nor guid.
+pub(super) fn dated_id(title: &str, published_at: DateTime<Utc>) -> String {
+    sha256_hex(format!("dated:{} {title}", published_at.timestamp()).as_bytes())
 }
 
 /// `link` as https, without fragment and tracking parameters.

@@ -31,7 +31,7 @@ use crate::input::time::TimeReader;
 pub struct FeedItem {
     /// The item's identity in every feed: 64 hexadecimal digits.
     pub item_id: String,
-    /// The identity that it has without its link, if that is another.
+    /// The identity that it has without its link or date, if that is another.
     pub id_without_link: Option<String>,
     pub text_digest: String,
     /// The headline, one line; never empty.
@@ -110,6 +110,8 @@ struct FeedReader<'f> {
     seen: HashMap<String, usize>,
     /// The first date that cannot be read, and why.
     bad_date: Option<String>,
+    /// The zone in which times without an offset were read, unless the source names it.
+    assumed_zone: Option<Tz>,
     /// The first link that is no address.
     bad_link: Option<String>,
     /// How many items have a date without a time, and how many rows a text but no title.
@@ -128,6 +130,7 @@ impl<'f> FeedReader<'f> {
             base: None,
             seen: HashMap::new(),
             bad_date: None,
+            assumed_zone: None,
             bad_link: None,
             without_time: 0,
             without_title: 0,
@@ -161,6 +164,11 @@ impl<'f> FeedReader<'f> {
     /// Adds the item of `entry`, unless it repeats an earlier one.
     fn add(&mut self, entry: &FeedEntry) -> Result<(), String> {
         let mut item = self.item(entry).ok_or("has neither a title nor a text")?;
+        let has_only_title = item.item_id == identity::item_id(None, None, &item.title);
+        if let Some(date) = item.published_at.filter(|_| has_only_title && self.guid_is_identity) {
+            let dated = identity::dated_id(&item.title, date);
+            item.id_without_link = Some(std::mem::replace(&mut item.item_id, dated));
+        }
         // Some publishers give all their items one link and one guid. Another title and date is another item.
         let is_another = |earlier: &FeedItem| {
             entry.guid.is_some()
@@ -177,7 +185,15 @@ impl<'f> FeedReader<'f> {
                 self.feed.items.push(item);
                 Ok(())
             }
+            Some(earlier) if has_only_title && earlier.published_at != item.published_at => {
+                Err("has the title of an earlier item, and neither link nor guid; \
+                     to tell them apart by their dates, set guid_is_identity for this source"
+                    .to_owned())
+            }
             Some(earlier) if earlier.text_digest == item.text_digest => Ok(()),
+            Some(_) if has_only_title => {
+                Err("has the title and date of an earlier item, and neither link nor guid".to_owned())
+            }
             Some(_) => Err("links to the same page as an earlier item; \
                             if each item has its own guid, set guid_is_identity for this source"
                 .to_owned()),
@@ -239,6 +255,7 @@ impl<'f> FeedReader<'f> {
             match self.times.publication(text) {
                 Ok(instant) => {
                     self.without_time += usize::from(self.times.lacks_time(text));
+                    self.assumed_zone = self.assumed_zone.or_else(|| self.times.assumed_zone(text));
                     return Some(instant);
                 }
                 Err(error) => self.bad_date.get_or_insert_with(|| format!("{} {error}", quoted(text))),
@@ -264,6 +281,12 @@ impl<'f> FeedReader<'f> {
                 "{count} item(s) are dated without a time and count from midnight ({zone}), so they may explain earlier moves"
             );
             self.note(Some("date"), message);
+        }
+        if let Some(zone) = self.assumed_zone {
+            self.note(
+                Some("date"),
+                format!("times without an offset are read in {zone}; set `zone` to confirm or change that"),
+            );
         }
         if self.without_title > 0 {
             let count = self.without_title;

@@ -101,6 +101,13 @@ impl<'s> TimeReader<'s> {
         self.instant(text).is_err() && self.date(text.trim()).is_some()
     }
 
+    /// The dataset's zone, if `text` is read in it because neither it nor its source names one.
+    pub fn assumed_zone(&self, text: &str) -> Option<Tz> {
+        // No market has this offset.
+        let elsewhere = Self { dataset_zone: Tz::Etc__GMTPlus12, ..*self };
+        (self.publication(text).ok()? != elsewhere.publication(text).ok()?).then_some(self.dataset_zone)
+    }
+
     fn date(&self, text: &str) -> Option<NaiveDate> {
         let declared = self.format.and_then(|format| NaiveDate::parse_from_str(text, format).ok());
         declared.or_else(|| date_alone(text))

@@ -240,6 +240,33 @@ fn minutes_that_are_not_wanted_take_no_memory_and_are_checked_all_the_same() {
     assert_eq!(parsed.errors.total, 1);
 }
 
+/// A file of AAPL with these seconds after the open and volumes.
+fn timed(rows: impl Iterator<Item = (i64, i64)>) -> FoundBars {
+    let rows: Vec<_> =
+        rows.map(|(second, volume)| format!("{},AAPL,1,1,1,1,{volume}\n", 1_522_848_600 + second)).collect();
+    parse_as("a.csv", &format!("{HEADER}\n{}", rows.concat()))
+}
+
+#[test]
+fn bars_shorter_than_a_minute_are_refused_with_one_error() {
+    for seconds in [1, 5, 30, -15] {
+        let found = timed((0..70).map(|row| (row * seconds, 1)));
+        assert!(found.incomplete && found.bars.is_empty(), "{seconds}");
+        assert!(matches!(&found.errors.kept[..], [one] if one.message.contains("shorter than a minute")));
+    }
+    let with_last_quotes = [0, 60, 120, 125, 130, 135].map(|second| (second, 1));
+    assert_eq!(timed(with_last_quotes.into_iter()).bars.len(), 3);
+}
+
+#[test]
+fn running_total_is_named_in_either_order_and_a_growing_volume_is_not() {
+    let is_named =
+        |found: FoundBars| found.errors.kept.iter().any(|one| one.message.contains("running total"));
+    let two_days = (0..30).map(|row| (row / 15 * 86_400 + row % 15 * 60, row % 15));
+    assert!(is_named(timed(two_days.clone())) && is_named(timed(two_days.rev())));
+    assert!(!is_named(timed((0..60).map(|row| (row * 60, row + row % 4)))));
+}
+
 mod long {
     use super::*;
 

@@ -133,3 +133,38 @@ fn items_with_one_link_and_one_guid_are_told_apart_by_title_and_date() {
     assert_eq!((both.len(), &both[0]), (2, &alone[0]));
     assert_eq!(both[1].link.as_ref().unwrap().as_str(), "https://e.org/live");
 }
+
+#[test]
+fn items_with_only_a_title_are_told_apart_by_their_dates_if_the_source_says_so() {
+    let item = |day| format!("<item><title>AAPL</title><pubDate>2018-04-0{day}T04:00:00Z</pubDate></item>");
+    let feed = format!("<rss>{}</rss>", [4, 3, 3].map(item).concat());
+
+    let [plain, dated] = ["", "guid_is_identity = true"].map(|entry| read_with(entry, feed.as_bytes()));
+
+    assert!(messages(&plain)[0].contains("by their dates, set guid_is_identity"));
+    assert_eq!((plain.items.len(), dated.items.len(), dated.errors.total), (1, 2, 0));
+    assert_eq!(
+        dated.items[0].id_without_link.as_ref(),
+        Some(&plain.items[0].item_id),
+        "a stored item keeps its id"
+    );
+}
+
+#[test]
+fn zone_is_asked_for_only_if_neither_the_time_nor_the_source_has_one() {
+    for (entry, time, is_asked) in [
+        ("", "2018-04-04T14:00:00", true),
+        ("", "Wed, 04 Apr 2018 14:00", true),
+        ("time = '%d.%m.%Y %H:%M'", "04.04.2018 14:00", true),
+        ("zone = 'UTC'", "2018-04-04T14:00:00", false),
+        ("", "Wed, 04 Apr 2018 14:00 EDT", false),
+        ("", "1522848600", false),
+    ] {
+        let feed = format!("<rss><item><title>A</title><pubDate>{time}</pubDate></item></rss>");
+        assert_eq!(
+            messages(&read_with(entry, feed.as_bytes())).concat().contains("`zone`"),
+            is_asked,
+            "{time}"
+        );
+    }
+}
