@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, Utc};
+use serde_json::{Value, json};
 use sqlx::{PgConnection, PgExecutor};
 use tailcar::FaultPoint;
 use tailcar::Part;
@@ -104,16 +105,18 @@ pub async fn insert(
     let keys: Vec<&str> = documents.iter().map(|(_, part)| part.key.as_str()).collect();
     let offsets: Vec<i64> = documents.iter().map(|(_, part)| part.offset).collect();
     let lengths: Vec<i64> = documents.iter().map(|(_, part)| part.length).collect();
+    let tags: Vec<Value> = documents.iter().map(|(document, _)| json!(document.symbols)).collect();
     let new = sqlx::query_scalar!(
         r#"
         -- news_revision::insert
         insert into news_revision (item_id, revision, dataset, feed, title, link, published_at,
-                                   artifact_key, artifact_offset, artifact_length, sender)
-        select *, $11::text
+                                   artifact_key, artifact_offset, artifact_length, sender, tags)
+        select item_id, revision, dataset, feed, title, link, published_at,
+               artifact_key, artifact_offset, artifact_length, $11::text, array(select jsonb_array_elements_text(tags))
           from unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[],
-                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[])
+                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[], $12::jsonb[])
                as seen (item_id, revision, dataset, feed, title, link, published_at,
-                        artifact_key, artifact_offset, artifact_length)
+                        artifact_key, artifact_offset, artifact_length, tags)
          order by item_id, revision
             on conflict (item_id, revision) do nothing
         returning item_id
@@ -129,6 +132,7 @@ pub async fn insert(
         &offsets,
         &lengths,
         sender,
+        &tags,
     )
     .fetch_all(tx)
     .fault_point("news_revision::insert")

@@ -16,6 +16,7 @@ use super::headline::{Headline, Mover, split_publisher};
 use super::relevance::{Basis, Period, Role, WEIGHT_MIN, closeness, strength, tenths};
 use super::tone::Tone;
 use super::trigger::TriggerKey;
+use crate::input::tags;
 
 /// Only this many items are cited, the most telling ones.
 const NEWS_MAX: usize = 8;
@@ -39,6 +40,8 @@ pub struct Found {
     pub passage: String,
     /// It is the headline's, or a model's. Rules cannot tell a text's event from its background.
     pub is_foreground: bool,
+    /// The tickers that the provider sent with its item.
+    pub tags: Vec<String>,
 }
 
 struct Item {
@@ -69,13 +72,15 @@ pub fn most_telling(of: &Move<'_>, findings: Vec<Found>) -> Vec<News> {
 impl Move<'_> {
     fn item(&self, findings: Vec<Found>) -> Option<Item> {
         let headline = Headline::new(&findings.first()?.news.title, &self.key.symbol, self.names);
+        let is_of_others = !self.key.is_market()
+            && tags::are_of_others(&findings.first()?.tags, &self.key.symbol, self.names);
         let is_about_company =
-            !(self.key.is_market() || headline.is_opinion() || headline.is_about_another());
+            !(self.key.is_market() || is_of_others || headline.is_opinion() || headline.is_about_another());
         let is_only_tagged = findings.iter().all(|found| found.news.matched.starts_with(TAGGED));
         let events = findings.into_iter().map(|found| self.event(found, &headline, is_about_company));
         // By weight alone, so that no side remark makes a contrary item a cause.
         let mut news = events.min_by_key(|news| (news.basis.is_none(), Reverse(news.weight)))?;
-        if let Some((tone, weight)) = self.report(&headline, news.published_at) {
+        if let Some((tone, weight)) = self.report(&headline, news.published_at).filter(|_| !is_of_others) {
             news = self.judged(News { tone, ..news }, weight, Some(Basis::Report));
         }
         Some(Item { news, keywords: headline.keywords(), headline, is_about_company, is_only_tagged })
@@ -83,7 +88,7 @@ impl Move<'_> {
 
     fn event(
         &self,
-        Found { news, passage, is_foreground }: Found,
+        Found { news, passage, is_foreground, .. }: Found,
         headline: &Headline,
         is_about_company: bool,
     ) -> News {

@@ -132,7 +132,7 @@ async fn findings(
     let findings = sqlx::query!(
         r#"
         -- explanation::gather::news
-        select text.item_id, text.revision, text.feed, text.title, text.link, text.published_at,
+        select text.item_id, text.revision, text.feed, text.title, text.link, text.published_at, text.tags,
                finding.event_kind, finding.confidence, finding.matched, segment.body as passage,
                segment_index = 0 or coalesce(finding.read_by, 'rules') <> 'rules' as "is_main!"
           from news_finding as finding
@@ -177,6 +177,7 @@ async fn findings(
         },
         passage: row.passage,
         is_foreground: row.is_main,
+        tags: row.tags,
     });
     Ok(found.collect())
 }

@@ -11,5 +11,6 @@ pub mod number;
 pub mod printable;
 pub mod records;
 pub mod sources;
+pub(crate) mod tags;
 pub mod text;
 pub mod time;

@@ -1,6 +1,6 @@
 //! Searches stored texts for the symbols and names that were configured after their jobs had run.
 //!
-//! Only the rules read them, and without the provider's tags, which are not stored with the segments.
+//! Only the rules read them.
 
 use chrono::{DateTime, Utc};
 use sqlx::{PgConnection, PgPool};
@@ -20,7 +20,10 @@ struct Stored {
     revision: String,
     published_at: DateTime<Utc>,
     segments: Vec<String>,
-    /// The symbols that were found in its text, and not only among its tags.
+    tags: Vec<String>,
+    /// The symbols that have a finding.
+    found: Vec<String>,
+    /// Those that were found in its text, and not only among its tags.
     named: Vec<String>,
 }
 
@@ -30,8 +33,11 @@ pub(crate) async fn reread(db: &PgPool, config: &Config, since: DateTime<Utc>) -
     let rules = RulesExtractor::new(config);
     let mut tx = db.begin().await?;
     for item in stored(&mut tx, since).await? {
-        let mut findings = rules.findings(&item.segments, &[]);
-        findings.retain(|finding| !item.named.contains(&finding.symbol));
+        let mut findings = rules.findings(&item.segments, &item.tags);
+        findings.retain(|finding| {
+            let known = if finding.matched.starts_with(TAGGED) { &item.found } else { &item.named };
+            !known.contains(&finding.symbol)
+        });
         if !findings.is_empty() {
             add(&mut tx, config, item, findings).await?;
         }
@@ -45,8 +51,13 @@ async fn add(
     item: Stored,
     findings: Vec<Finding>,
 ) -> Result<(), Failure> {
-    let Stored { item_id, revision, published_at, .. } = item;
-    let change = Identity::new("reread").text("item_id", &item_id).text("revision", &revision).job_id();
+    let Stored { item_id, revision, published_at, found, .. } = item;
+    // One start may find a symbol by its tag, and the next by its name.
+    let change = Identity::new("reread")
+        .text("item_id", &item_id)
+        .text("revision", &revision)
+        .text("after", &found.len().to_string())
+        .job_id();
     let head = RevisionRef { item_id, revision };
     let added: Vec<_> = findings.iter().map(|finding| (finding.symbol.clone(), published_at)).collect();
     mentions::count_further(tx, &head, &added).await?;
@@ -61,7 +72,8 @@ async fn stored(tx: &mut PgConnection, since: DateTime<Utc>) -> Result<Vec<Store
         Stored,
         r#"
         -- news::reread::stored
-        select item_id, revision, item.published_at,
+        select item_id, revision, item.published_at, tags,
+               array(select symbol from news_finding where (item_id, revision) = (item.item_id, item.revision)) as "found!",
                array(select body
                        from news_segment
                       where (item_id, revision) = (item.item_id, item.revision)

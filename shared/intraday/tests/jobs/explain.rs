@@ -208,3 +208,18 @@ async fn finding_that_a_model_quoted_has_the_tone_of_its_companys_clause(db: PgP
 
     assert_eq!(roles(&pipeline).await, ["CONTRARY"]);
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn item_that_is_tagged_only_with_other_companies_is_no_cause(db: PgPool) {
+    let pipeline = Pipeline::new(db);
+    trigger(&pipeline, FLAT).await;
+    for (title, tags, role) in [
+        ("Apple raises its guidance", &["APLE"][..], "MENTION"),
+        ("Apple jumps after an upgrade", &["APLE", "AMD"], "MENTION"),
+        ("Apple soars after an upgrade", &["APLE", "NASDAQ:AAPL"], "CAUSE"),
+    ] {
+        pipeline.publish_tagged("edited", title, at(25), tags).await;
+        pipeline.settle().await;
+        assert_eq!(roles(&pipeline).await, [role], "{title}");
+    }
+}

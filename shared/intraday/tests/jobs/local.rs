@@ -108,7 +108,7 @@ async fn source_of_bars_that_fails_while_the_market_is_closed_is_recorded_until_
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn names_that_are_added_later_are_found_once_in_the_stored_headlines(db: PgPool) {
+async fn names_and_symbols_that_are_added_later_are_found_once_in_the_stored_headlines(db: PgPool) {
     let (open, provider) = (open(), provider(open()).await);
     let read =
         async |query: &'static str| sqlx::query_scalar::<_, String>(query).fetch_all(&db).await.unwrap();
@@ -137,6 +137,12 @@ async fn names_that_are_added_later_are_found_once_in_the_stored_headlines(db: P
         tokio::time::timeout(Duration::from_mins(1), run).await.expect(verdict).unwrap();
         assert_eq!(read(counts).await, mentions_and_findings);
         let _ = std::fs::remove_dir_all(folder);
+    }
+
+    for _ in 0..2 {
+        let only_tagged = configuration(Some(config(&provider, open)), &["OTHER".to_owned()]).unwrap();
+        std::fs::remove_dir_all(market(&db, only_tagged).await.1).unwrap();
+        assert_eq!(read(counts).await[2..], ["OTHER 1 1"]);
     }
 }
 

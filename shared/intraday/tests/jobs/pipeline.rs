@@ -161,8 +161,8 @@ impl Pipeline {
         testkit::artifacts::referenced(&mut *tx, &key).await;
         sqlx::query(
             "insert into news_revision (item_id, revision, dataset, feed, title, link, published_at,
-                                        artifact_key, artifact_offset, artifact_length)
-             values ($1, $2, $3, $4, $5, $6, $7, $8, 0, 1)",
+                                        artifact_key, artifact_offset, artifact_length, tags)
+             values ($1, $2, $3, $4, $5, $6, $7, $8, 0, 1, $9)",
         )
         .bind(&item_id)
         .bind(&revision)
@@ -172,6 +172,7 @@ impl Pipeline {
         .bind(&document.link)
         .bind(published_at)
         .bind(&key)
+        .bind(tags)
         .execute(&mut *tx)
         .await
         .unwrap();

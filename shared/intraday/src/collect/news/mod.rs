@@ -4,7 +4,7 @@ mod commit;
 mod decide;
 mod fetch;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use chrono::{DateTime, Utc};
 use decide::{FoundItem, INBOX, REVISIONS_A_DAY_MAX, TextDecision, decide, with_stored_ids};
@@ -114,10 +114,19 @@ fn one_each(mut items: Vec<FoundItem>, known: &HashMap<String, Known>, dataset: 
         known.get(&found.item.item_id).is_some_and(|known| found.is_from_first_source(known, dataset))
     };
     items.sort_by_cached_key(|found| !is_from_first_source(found));
-    let mut seen = HashSet::new();
-    items.retain(|found| seen.insert(found.item.item_id.clone()));
-    items.sort_by_key(|found| found.item.published_at);
-    items
+    let (mut distinct, mut places) = (Vec::<FoundItem>::new(), HashMap::new());
+    for mut found in items {
+        let place = *places.entry(found.item.item_id.clone()).or_insert(distinct.len());
+        if let Some(first) = distinct.get_mut(place) {
+            // Some providers tag an item only with the symbol that they were asked for.
+            found.item.symbols.retain(|symbol| !first.item.symbols.contains(symbol));
+            first.item.symbols.append(&mut found.item.symbols);
+        } else {
+            distinct.push(found);
+        }
+    }
+    distinct.sort_by_key(|found| found.item.published_at);
+    distinct
 }
 
 /// Reports a text that is left out. `did` is what happened too often.

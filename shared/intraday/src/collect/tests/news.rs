@@ -378,3 +378,19 @@ async fn copies_of_a_sender_do_not_keep_an_article_out(db: PgPool) {
     bench.news.write("f.xml", &atom("Apple beats"));
     assert_eq!(bench.at("13:30:00").await.items.new, 1);
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn item_is_stored_with_the_tickers_of_all_its_copies(db: PgPool) {
+    let bench = CollectorBench::new(&db);
+    for (file, tickers) in [("a.xml", "AAPL"), ("b.xml", "AMD,AAPL")] {
+        bench.news.write(
+            file,
+            &format!("<rss><item><title>A pact</title><tickers>{tickers}</tickers></item></rss>"),
+        );
+    }
+
+    bench.at("13:31:00").await;
+
+    let tags = sqlx::query_scalar::<_, Vec<String>>("select tags from news_revision").fetch_all(&db).await;
+    assert_eq!(tags.unwrap(), [["AAPL", "AMD"]]);
+}

@@ -39,5 +39,7 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
 
 fn shown(item: &FeedItem) -> String {
     let published = item.published_at.map_or_else(|| "without a date".to_owned(), instant::text);
-    format!("{published} {} {}", item.title, item.link.as_ref().map_or("without a link", Url::as_str))
+    let tags =
+        if item.symbols.is_empty() { String::new() } else { format!(" tagged {}", item.symbols.join(", ")) };
+    format!("{published} {} {}{tags}", item.title, item.link.as_ref().map_or("without a link", Url::as_str))
 }

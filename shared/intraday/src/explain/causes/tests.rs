@@ -47,6 +47,7 @@ fn causes_on(day: Day, symbol: &str, direction: Direction, headlines: &[(i64, &s
         let segments: Vec<_> = parts[0].lines().map(str::to_owned).collect();
         let findings = rules.findings(&segments, &parts[1..]).into_iter();
         found.extend(findings.filter(|one| one.symbol == symbol).map(|one| Found {
+            tags: Vec::new(),
             news: News {
                 item_id: index.to_string(),
                 revision: String::new(),

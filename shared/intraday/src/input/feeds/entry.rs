@@ -33,7 +33,9 @@ impl FeedEntry {
             .split([',', ';', '|'])
             .map(|one| one.trim_matches(|c: char| c.is_whitespace() || "$[]'\"".contains(c)))
         {
-            let is_ticker = symbol.len() <= SYMBOL_BYTES_MAX && symbol.contains(char::is_alphanumeric);
+            let is_ticker = symbol.len() <= SYMBOL_BYTES_MAX
+                && symbol.contains(char::is_alphanumeric)
+                && !symbol.contains(char::is_control);
             if is_ticker
                 && self.symbols.len() < SYMBOLS_MAX
                 && !self.symbols.iter().any(|known| known == symbol)

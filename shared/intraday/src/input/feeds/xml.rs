@@ -206,15 +206,16 @@ impl OpenItem {
         self.depth += 1;
         self.holds_items |= tag.name().as_ref() == self.name;
         if self.depth > 2 {
-            self.html(&format!("<{}>", tag.name().as_ref()));
+            self.markup(&format!("<{}>", tag.name().as_ref()));
             return;
         }
         let name = tag.name();
         let prefix = &self.name[..self.name.find(':').map_or(0, |at| at + 1)];
         let name = name.as_ref().strip_prefix(prefix).unwrap_or(name.as_ref());
-        if name == CATEGORY && is_ticker(tag) {
+        if has_tickers(name, tag) {
             self.entry.tag(&attribute(tag, "term").unwrap_or_default());
-            self.part = Some(OpenPart { name: name.to_owned(), text: String::new(), format: Format::Html });
+            self.part =
+                Some(OpenPart { name: CATEGORY.to_owned(), text: String::new(), format: Format::Html });
         } else if self.entry.part(name).is_some() {
             let address = if name == "link" { address(tag) } else { None };
             if name == "link" && self.entry.link.is_none() && (address.is_some() || !self.is_atom) {
@@ -242,7 +243,7 @@ impl OpenItem {
 
     fn end(&mut self, name: &str) {
         if self.depth > 2 {
-            self.html(&format!("</{name}>"));
+            self.markup(&format!("</{name}>"));
         } else if let Some(category) = self.part.take_if(|part| part.name == CATEGORY) {
             self.entry.tag(&category.text);
         } else if let Some(OpenPart { name, text, .. }) = self.part.take()
@@ -254,6 +255,12 @@ impl OpenItem {
             *kept = Some(text);
         }
         self.depth -= 1;
+    }
+
+    /// Within a list of tickers, elements only separate them.
+    fn markup(&mut self, tag: &str) {
+        let is_list = self.part.as_ref().is_some_and(|part| part.name == CATEGORY);
+        self.html(if is_list { "," } else { tag });
     }
 
     fn html(&mut self, html: &str) {
@@ -290,12 +297,15 @@ impl OpenItem {
     }
 }
 
-/// Whether a category says that it is a ticker. Others are topics, even if they look like one: AI, IT.
-fn is_ticker(category: &BytesStart) -> bool {
-    let mut kinds = ["type", "domain", "scheme"].into_iter().filter_map(|name| attribute(category, name));
-    kinds.any(|kind| {
-        ["symbol", "ticker"].iter().any(|word| kind.to_lowercase().trim_end_matches('s').ends_with(word))
-    })
+/// Whether an element says that it holds tickers. Other categories are topics, even if they look like one: AI, IT.
+fn has_tickers(name: &str, element: &BytesStart) -> bool {
+    let says_so = |kind: &str| {
+        let kind = kind.to_lowercase();
+        kind.ends_with("/rss/stock")
+            || ["symbol", "ticker"].iter().any(|word| kind.trim_end_matches('s').ends_with(word))
+    };
+    let mut kinds = ["type", "domain", "scheme"].into_iter().filter_map(|name| attribute(element, name));
+    if name == CATEGORY { kinds.any(|kind| says_so(&kind)) } else { says_so(name) }
 }
 
 /// Where an Atom link points, unless that is a feed of comments, an enclosure or the feed itself.

@@ -16,6 +16,7 @@ use crate::config::{Config, Instrument, Vocabulary};
 use crate::explain::evidence::TAGGED;
 use crate::explain::headline::{Headline, Mover, split_publisher};
 use crate::explain::trigger::MARKET;
+use crate::input::tags::without_exchange;
 
 /// The rules' name in [`Finding::read_by`].
 pub const READER: &str = "rules";
@@ -87,7 +88,11 @@ impl RulesExtractor {
     }
 
     fn configured(&self, tags: &[String]) -> BTreeSet<&str> {
-        tags.iter().filter_map(|tag| self.directory.symbol(tag)).collect()
+        tags.iter()
+            .filter_map(|tag| {
+                self.directory.symbol(tag).or_else(|| self.directory.symbol(without_exchange(tag)?))
+            })
+            .collect()
     }
 
     fn read(&self, segment: usize, text: &str, tagged: &BTreeSet<&str>) -> Vec<Finding> {
@@ -207,6 +212,7 @@ mod tests {
             [row("TSLA", EventKind::Legal, "0.7", "tagged TSLA, sued")]
         );
         assert_eq!(read("", "Rivian is sued", &["RIVN", "TSLA"]), [mention()]);
+        assert_eq!(read("", "Rivian is sued", &["NASDAQ:RIVN", "Nasdaq:TSLA"]), [mention()]);
         assert_eq!(
             read("", "Intel is sued", &["TSLA"]),
             [row("INTC", EventKind::Legal, "0.8", "Intel, sued"), mention()]

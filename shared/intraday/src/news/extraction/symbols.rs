@@ -11,6 +11,7 @@ use rust_decimal::Decimal;
 
 use super::words::{Word, is_all_capitals, is_hangul, lower_case, without, words};
 use crate::config::{Instrument, Vocabulary};
+use crate::input::tags::EXCHANGES;
 
 /// Confidence by form of mention: a form only tickers have, a name of several words, a name of one word, a
 /// bare ticker.
@@ -18,10 +19,6 @@ const FORMAL: Decimal = Decimal::from_parts(95, 0, 0, false, 2);
 const LONG_NAME: Decimal = Decimal::from_parts(90, 0, 0, false, 2);
 const SHORT_NAME: Decimal = Decimal::from_parts(80, 0, 0, false, 2);
 pub(super) const BARE_TICKER: Decimal = Decimal::from_parts(70, 0, 0, false, 2);
-
-/// Exchanges, as written before a colon and a ticker.
-const EXCHANGES: [&str; 10] =
-    ["nasdaq", "nasdaqgs", "nasdaqgm", "nyse", "nysearca", "amex", "lse", "tsx", "xetra", "krx"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mention<'i> {

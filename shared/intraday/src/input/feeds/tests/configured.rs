@@ -168,3 +168,17 @@ fn zone_is_asked_for_only_if_neither_the_time_nor_the_source_has_one() {
         );
     }
 }
+
+#[test]
+fn tickers_are_read_as_the_wires_write_them() {
+    for (element, tickers) in [
+        ("<category domain='https://www.globenewswire.com/rss/stock'>Nasdaq:A</category>", &["Nasdaq:A"][..]),
+        ("<category domain='https://www.globenewswire.com/rss/ISIN'>US0378331005</category>", &[]),
+        ("<nasdaq:tickers>A,B,A</nasdaq:tickers>", &["A", "B"]),
+        ("<ndaq:IssueSymbol>A</ndaq:IssueSymbol>", &["A"]),
+        ("<tickers><ticker>A</ticker> <ticker>B</ticker></tickers>", &["A", "B"]),
+    ] {
+        let feed = format!("<rss><item>{element}<title>T</title></item></rss>");
+        assert_eq!(read_with("", feed.as_bytes()).items[0].symbols, tickers);
+    }
+}
