@@ -68,10 +68,13 @@ async fn listen() -> Result<TcpListener, Failed> {
 }
 
 fn show_names(config: &Config) {
+    let benchmarks: Vec<_> =
+        config.datasets.iter().filter_map(|dataset| dataset.benchmark.as_ref()).collect();
     for instrument in
         config.datasets.iter().flat_map(|dataset| &dataset.instruments).filter(|one| !one.is_listed)
     {
         let names = match &instrument.names[..] {
+            _ if benchmarks.contains(&&instrument.symbol) => "stands for the market".to_owned(),
             [] => "no name was found, so only news with the ticker counts; check the symbol, start again, or configure one"
                 .to_owned(),
             names => names.join("; "),

@@ -78,14 +78,14 @@ class Market(PageTest):
     def test_keyboard_leads_from_the_largest_move_to_its_evidence(self):
         page = self.site.page
         page.get_by_role("link", name="Market").press("Enter")
-        expect(page.get_by_role("article")).to_contain_text(["Whole market", CAUSE, "Against the move", "No cause found"])
+        expect(page.get_by_role("article")).to_contain_text(["Your 8 symbols", CAUSE, "Against the move", "No cause found"])
         self.check("market")
 
         page.get_by_role("article").get_by_role("link", name="AAPL").press("Enter")
         expect(page.locator(":target").get_by_role("link", name=CAUSE)).to_have_attribute("href", "https://example.org/14:55")
         page.locator(":target").get_by_role("link", name="[1]").first.press("Enter")
         expect(page.locator("li:target")).to_contain_text("The threshold was")
-        page.locator("svg a", has_text="Whole market").first.press("Enter")
+        page.locator("svg a", has_text="Your 8 symbols").first.press("Enter")
         expect(page.locator(":target")).to_contain_text("The market fell")
         dangling = "links => links.map(a => a.getAttribute('href').slice(1)).filter(id => !document.getElementById(id))"
         self.assertEqual(page.locator("a[href^='#']").evaluate_all(dangling), [])
@@ -93,7 +93,7 @@ class Market(PageTest):
         self.check("market-symbol")
 
         self.site.open("/")
-        page.get_by_role("link", name="Whole market").click()
+        page.get_by_role("link", name="Your 8 symbols").click()
         expect(page.locator(":target")).to_contain_text("The market fell")
         self.check("market-whole")
 

@@ -91,11 +91,12 @@ fn dataset(name: String, mut table: Section) -> Dataset {
     let mut sources =
         |kind| sources.tables(kind).into_iter().map(|table| source(kind, table, &mut names)).collect();
     let zone = table.required("zone", ZONE, |value| parsed(value).map(Some));
-    let dataset = Dataset {
+    let mut dataset = Dataset {
         name,
         zone: zone.unwrap_or_default(),
         session: Session::read(table.table("session"), zone),
         instruments: instruments(table.tables("instruments")),
+        benchmark: None,
         listing: table.optional("instruments_from", TEXT, text).map(|place| Listing {
             place,
             shape: Shape::read("instruments", &mut table.table("instruments_format")),
@@ -108,6 +109,9 @@ fn dataset(name: String, mut table: Section) -> Dataset {
     };
     if dataset.instruments.is_empty() && dataset.listing.is_none() {
         table.error("instruments", "must not be empty");
+    }
+    if let Some(benchmark) = table.optional("benchmark", SYMBOL, symbol) {
+        dataset.set_benchmark(benchmark);
     }
     if dataset.bars.is_empty() {
         table.error("sources.bars", "must not be empty");

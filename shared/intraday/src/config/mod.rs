@@ -72,6 +72,8 @@ pub struct Dataset {
     pub session: Session,
     /// Ordered by symbol, ignoring case. Symbols are unique.
     pub instruments: Vec<Instrument>,
+    /// The instrument that stands for the market. Without one, the median of all does.
+    pub benchmark: Option<String>,
     /// A file with more instruments; [`location::load`] adds them.
     pub listing: Option<Listing>,
     /// The smallest moves that get an explanation.
@@ -239,6 +241,16 @@ impl Config {
 }
 
 impl Dataset {
+    /// Makes `symbol` the benchmark, and an instrument if it is none yet, so that its bars and news are collected.
+    pub(crate) fn set_benchmark(&mut self, symbol: String) {
+        let place = self.instruments.binary_search_by(|known| ignoring_case(&known.symbol, &symbol));
+        let place = place.unwrap_or_else(|free| {
+            self.instruments.insert(free, Instrument { symbol, names: Vec::new(), is_listed: false });
+            free
+        });
+        self.benchmark = Some(self.instruments[place].symbol.clone());
+    }
+
     /// The configured spelling of `symbol`, ignoring case; `None` if it is not an instrument.
     pub fn symbol(&self, symbol: &str) -> Option<&str> {
         let found = self.instruments.binary_search_by(|instrument| ignoring_case(&instrument.symbol, symbol));

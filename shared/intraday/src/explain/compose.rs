@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use super::evidence::{News, TriggerEvidence};
+use super::evidence::{Benchmark, News, TriggerEvidence};
 use super::relevance::Role;
 use super::trigger::{Direction, Rule};
 use crate::input::printable::shortened;
@@ -31,7 +31,7 @@ const PRICE_DIGITS: u32 = 6;
 pub enum ExplanationVerdict {
     /// News about the symbol.
     News,
-    /// The median move of the other symbols is at least half of it.
+    /// The move of the benchmark, or else the median of the other symbols, is at least half of it.
     MarketMove,
     /// Neither.
     NoCauseFound,
@@ -180,6 +180,17 @@ fn what_others_did(
     number: usize,
 ) -> String {
     let key = &subject.key;
+    if let Some(Benchmark { symbol, change }) = &market.benchmark {
+        return match change.zip(prices.own_move) {
+            _ if key.is_market() => format!("That is the move of {symbol} [{number}]."),
+            Some((part, own)) => format!(
+                "The market's part ({symbol}) is {}, its own {} [{number}].",
+                signed(part),
+                signed(own)
+            ),
+            None => format!("The market's part is unknown: {symbol} has no prices for that time [{number}]."),
+        };
+    }
     if market.observed == 0 {
         return format!("No other symbol was seen at the same time [{number}].");
     }

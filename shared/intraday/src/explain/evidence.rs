@@ -103,12 +103,20 @@ pub struct Market {
     pub moved: usize,
     /// The five that moved most.
     pub moving: Vec<OtherMove>,
+    /// It stands for the market in place of the median, and is not among the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub benchmark: Option<Benchmark>,
 }
 
 impl Market {
     /// The market's part of a symbol's move.
     pub fn part(&self) -> Option<Decimal> {
-        self.median.filter(|_| self.observed >= OBSERVED_MIN)
+        self.change().filter(|_| self.benchmark.is_some() || self.observed >= OBSERVED_MIN)
+    }
+
+    /// The benchmark's move, or without one the median of however few symbols.
+    pub fn change(&self) -> Option<Decimal> {
+        self.benchmark.as_ref().map_or(self.median, |benchmark| benchmark.change)
     }
 
     /// Whether the market's part is at least half of `change`.
@@ -129,6 +137,14 @@ pub struct OtherMove {
     pub symbol: String,
     #[serde(rename = "move")]
     pub change: Decimal,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Benchmark {
+    pub symbol: String,
+    /// `None` if it lacks a close at either end.
+    #[serde(rename = "move")]
+    pub change: Option<Decimal>,
 }
 
 /// A piece of evidence with the number that the text uses to cite it.

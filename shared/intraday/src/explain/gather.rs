@@ -114,7 +114,7 @@ async fn market(
     key: &TriggerKey,
     values: &Values,
 ) -> Result<Market, sqlx::Error> {
-    let sample = Sample::of(dataset.instruments.len());
+    let sample = Sample::of(dataset.instruments.len()).with_benchmark(dataset.benchmark.as_deref());
     let symbols = dataset.instruments.iter().map(|instrument| &instrument.symbol);
     let symbols: Vec<_> = symbols.filter(|symbol| sample.contains(symbol)).cloned().collect();
     let minutes: BTreeSet<_> = [values.reference_at, key.at].into_iter().flat_map(Moves::minutes).collect();

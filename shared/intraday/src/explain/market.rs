@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use rust_decimal::Decimal;
 
 use super::closes::{Close, Closes};
-use super::evidence::{Market, OtherMove};
+use super::evidence::{Benchmark, Market, OtherMove};
 use super::trigger::{Direction, TriggerKey, change};
 
 /// How long before each end of the move another symbol's close may be: not every symbol is traded in each minute.
@@ -16,26 +16,34 @@ const SLACK: TimeDelta = TimeDelta::minutes(10);
 pub const SAMPLE_SIZE: usize = 256;
 const NAMES_MAX: usize = 5;
 
-/// The symbols that stand for the market: one in so many, chosen by name alone.
+/// The symbols that stand for the market: one in so many, chosen by name alone, and the benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample(usize);
+pub struct Sample<'a> {
+    one_in: usize,
+    benchmark: Option<&'a str>,
+}
 
-impl Sample {
+impl<'a> Sample<'a> {
     /// A power of two, so that the sample changes only when the market has doubled.
     pub fn of(symbols: usize) -> Self {
-        Self(symbols.div_ceil(SAMPLE_SIZE).next_power_of_two())
+        Self { one_in: symbols.div_ceil(SAMPLE_SIZE).next_power_of_two(), benchmark: None }
+    }
+
+    pub fn with_benchmark(self, benchmark: Option<&'a str>) -> Self {
+        Self { benchmark, ..self }
     }
 
     pub fn contains(self, symbol: &str) -> bool {
         let digest = tailcar::sha256_hex(symbol.as_bytes());
-        usize::from_str_radix(&digest[..4], 16).is_ok_and(|hash| hash % self.0 == 0)
+        usize::from_str_radix(&digest[..4], 16).is_ok_and(|hash| hash % self.one_in == 0)
+            || self.benchmark == Some(symbol)
     }
 }
 
 /// The moves of a sample between two minutes.
 #[derive(Debug)]
 pub struct Moves<'a> {
-    sample: Sample,
+    sample: Sample<'a>,
     ascending: Vec<(Decimal, &'a str)>,
 }
 
@@ -46,7 +54,7 @@ impl<'a> Moves<'a> {
     }
 
     /// `closes` are those of `sample`. A symbol without a close at both ends is not counted.
-    pub fn between(sample: Sample, closes: &'a Closes, from: DateTime<Utc>, to: DateTime<Utc>) -> Self {
+    pub fn between(sample: Sample<'a>, closes: &'a Closes, from: DateTime<Utc>, to: DateTime<Utc>) -> Self {
         let moves = closes.iter().filter_map(|(symbol, closes)| {
             let (start, end) = (last_before(closes, from)?, last_before(closes, to)?);
             (start.at < end.at).then(|| (change(start.price, end.price), symbol.as_str()))
@@ -59,7 +67,11 @@ impl<'a> Moves<'a> {
     /// The market without the trigger's own symbol. Half of the trigger's `threshold` counts as the same move.
     pub fn beside(&self, key: &TriggerKey, threshold: Decimal) -> Market {
         let threshold = (threshold / Decimal::TWO).normalize();
-        let mut others: Vec<_> = self.ascending.iter().filter(|(_, symbol)| *symbol != key.symbol).collect();
+        let mut others: Vec<_> = self
+            .ascending
+            .iter()
+            .filter(|(_, symbol)| *symbol != key.symbol && Some(*symbol) != self.sample.benchmark)
+            .collect();
         if key.direction == Direction::Up {
             others.reverse();
         }
@@ -71,10 +83,14 @@ impl<'a> Moves<'a> {
         Market {
             threshold,
             observed,
-            sampled: self.sample.0 > 1,
+            sampled: self.sample.one_in > 1,
             median: median.map(|median| median.trunc_with_scale(6).normalize()),
             moved,
             moving: named.map(|&&(change, symbol)| OtherMove { symbol: symbol.to_owned(), change }).collect(),
+            benchmark: self.sample.benchmark.map(|symbol| Benchmark {
+                symbol: symbol.to_owned(),
+                change: self.ascending.iter().find(|(_, one)| *one == symbol).map(|(change, _)| *change),
+            }),
         }
     }
 }

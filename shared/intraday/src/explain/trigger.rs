@@ -106,6 +106,15 @@ impl TriggerKey {
     }
 }
 
+/// What people are shown for `symbol`. Without a benchmark the market is only the dataset's median, and is called so.
+pub(crate) fn title(symbol: &str, dataset: &Dataset) -> String {
+    match &dataset.benchmark {
+        _ if symbol != MARKET => symbol.to_owned(),
+        Some(benchmark) => format!("Market ({benchmark})"),
+        None => format!("Your {} symbols", dataset.instruments.len()),
+    }
+}
+
 /// The other columns of a trigger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Values {

@@ -33,6 +33,9 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
     instruments.sort_by(|a, b| ignoring_case(&a.symbol, &b.symbol));
     instruments.dedup_by(|a, b| a.symbol.eq_ignore_ascii_case(&b.symbol));
     dataset.instruments = instruments;
+    if let Some(benchmark) = dataset.benchmark.take() {
+        dataset.set_benchmark(benchmark);
+    }
     Ok(config)
 }
 
@@ -50,7 +53,7 @@ mod tests {
         let own = configuration(None, &symbols("mu,aapl,MU")).unwrap().datasets.remove(0);
         let named: Vec<_> =
             own.instruments.iter().map(|one| (one.symbol.as_str(), one.names.len())).collect();
-        assert_eq!(named, [("AAPL", 2), ("MU", 0)]);
+        assert_eq!(named, [("AAPL", 2), ("MU", 0), ("SPY", 0)]);
         assert_eq!((own.thresholds, own.triggers), (shipped.thresholds, shipped.triggers));
     }
 

@@ -19,11 +19,12 @@ use super::headline::Headline;
 use super::news::{self, NewsFilter, NewsItem};
 use super::quotes::previous_closes;
 use super::session::Session;
-use super::story::{Story, title};
+use super::story::Story;
 use super::text::{clock, coloured_percent, grouped, price};
 use super::triggers::{self, Trigger, TriggerFilter};
 use crate::config::Config;
 use crate::explain::relevance::{CLOSED_MAX, Period};
+use crate::explain::trigger::title;
 use crate::explain::trigger::{MARKET, change};
 
 /// What happened to a symbol on one trading day.
@@ -53,7 +54,7 @@ pub async fn show(
     let status = session.status(&db, Some(symbol)).await?;
     let day = Day::read(&db, &session, symbol).await?;
     let content = Day { has_open_jobs: status.has_open_jobs, ..day }.fitted_content();
-    Ok(session.page(title(symbol), Some(symbol), &status, &content))
+    Ok(session.page(&title(symbol, session.dataset), Some(symbol), &status, &content))
 }
 
 impl<'s> Day<'s> {

@@ -10,9 +10,11 @@ use super::headline::Headline;
 use super::session::Session;
 use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
-use crate::explain::evidence::OBSERVED_MIN;
+use crate::explain::evidence::{Benchmark, OBSERVED_MIN};
 use crate::explain::relevance::Basis;
-use crate::explain::trigger::MARKET;
+use crate::explain::trigger::{MARKET, title};
+
+const OTHER_HEADLINES_MAX: usize = 3;
 
 /// What the pages show of the stored evidence. Earlier releases wrote none of the optional fields.
 #[derive(Deserialize)]
@@ -33,6 +35,7 @@ enum Exhibit {
     Market {
         observed: usize,
         median: Option<Decimal>,
+        benchmark: Option<Benchmark>,
     },
 }
 
@@ -102,24 +105,41 @@ impl<'s> Story<'s> {
     }
 
     fn cause(&self) -> Markup {
-        let verdict = self.trigger.verdict.as_deref();
-        let cause = self.evidence.iter().find_map(|(_, exhibit)| match (exhibit, verdict?) {
-            (Exhibit::Prices { likely_split: Some(ratio), .. }, _) => {
+        let is_news = self.trigger.verdict.as_deref() == Some("NEWS");
+        let cause = self.evidence.iter().find_map(|(_, exhibit)| match exhibit {
+            Exhibit::Prices { likely_split: Some(ratio), .. } => {
                 Some(html! { p { "Likely a " (ratio) " split." } })
             }
-            (Exhibit::News { headline, role: Some(role), .. }, _)
-                if self.trigger.symbol == MARKET && role == "CAUSE" =>
-            {
+            Exhibit::News { headline, role, .. } if is_news || role.as_deref() == Some("CAUSE") => {
                 Some(headline.show(self.session, &html! {}))
             }
-            (Exhibit::News { headline, .. }, "NEWS") => Some(headline.show(self.session, &html! {})),
-            (Exhibit::News { headline, role: Some(role), .. }, "NO_CAUSE_FOUND") if role == "CONTRARY" => {
-                Some(headline.show(self.session, &html! { " " (role_badge(role)) }))
-            }
-            (Exhibit::Market { observed: OBSERVED_MIN.., .. }, _) => Some(self.exhibit(exhibit)),
             _ => None,
         });
-        cause.unwrap_or_default()
+        cause.unwrap_or_else(|| self.without_cause())
+    }
+
+    /// What the market did, and the headlines that a reader may make more of.
+    fn without_cause(&self) -> Markup {
+        let exhibits = || self.evidence.iter().map(|(_, exhibit)| exhibit);
+        let market = exhibits().find(|exhibit| {
+            matches!(
+                exhibit,
+                Exhibit::Market { observed: OBSERVED_MIN.., .. } | Exhibit::Market { benchmark: Some(_), .. }
+            )
+        });
+        let others = exhibits().filter_map(|exhibit| {
+            let Exhibit::News { headline, role, .. } = exhibit else { return None };
+            let note = html! { @if let Some(role @ "CONTRARY") = role.as_deref() { " " (role_badge(role)) } };
+            Some(headline.show(self.session, &note))
+        });
+        let others: Vec<_> = others.take(OTHER_HEADLINES_MAX).collect();
+        html! {
+            @if let Some(market) = market { (self.exhibit(market)) }
+            @if !others.is_empty() {
+                p { small { "Other headlines" } }
+                ul.evidence { @for headline in others { li { (headline) } } }
+            }
+        }
     }
 
     fn exhibits(&self, exhibits: &[&(u64, Exhibit)]) -> Markup {
@@ -154,7 +174,14 @@ impl<'s> Story<'s> {
                 };
                 headline.show(self.session, &note)
             }
-            Exhibit::Market { observed, median } => html! {
+            Exhibit::Market { benchmark: Some(Benchmark { symbol, change }), .. } => html! {
+                small {
+                    "Market: " (symbol) " "
+                    @if let Some(change) = change { span.nowrap { (percent(*change)) } } @else { "has no prices" }
+                    "."
+                }
+            },
+            Exhibit::Market { observed, median, .. } => html! {
                 small {
                     "Market: " (counted(*observed, "symbol")) " compared"
                     @if *observed < OBSERVED_MIN { ", too few for a median" }
@@ -189,8 +216,14 @@ impl<'s> Story<'s> {
         }
     }
 
-    fn who(&self) -> &str {
-        title(&self.trigger.symbol)
+    fn who(&self) -> String {
+        // The move may be older than the dataset's benchmark.
+        let is_median =
+            self.evidence.iter().any(|(_, one)| matches!(one, Exhibit::Market { benchmark: None, .. }));
+        if is_median && self.trigger.symbol == MARKET && self.session.dataset.benchmark.is_some() {
+            return "Your symbols".to_owned();
+        }
+        title(&self.trigger.symbol, self.session.dataset)
     }
 
     fn when(&self) -> String {
@@ -207,10 +240,6 @@ impl<'s> Story<'s> {
         let whose = if self.trigger.symbol == MARKET { "-market" } else { "" };
         format!("{}{whose}-{}-{}", self.symbol, self.trigger.rule, self.trigger.window_start.timestamp())
     }
-}
-
-pub(super) fn title(symbol: &str) -> &str {
-    if symbol == MARKET { "Whole market" } else { symbol }
 }
 
 fn role_badge(role: &str) -> Markup {

@@ -32,7 +32,8 @@ impl<'a> Checkpoint<'a> {
     ) -> Result<Self, sqlx::Error> {
         let settings = TriggerSettings { publish_to: None, ..dataset.triggers.clone() };
         let rules = (State::VERSION, dataset.thresholds, settings, dataset.instruments.len());
-        let fingerprint = sha256_hex(format!("{rules:?}").as_bytes());
+        let benchmark = dataset.benchmark.as_deref().unwrap_or_default();
+        let fingerprint = sha256_hex(format!("{rules:?}{benchmark}").as_bytes());
         let rows = sqlx::query!(
             r#"
             -- price::checkpoint::open

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use sqlx::PgPool;
 
+use crate::pages::get;
 use crate::pipeline::{Pipeline, at};
 use crate::probe::{Pause, Probe};
 
@@ -222,4 +223,40 @@ async fn item_that_is_tagged_only_with_other_companies_is_no_cause(db: PgPool) {
         pipeline.settle().await;
         assert_eq!(roles(&pipeline).await, [role], "{title}");
     }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn benchmark_stands_for_the_market_whatever_the_list_does(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    pipeline.config.datasets[0].triggers.group_market_moves = true;
+    pipeline.config.datasets[0].benchmark = Some("MSFT".to_owned());
+    let list = |close| ["AAPL", "AMD", "INTC", "TSLA"].map(|symbol| (symbol, close));
+    let verdicts = "select to_jsonb(concat_ws(' ', symbol, verdict, move::real)) from explanation
+                      natural join price_trigger where symbol in ('*', 'AAPL', 'MSFT')";
+    pipeline.collect(0, &[&list("100")[..], &[("MSFT", "100")]].concat()).await;
+
+    for (benchmark, verdict, card) in [
+        (&[][..], "AAPL NO_CAUSE_FOUND 0.02", "MSFT has no prices"),
+        (&[("MSFT", "100.1")], "AAPL NO_CAUSE_FOUND 0.02", "Market: MSFT"),
+        (&[("MSFT", "101.5")], "* MARKET_MOVE 0.015", "Market (MSFT)"),
+    ] {
+        pipeline.collect(30, &[&list("102"), benchmark].concat()).await;
+        pipeline.settle().await;
+        assert_eq!(pipeline.rows(verdicts).await, [verdict]);
+        assert!(get(&pipeline, "/").await.1.contains(card), "{card}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn card_without_a_cause_has_three_other_headlines(db: PgPool) {
+    let pipeline = Pipeline::new(db);
+    for item in ["1", "2", "3", "4"] {
+        pipeline.publish(item, &format!("Is $AAPL a buy, part {item}?"), at(20)).await;
+    }
+    trigger(&pipeline, FLAT).await;
+    pipeline.settle().await;
+
+    let (_, page) = get(&pipeline, "/").await;
+
+    assert_eq!(page.split_once("Other headlines").unwrap().1.matches("a buy, part").count(), 3);
 }

@@ -69,7 +69,7 @@ fn unknown_entry_is_refused_wherever_it_stands() {
     assert_eq!(
         errors_with("zone =", "zome = 1\nzone ="),
         [
-            "datasets.us8.zome: unknown field; expected one of sources, zone, session, instruments, instruments_from, thresholds, triggers"
+            "datasets.us8.zome: unknown field; expected one of sources, zone, session, instruments, instruments_from, thresholds, triggers, benchmark"
         ]
     );
     assert_eq!(

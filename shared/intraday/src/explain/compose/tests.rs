@@ -41,6 +41,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
         news,
         has_name: true,
         market: Market {
+            benchmark: None,
             threshold: decimal("0.005"),
             observed: 7,
             sampled: false,

@@ -60,10 +60,11 @@ impl State {
     /// Raise it when the fields or the rules change.
     pub const VERSION: u32 = 2;
 
-    fn sample(&self, dataset: &Dataset) -> Sample {
+    fn sample<'d>(&self, dataset: &'d Dataset) -> Sample<'d> {
         // The number of instruments is the same all day, but a source may send many symbols that are none.
         let configured = dataset.instruments.len();
         Sample::of(if configured > SAMPLE_SIZE { configured } else { self.tracks.len() })
+            .with_benchmark(dataset.benchmark.as_deref())
     }
 }
 
@@ -74,7 +75,7 @@ pub struct Scan<'a> {
     session: NaiveDate,
     minutes: &'a [DateTime<Utc>],
     state: &'a mut State,
-    former_sample: Sample,
+    former_sample: Sample<'a>,
     first_change: Option<DateTime<Utc>>,
 }
 
@@ -274,15 +275,15 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The median's move during `signal`, as an index from 100; `None` if it was `reported` and has not doubled since.
+/// The market's move during `signal`, as an index from 100; `None` if it was `reported` and has not doubled since.
 fn market_move(
     signal: &Signal,
     threshold: Decimal,
     moves: &Moves<'_>,
     reported: &[Signal],
 ) -> Option<Signal> {
-    let Market { median, .. } = moves.beside(&key(MARKET, signal), threshold);
-    let level = (Decimal::ONE_HUNDRED * (Decimal::ONE + median?)).normalize();
+    let change = moves.beside(&key(MARKET, signal), threshold).change()?;
+    let level = (Decimal::ONE_HUNDRED * (Decimal::ONE + change)).normalize();
     let whole = Signal {
         reference: Close { price: Decimal::ONE_HUNDRED, ..signal.reference },
         close: Close { price: level, ..signal.close },
