@@ -18,6 +18,17 @@ const TICKS_AHEAD: TimeDelta = TimeDelta::minutes(2);
 /// Likewise, so that a late one lets no older version change the job types or limits back.
 const TYPES_LAST: Duration = Duration::from_secs(150);
 
+impl Pipeline {
+    /// The consumer of one destination, for the market, whose functions are separate binaries.
+    #[doc(hidden)]
+    pub async fn serve_consumer(
+        destination: &'static str,
+        make: impl AsyncFnOnce() -> Result<Self, Failed>,
+    ) -> Result<(), Failed> {
+        Box::pin(functions::consumer(async |start| make().await?.router(destination, start).await)).await
+    }
+}
+
 /// Serves the function that `TAILCAR_FUNCTION` names.
 pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
     let job_types = pipeline.job_types();
