@@ -144,7 +144,7 @@ fn statement(passage: &str) -> Option<String> {
     let name = passage.strip_suffix(".after")?;
     let (module, last) = name.rsplit_once("::")?;
     match module {
-        "s3" | "sqs" | "source" | "temporal" | "workflow" => None,
+        "s3" | "sqs" | "source" | "temporal" | "webhook" | "workflow" => None,
         _ if last.starts_with("commit") => Some("COMMIT".to_owned()),
         _ => Some(format!("-- {name}\n")),
     }

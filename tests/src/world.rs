@@ -92,6 +92,11 @@ impl World {
         self.folder.join("tailcar.toml")
     }
 
+    /// The file with the URL of this world's webhook, if it has one.
+    pub(crate) fn webhook(&self) -> PathBuf {
+        self.folder.join("webhook")
+    }
+
     /// A new network in front of its database, for [`Environment::through`].
     pub async fn network(&self) -> Network {
         Network::before(&self.db.connect_options()).await
@@ -137,7 +142,8 @@ impl World {
             .then(|| ("TAILCAR_CONFIG".to_owned(), configuration.display().to_string()));
         let servers =
             std::env::vars().filter(|(name, _)| name.starts_with("AWS_") || name == "TEMPORAL_ADDRESS");
-        let own = own.into_iter().chain(events).map(|(name, value)| (name.to_owned(), value));
+        let webhook = std::fs::read_to_string(self.webhook()).map(|url| ("WEBHOOK", url));
+        let own = own.into_iter().chain(events).chain(webhook).map(|(name, value)| (name.to_owned(), value));
         Environment(servers.chain(own).chain(own_file).collect())
     }
 

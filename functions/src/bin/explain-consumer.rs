@@ -1,18 +1,15 @@
-//! Explain consumer: explains why a trigger may have happened.
+//! Explain consumer: explains why a trigger may have happened, and tells people.
 //!
 //! Reads the queue of the destination `explain`. The message only names the job; the job's row decides what
 //! to do.
 
-use intraday::explain::ExplainHandler;
+use intraday::explain;
 use intraday::input::location;
-use intraday::model::Model;
-use tailcar::serve::{self, Failed};
+use intraday::job_types::EXPLAIN;
+use tailcar::{Failed, Pipeline};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Failed> {
-    serve::consumer(async |start| {
-        let config = location::load().await?;
-        Ok(ExplainHandler { model: Model::configured(&config, start), config })
-    })
-    .await
+    Pipeline::serve_consumer(EXPLAIN.destination, async || Ok(explain::pipeline(&location::load().await?)))
+        .await
 }

@@ -1,6 +1,6 @@
 //! The market on one machine, without Lambda: `market FOLDER [SYMBOL …]`. `make market` starts it with a PostgreSQL.
 //!
-//! It keeps its objects in `FOLDER`, and reads `DATABASE_URL`, `TAILCAR_CONFIG` and `TAILCAR_PORT`.
+//! It keeps its objects in `FOLDER`, and reads `DATABASE_URL`, `TAILCAR_CONFIG`, `TAILCAR_PORT` and `TAILCAR_WEBHOOK`.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it runs in a terminal")]
 
@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use aws_config::environment::EnvironmentVariableRegionProvider;
 use aws_config::meta::region::RegionProviderChain;
 use aws_config::profile::ProfileFileRegionProvider;
-use intraday::config::Config;
+use intraday::config::{Config, Key};
 use intraday::input::location;
 use intraday::input::printable::printable;
 use intraday::local::{Market, configuration};
@@ -35,7 +35,10 @@ async fn run() -> Result<(), Failed> {
     let mut arguments = std::env::args().skip(1);
     let folder = arguments.next().ok_or("usage: market FOLDER [SYMBOL …]")?;
     let given = if variable("TAILCAR_CONFIG").is_some() { Some(location::load().await?) } else { None };
-    let config = configuration(given, &arguments.collect::<Vec<_>>())?;
+    let mut config = configuration(given, &arguments.collect::<Vec<_>>())?;
+    if variable("TAILCAR_WEBHOOK").is_some() {
+        config.notifications.webhook = Key::named("env:TAILCAR_WEBHOOK");
+    }
     let db =
         PgPoolOptions::new().connect(&variable("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;
     // The default chain would ask EC2 for a region.
@@ -46,6 +49,9 @@ async fn run() -> Result<(), Failed> {
     let pages = listen().await?;
     show_names(market.config());
     println!("The pages are at http://{}/ and fill within a minute. Ctrl-C stops.", pages.local_addr()?);
+    let posted =
+        if market.config().notifications.webhook.is_some() { " and posted to the webhook" } else { "" };
+    println!("New moves are printed here{posted}.");
     tailcar::api::link_home("Market");
     market.run_until(pages, std::future::pending::<()>()).await
 }

@@ -1,10 +1,12 @@
 //! The pipeline's job types and the identities of the collector's jobs.
 //!
-//! Each job type is also the name of its destination, in the configuration too. A test compares the names with
+//! Each of [`ALL`] is also the name of its destination, in the configuration too. A test compares the names with
 //! `template.yaml`.
 
+use std::time::Duration;
+
 use sqlx::PgConnection;
-use tailcar::{Enqueued, Failure, Identity, JobType, NewJob, WindowRef, enqueue};
+use tailcar::{Backoff, Enqueued, Failure, Identity, JobType, NewJob, WindowRef, enqueue};
 
 use crate::instant;
 
@@ -14,8 +16,13 @@ pub const NEWS: JobType = JobType::new("news");
 pub const PRICE: JobType = JobType::new("price");
 /// Explains one revision of one trigger.
 pub const EXPLAIN: JobType = JobType::new("explain");
+/// Tells people of a move. It outlasts an outage of six hours, and is sent within two minutes of its end.
+pub const NOTIFY: JobType = JobType::new("notify")
+    .destination(EXPLAIN.destination)
+    .max_attempts(400)
+    .backoff(Backoff { base: Duration::from_secs(2), cap: Duration::from_mins(2) });
 
-/// In the order in which data flows through them.
+/// One for each destination, in the order in which data flows through them.
 pub const ALL: [JobType; 3] = [NEWS, PRICE, EXPLAIN];
 
 /// Bounds the JSON that is held in memory when a whole market moves.

@@ -59,6 +59,7 @@ class Roles(unittest.TestCase):
         allowed = {name: statement["Resource"] for name, statement in reading}
         if "CollectorRole" in allowed:
             self.assertTrue(allowed.pop("CollectorRole").endswith(":secret:tailcar/*"), "the keys of providers")
+            self.assertTrue(allowed.pop("ExplainConsumerRole").endswith(":secret:tailcar/webhook*"), "the webhook's URL")
         self.assertEqual(allowed, {"ReadSecret": own, "MigratorRole": owner_s})
         self.assertEqual(environments(**ways)["MigratorFunction"]["FUNCTION_SECRET_ARN"], own)
         self.assertIn("ReadSecret", properties("AWS::IAM::Role", **ways)["MigratorRole"]["ManagedPolicyArns"])

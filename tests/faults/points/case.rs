@@ -41,6 +41,7 @@ pub enum Case {
     PriceReplacing,
     PriceWithdrawing,
     Explain,
+    Notify,
     DeadLetter,
     Reconciler,
     Redrive,
@@ -55,7 +56,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 43] = [
+    pub const ALL: [Self; 44] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -88,6 +89,7 @@ impl Case {
         Self::PriceReplacing,
         Self::PriceWithdrawing,
         Self::Explain,
+        Self::Notify,
         Self::DeadLetter,
         Self::Reconciler,
         Self::Redrive,
@@ -135,6 +137,7 @@ impl Case {
             Self::PriceReplacing => "points: price-consumer, replacing a trigger",
             Self::PriceWithdrawing => "points: price-consumer, withdrawing one",
             Self::Explain => "points: explain-consumer",
+            Self::Notify => "points: explain-consumer, sending a notice",
             Self::DeadLetter => "points: dead-letter",
             Self::Reconciler => "points: reconciler",
             Self::Redrive => "points: operator, redrive",
@@ -182,7 +185,7 @@ impl Case {
             | Self::RelayAdmitting => "relay",
             Self::Collector | Self::CollectorCorrecting | Self::CollectorBackfilling => "collector",
             Self::Price | Self::PriceReplacing | Self::PriceWithdrawing => "price-consumer",
-            Self::Explain => "explain-consumer",
+            Self::Explain | Self::Notify => "explain-consumer",
             Self::DeadLetter => "dead-letter",
             Self::Reconciler => "reconciler",
             Self::Redrive | Self::Dismiss | Self::Cancel | Self::RunNow | Self::Pause | Self::Resume => {
@@ -208,7 +211,8 @@ impl Case {
             | Self::Price
             | Self::PriceReplacing
             | Self::PriceWithdrawing
-            | Self::Explain => Source::Queue,
+            | Self::Explain
+            | Self::Notify => Source::Queue,
             Self::DeadLetter => Source::DeadLetters,
             _ => Source::Event,
         }
@@ -292,6 +296,7 @@ impl Case {
                 | Self::PriceReplacing
                 | Self::PriceWithdrawing
                 | Self::Explain
+                | Self::Notify
         )
     }
 }

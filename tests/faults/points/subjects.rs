@@ -10,6 +10,7 @@ use system_tests::functions::{Functions, STEP};
 use system_tests::market::Market;
 use system_tests::sandbox::{Invoked, Sandbox, is_137};
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
+use system_tests::webhook::Webhook;
 use system_tests::world::World;
 use system_tests::{Result, invariants, subject};
 use testkit::network::Network;
@@ -41,6 +42,7 @@ pub struct Subjects<'a> {
     case: Case,
     round: i64,
     market: Market,
+    webhook: Option<Webhook>,
 }
 
 impl<'a> Subjects<'a> {
@@ -48,7 +50,12 @@ impl<'a> Subjects<'a> {
         let network = world.network().await;
         let queues = SqsProxy::start(&std::env::var("AWS_ENDPOINT_URL")?).await?;
         queues.set(SqsFault::PartialFailure);
-        Ok(Self { network, queues, world, case, round: 0, market: Market::open(world)? })
+        let market = Market::open(world)?;
+        let webhook = match case {
+            Case::Explain | Case::Notify => Some(Webhook::start(world).await?),
+            _ => None,
+        };
+        Ok(Self { network, queues, world, case, round: 0, market, webhook })
     }
 
     /// The log of the passages of this round.
@@ -58,7 +65,11 @@ impl<'a> Subjects<'a> {
 
     pub async fn broken(&self) -> Result<Vec<String>> {
         if self.case.has_market() {
-            return invariants::broken_with_market(self.world).await;
+            let mut broken = invariants::broken_with_market(self.world).await?;
+            if let Some(webhook) = &self.webhook {
+                broken.extend(webhook.broken(self.world).await?);
+            }
+            return Ok(broken);
         }
         let mut broken = invariants::broken_with_subject(&self.world.db).await?;
         if let Some(undone) = self.case.undone()
@@ -138,7 +149,7 @@ impl<'a> Subjects<'a> {
     fn destination(&self) -> &'static str {
         match self.case {
             Case::Price | Case::PriceReplacing | Case::PriceWithdrawing => "price",
-            Case::Explain => "explain",
+            Case::Explain | Case::Notify => "explain",
             _ => "news",
         }
     }

@@ -13,8 +13,8 @@ use super::source::source;
 use super::triggers::{SHARE, TriggerSettings, positive};
 use super::vocabulary::Vocabulary;
 use super::{
-    Config, ConfigErrors, Dataset, Extraction, Instrument, Listing, ModelSettings, Session, Shape,
-    Thresholds, ignoring_case,
+    Config, ConfigErrors, Dataset, Extraction, Instrument, Key, Listing, ModelSettings, Notifications,
+    Session, Shape, Thresholds, ignoring_case,
 };
 use crate::job_types;
 
@@ -77,6 +77,7 @@ fn root(mut file: Section) -> Config {
         vocabulary: Vocabulary::read(extraction_table.table("languages")),
         extraction: extraction(extraction_table),
         model: model(file.table("model")),
+        notifications: notifications(file.table("notifications")),
     }
 }
 
@@ -182,6 +183,17 @@ fn extraction(mut table: Section) -> Extraction {
             .optional("rehearsal_failure_ratio", "a number from 0 to 1", ratio)
             .unwrap_or_default(),
     }
+}
+
+fn notifications(mut table: Section) -> Notifications {
+    // Not refused by the reader, which would quote it: it may be the URL itself.
+    let place =
+        |value: &Value| Some(value.as_str().filter(|text| !text.contains("://")).and_then(Key::named));
+    let webhook = table.optional("webhook", "a text", place);
+    if webhook == Some(None) {
+        table.error("webhook", "the URL is a secret; say where it is, as secret:tailcar/webhook or env:NAME");
+    }
+    Notifications { webhook: webhook.flatten(), has_terminal: false }
 }
 
 /// `None` without an `id`.

@@ -29,7 +29,7 @@ use tailcar::{Failure, JobType, Limit};
 pub(crate) use self::check::s3_address;
 pub use self::event_kind::EventKind;
 pub use self::phrase::Phrase;
-pub use self::request::Request;
+pub use self::request::{Key, Request};
 pub use self::session::Session;
 pub use self::shape::Shape;
 pub use self::symbols::Symbols;
@@ -51,6 +51,16 @@ pub struct Config {
     pub vocabulary: Vocabulary,
     /// Without one, rules read the news.
     pub model: Option<ModelSettings>,
+    pub notifications: Notifications,
+}
+
+/// Who is told of new moves.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Notifications {
+    /// Where the webhook's URL is.
+    pub webhook: Option<Key>,
+    /// Only a watch list has one.
+    pub has_terminal: bool,
 }
 
 /// All errors of a file, each with its path in it; never empty.

@@ -67,8 +67,7 @@ impl Explanation {
 
 pub fn verdict(evidence: &TriggerEvidence) -> ExplanationVerdict {
     let TriggerEvidence { prices, market, .. } = evidence;
-    let has_cause = evidence.news.iter().any(|news| news.role == Role::Cause);
-    if has_cause && !market.accounts_for(prices.change, prices.threshold) {
+    if evidence.cause().is_some() && !market.accounts_for(prices.change, prices.threshold) {
         ExplanationVerdict::News
     } else if market.leads(prices.change) {
         ExplanationVerdict::MarketMove
@@ -105,30 +104,33 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
     text
 }
 
-fn what_happened(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone: Tz) -> String {
+/// As in "fell 2 % within 30 minutes".
+pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone: Tz) -> String {
     let (key, from, to) = (&subject.key, &prices.reference, &prices.crossing);
-    let date = |at: DateTime<Utc>| at.with_timezone(&zone).date_naive();
+    let date = from.at.with_timezone(&zone).date_naive();
     let against = match key.rule {
         Rule::ThirtyMinutes => match (to.at - from.at).num_minutes() {
             1 => "within a minute".to_owned(),
             minutes => format!("within {minutes} minutes"),
         },
         Rule::SessionOpen => "since the session's first bar".to_owned(),
-        Rule::PreviousClose if prices.split_adjusted => {
-            format!("since the split-adjusted close of {}", date(from.at))
-        }
-        Rule::PreviousClose => format!("since the close of {}", date(from.at)),
+        Rule::PreviousClose if prices.split_adjusted => format!("since the split-adjusted close of {date}"),
+        Rule::PreviousClose => format!("since the close of {date}"),
     };
+    format!("{} {} {against}", verb(key.direction), percent(prices.change.abs()))
+}
+
+fn what_happened(evidence: &TriggerEvidence, zone: Tz) -> String {
+    let (key, from, to) = (&evidence.subject.key, &evidence.prices.reference, &evidence.prices.crossing);
     let [start, end] = [from, to].map(|price| {
         let time = clock(price.at, zone);
         if key.is_market() { time } else { format!("{} at {time}", rounded(price.close)) }
     });
     let who = if key.is_market() { "The market" } else { &key.symbol };
-    let (verb, size) = (verb(key.direction), percent(prices.change.abs()));
     // Without prices, "from 16:00 to 09:35" would seem to run backwards.
     let is_overnight = key.is_market() && key.rule == Rule::PreviousClose;
     let span = if is_overnight { format!(", as of {end}") } else { format!(": from {start} to {end}") };
-    format!("{who} {verb} {size} {against}{span} on {} [1].", date(to.at))
+    format!("{who} {}{span} on {} [1].", movement(evidence, zone), to.at.with_timezone(&zone).date_naive())
 }
 
 fn judgement(evidence: &TriggerEvidence) -> String {
@@ -242,12 +244,12 @@ fn percent(share: Decimal) -> String {
     format!("{} %", (share * Decimal::ONE_HUNDRED).round_dp(2).normalize())
 }
 
-fn signed(share: Decimal) -> String {
+pub(super) fn signed(share: Decimal) -> String {
     let sign = if share.is_sign_negative() { "-" } else { "+" };
     format!("{sign}{}", percent(share.abs()))
 }
 
-fn clock(at: DateTime<Utc>, zone: Tz) -> String {
+pub(super) fn clock(at: DateTime<Utc>, zone: Tz) -> String {
     at.with_timezone(&zone).format("%H:%M %Z").to_string()
 }
 

@@ -7,7 +7,6 @@ use tailcar::{Error, FaultPoint, NewEvent};
 use super::compose::Explanation;
 use super::trigger::{TriggerKey, Values};
 use crate::config::Dataset;
-use crate::instant;
 
 const VERSION: u32 = 1;
 
@@ -49,8 +48,7 @@ async fn publish(
         Some(_) if numbered.was_announced => "REVISED",
         Some(_) => "EXPLAINED",
     };
-    let id = [&dataset.name, &key.symbol, key.rule.as_str(), key.direction.as_str(), &instant::text(key.at)]
-        .join(" ");
+    let id = key.id(&dataset.name);
     let mut trigger = json!(key);
     if let (Value::Object(trigger), Some(Value::Object(details))) = (&mut trigger, details) {
         trigger.extend(details);

@@ -167,6 +167,11 @@ pub enum Exhibit<'a> {
 }
 
 impl TriggerEvidence {
+    /// The news that explains the move best, if any does.
+    pub fn cause(&self) -> Option<&News> {
+        self.news.iter().find(|news| news.role == Role::Cause)
+    }
+
     pub fn cited(&self) -> Vec<Cited<'_>> {
         let prices = std::iter::once(Exhibit::Prices(&self.prices));
         let news = self.news.iter().map(Exhibit::News);

@@ -4,7 +4,7 @@
 //! An explanation is a function of the bars and the news: whoever changes either enqueues another job ([`revise`]).
 //!
 //! [`gather`] collects the evidence, `causes` weighs its news, [`compose`] turns it into a verdict and a text, [`rows`]
-//! writes them and [`events`] publishes them.
+//! writes them, [`events`] publishes them and [`notify`] tells people.
 //! A model may put the cause into words ([`wording`]); verdict, figures and evidence are always computed.
 
 mod causes;
@@ -15,6 +15,7 @@ pub mod evidence;
 pub mod gather;
 pub(crate) mod headline;
 pub mod market;
+pub mod notify;
 pub mod relevance;
 pub mod revise;
 pub mod rows;
@@ -25,17 +26,28 @@ pub mod trigger;
 pub mod wording;
 
 use sqlx::PgConnection;
-use tailcar::{Failure, Handler, Job, JobType};
+use tailcar::{Failure, Handler, Job, JobType, Pipeline};
 use tracing::info;
 
 use self::compose::{Explanation, ExplanationVerdict};
 use self::evidence::{News, TriggerEvidence};
+use self::notify::NotifyHandler;
 use self::rows::Stored;
 use self::trigger::Values;
 use crate::config::{Config, Dataset};
 use crate::job_types::EXPLAIN;
 use crate::model::Model;
 pub use subject::Subject;
+
+/// The handlers of the destination `explain`.
+pub fn pipeline(config: &Config) -> Pipeline {
+    let [explain, notify] = [(); 2].map(|()| config.clone());
+    Pipeline::new()
+        .handler_with(config.limits(EXPLAIN), async move |start| {
+            Ok(ExplainHandler { model: Model::configured(&explain, start), config: explain })
+        })
+        .handler_from(async move |start| Ok(NotifyHandler::new(&notify, start.connections(1))?))
+}
 
 /// Explains triggers with the thresholds and time zones of its configuration.
 #[derive(Clone, Debug)]
@@ -98,6 +110,7 @@ impl Handler for ExplainHandler {
         // With other news its numbers would mean something else.
         let cause = worded.filter(|worded| worded.news == evidence.news).map(|worded| worded.cause);
         let explanation = Explanation::of(&evidence, dataset.zone, cause);
+        notify::explained(tx, &self.config.notifications, dataset, &evidence, evidence.cause()).await?;
         let written = rows::write(tx, subject, &explanation).await? == Stored::Written;
         if written {
             events::explained(tx, dataset, &subject.key, &values, &explanation).await?;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::closes::Close;
 use super::evidence::Market;
 use crate::config::Dataset;
+use crate::instant;
 
 /// The symbol of a trigger that is about the whole market.
 pub const MARKET: &str = "*";
@@ -99,6 +100,12 @@ impl TriggerKey {
         let rule = Rule::ALL.into_iter().find(|known| known.as_str() == rule)?;
         let direction = Direction::ALL.into_iter().find(|known| known.as_str() == direction)?;
         Some(Self { symbol, rule, direction, at: window_start })
+    }
+
+    /// Names the trigger among those of all datasets.
+    pub(crate) fn id(&self, dataset: &str) -> String {
+        [dataset, &self.symbol, self.rule.as_str(), self.direction.as_str(), &instant::text(self.at)]
+            .join(" ")
     }
 
     pub fn is_market(&self) -> bool {

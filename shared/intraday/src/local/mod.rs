@@ -23,11 +23,11 @@ use tokio::net::TcpListener;
 use self::objects::Folder;
 pub use self::watchlist::configuration;
 use crate::collect::Collector;
-use crate::config::Config;
 use crate::config::calendar::WINDOW;
-use crate::explain::ExplainHandler;
+use crate::config::{Config, Key};
+use crate::explain::{self, notify};
 use crate::input::sources::Fetcher;
-use crate::job_types::{self, EXPLAIN, NEWS, PRICE};
+use crate::job_types::{self, NEWS, PRICE};
 use crate::model::Model;
 use crate::news::{self, NewsHandler};
 use crate::pages;
@@ -46,6 +46,11 @@ impl Market {
         folder: PathBuf,
         aws: &SdkConfig,
     ) -> Result<Self, Failed> {
+        config.notifications.has_terminal = true;
+        // A variable cannot be corrected while this runs, so its mistake should not wait for the first move.
+        if let Some(variable @ Key::Environment(_)) = &config.notifications.webhook {
+            notify::webhook::address(variable).await?;
+        }
         tailcar::database::migrate::install_shared(&db).await?;
         let fetcher = Fetcher::new(aws::s3(aws))?;
         for dataset in &mut config.datasets {
@@ -85,17 +90,14 @@ impl Market {
 }
 
 fn pipeline(config: Config, objects: Folder) -> Pipeline {
-    let (news, explain) = (config.clone(), config.clone());
+    let news = config.clone();
     let rates = job_types::ALL
         .into_iter()
         .filter_map(|each| Some((each.destination, config.rate(each.destination)?)));
     rates
-        .fold(Pipeline::new(), |pipeline, (destination, rate)| pipeline.limit(destination, rate))
+        .fold(explain::pipeline(&config), |pipeline, (destination, rate)| pipeline.limit(destination, rate))
         .handler_with(config.limits(NEWS), async move |start| {
             Ok(NewsHandler::new(news.clone(), objects, Model::configured(&news, start)))
-        })
-        .handler_with(config.limits(EXPLAIN), async move |start| {
-            Ok(ExplainHandler { model: Model::configured(&explain, start), config: explain })
         })
         .handler(PriceHandler(config))
 }

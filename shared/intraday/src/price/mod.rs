@@ -21,7 +21,7 @@ use self::triggers::rows;
 use self::triggers::scan::Scan;
 use self::triggers::writes::{self, Written};
 use crate::config::{Config, Dataset};
-use crate::explain::{closes, events};
+use crate::explain::{closes, events, notify};
 use crate::job_types::{EXPLAIN, PRICE, enqueue_all, price_identity};
 
 /// How many new bars of a session one job scans: a few seconds' work. A follow-up job takes the rest.
@@ -62,6 +62,7 @@ impl Handler for PriceHandler {
             );
             for key in &written.withdrawn {
                 events::withdrawn(tx, dataset, key).await?;
+                notify::withdrawn(tx, &self.0.notifications, dataset, key).await?;
             }
         }
         info!(triggers = jobs.len(), is_behind, "wrote the triggers of the window");

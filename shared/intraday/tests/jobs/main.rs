@@ -9,6 +9,7 @@ mod layout;
 mod local;
 mod model;
 mod news;
+mod notify;
 mod pages;
 mod pipeline;
 mod price;

@@ -8,6 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use intraday::config::location::BUNDLED;
 use intraday::config::{Config, TriggerSettings};
 use intraday::explain::ExplainHandler;
+use intraday::explain::notify::NotifyHandler;
 use intraday::input::feeds::document::{ItemDocument, VERSION};
 use intraday::job_types::{NEWS, PRICE};
 use intraday::model::Model;
@@ -198,13 +199,24 @@ impl Pipeline {
         match destination {
             "price" => self.run(PriceHandler(self.config.clone()), bodies).await,
             "explain" => {
-                let handler = ExplainHandler { config: self.config.clone(), model: self.model.clone() };
-                self.run(handler, bodies).await;
+                for body in bodies.chunks(1) {
+                    Box::pin(self.deliver_by_type(body)).await;
+                }
             }
             _ => {
                 let handler = NewsHandler::new(self.config.clone(), self.shelf.clone(), self.model.clone());
                 self.run(handler, bodies).await;
             }
+        }
+    }
+
+    async fn deliver_by_type(&self, body: &[String]) {
+        let job_type =
+            sqlx::query_scalar::<_, String>("select job_type from job where job_id = $1::jsonb ->> 'job_id'");
+        let (config, model) = (self.config.clone(), self.model.clone());
+        match job_type.bind(&body[0]).fetch_one(&self.db).await.unwrap().as_str() {
+            "notify" => self.run(NotifyHandler::new(&config, self.db.clone()).unwrap(), body).await,
+            _ => self.run(ExplainHandler { config, model }, body).await,
         }
     }
 

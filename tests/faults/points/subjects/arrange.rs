@@ -77,10 +77,9 @@ impl Subjects<'_> {
                 self.collect(functions).await?;
                 functions.relay().await.map(drop)
             }
-            Case::Explain => {
-                self.market.next_day()?;
-                self.collect(functions).await?;
-                functions.relay().await?;
+            Case::Explain => self.new_move(functions).await,
+            Case::Notify => {
+                self.new_move(functions).await?;
                 functions.consume().await?;
                 functions.relay().await.map(drop)
             }
@@ -167,6 +166,16 @@ impl Subjects<'_> {
     async fn run(&self, statement: &'static str) -> Result<()> {
         sqlx::query(statement).execute(&self.world.db).await?;
         Ok(())
+    }
+
+    /// A trigger that was found in time to tell people, and the message of its explain job.
+    async fn new_move(&mut self, functions: &mut Functions<'_>) -> Result<()> {
+        self.market.next_day()?;
+        self.collect(functions).await?;
+        functions.relay().await?;
+        functions.consume().await?;
+        sqlx::query("update price_trigger set created_at = window_start").execute(&self.world.db).await?;
+        functions.relay().await.map(drop)
     }
 
     /// Runs the collector, which must read the whole market.

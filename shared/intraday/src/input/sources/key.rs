@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use serde_json::{Map, Value};
-use tailcar::FaultPoint;
 use tailcar::lambda::aws;
+use tailcar::{Failed, FaultPoint};
 
 use super::intake::FetchError;
 use crate::config::request::Key;
@@ -30,4 +30,9 @@ pub(super) async fn read(key: &Key) -> Result<KeyTexts, FetchError> {
     let texts =
         members.iter().filter_map(|(name, value)| Some((format!("key.{name}"), value.as_str()?.to_owned())));
     Ok(texts.chain([("key".to_owned(), text.trim().to_owned())]).collect())
+}
+
+/// A secret that is one text. The error names only its place.
+pub(crate) async fn secret(key: &Key) -> Result<String, Failed> {
+    Ok(read(key).await?.remove("key").unwrap_or_default())
 }

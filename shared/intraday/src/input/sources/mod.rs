@@ -27,6 +27,8 @@ pub use ask::{Ask, Outcome, Reply};
 use intake::FetchError;
 pub use intake::{Document, Fetched, FileKind, Wanted, WantedFiles};
 use kept::Kept;
+pub(crate) use key::secret;
+pub(crate) use pauses::retry_after;
 
 /// Create it once per process: it keeps documents until they change, and remembers which hosts asked for a pause.
 pub struct Fetcher {

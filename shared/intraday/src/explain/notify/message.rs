@@ -1,0 +1,77 @@
+//! The words of a notice: one line of plain text. Pure.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::Dataset;
+use crate::explain::compose::{clock, movement, signed};
+use crate::explain::evidence::{News, TriggerEvidence};
+use crate::explain::trigger::{Direction, TriggerKey, title};
+use crate::input::printable::{printable, shortened};
+
+/// Even escaped, these two stay within the 2,000 characters that Discord takes.
+const TITLE_CHARS_MAX: usize = 300;
+const LINK_BYTES_MAX: usize = 600;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Message {
+    pub text: String,
+    pub link: Option<String>,
+}
+
+impl Message {
+    pub(super) fn of_move(dataset: &Dataset, evidence: &TriggerEvidence, cause: Option<&News>) -> Self {
+        let TriggerEvidence { subject, prices, market, .. } = evidence;
+        let (key, zone) = (&subject.key, dataset.zone);
+        let remark = match (&prices.likely_split, market.part()) {
+            (Some(ratio), _) => format!(" Likely a {ratio} split."),
+            (None, Some(part)) if !key.is_market() && market.leads(prices.change) => {
+                format!(" The market's part is {}.", signed(part))
+            }
+            _ => String::new(),
+        };
+        let who = title(&key.symbol, dataset);
+        Self::new(&format!("{who} {}, at {}.{remark}", movement(evidence, zone), clock(key.at, zone)), cause)
+    }
+
+    pub(super) fn of_cause(dataset: &Dataset, key: &TriggerKey, cause: &News) -> Self {
+        Self::new(&format!("{}.", reference(dataset, key)), Some(cause))
+    }
+
+    pub(super) fn of_withdrawal(dataset: &Dataset, key: &TriggerKey) -> Self {
+        Self::new(
+            &format!("{} is withdrawn: it no longer follows from the prices.", reference(dataset, key)),
+            None,
+        )
+    }
+
+    fn new(sentence: &str, cause: Option<&News>) -> Self {
+        let headline =
+            cause.map(|news| format!(" Possible cause: \"{}\"", shortened(&news.title, TITLE_CHARS_MAX)));
+        // Some chats find a mention even within a link.
+        let link = cause.and_then(|news| Some(news.link.as_ref()?.replace('@', "%40")));
+        Self {
+            text: printable(&format!("{sentence}{}", headline.unwrap_or_default())),
+            link: link.filter(|link| link.len() <= LINK_BYTES_MAX),
+        }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.link {
+            Some(link) => write!(f, "{} {link}", self.text),
+            None => f.write_str(&self.text),
+        }
+    }
+}
+
+/// Names a move that people have been told of.
+fn reference(dataset: &Dataset, key: &TriggerKey) -> String {
+    let noun = match key.direction {
+        Direction::Down => "fall",
+        Direction::Up => "rise",
+    };
+    format!("{}: the {noun} at {}", title(&key.symbol, dataset), clock(key.at, dataset.zone))
+}

@@ -1,0 +1,148 @@
+//! Posts a message that both Slack and Discord accept. Each reads its own fields, and ignores the other's.
+//!
+//! The URL is a secret. No error has it, nor the response's body, in which a server may repeat it.
+
+use std::time::Duration;
+
+use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Response, StatusCode, Url};
+use serde_json::{Value, json};
+use tailcar::lambda::telemetry::Chain;
+use tailcar::{Failure, FaultPoint, JobId};
+
+use super::message::Message;
+use crate::config::Key;
+use crate::input::sources::{retry_after, secret};
+
+/// Short, since explain jobs share the consumer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Some servers give `Retry-After` in milliseconds.
+const WAIT_MAX: Duration = Duration::from_mins(5);
+/// Discord refuses clients that send none.
+const USER_AGENT: &str = concat!("tailcar/", env!("CARGO_PKG_VERSION"));
+/// Discord's flag against previews of links.
+const SUPPRESS_EMBEDS: u8 = 4;
+
+#[derive(Debug)]
+pub(super) struct Webhook {
+    /// Read for each notice, so that those that wait go to a corrected URL.
+    url: Key,
+    client: Client,
+}
+
+impl Webhook {
+    pub(super) fn new(url: Key) -> Result<Self, reqwest::Error> {
+        // Slack redirects a wrong URL to a page with status 200.
+        let client = tailcar::lambda::http::client().redirect(Policy::none());
+        Ok(Self { url, client: client.timeout(TIMEOUT).user_agent(USER_AGENT).build()? })
+    }
+
+    pub(super) async fn post(&self, message: &Message, id: &JobId) -> Result<(), Failure> {
+        self.post_to(address(&self.url).await.map_err(Failure::transient)?, message, id).await
+    }
+
+    async fn post_to(&self, url: Url, message: &Message, id: &JobId) -> Result<(), Failure> {
+        let request = self
+            .client
+            .post(url)
+            .header(CONTENT_TYPE, "application/json")
+            .header("idempotency-key", id.as_str());
+        match request.body(body(message).to_string()).send().fault_point("webhook::post").await {
+            Ok(response) => check(&response),
+            Err(error) => Err(Failure::transient(format!(
+                "the webhook cannot be reached: {}",
+                Chain(&error.without_url())
+            ))),
+        }
+    }
+}
+
+/// The URL at `place`.
+pub(crate) async fn address(place: &Key) -> Result<Url, String> {
+    let text = secret(place).await.map_err(|error| format!("the webhook has no URL: {}", Chain(&*error)))?;
+    let (Key::Secret(name) | Key::Environment(name)) = place;
+    let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+    url.ok_or_else(|| format!("the webhook's URL in {name} is not an http:// or https:// address"))
+}
+
+/// Never `busy`, which would pause the explanations too.
+fn check(response: &Response) -> Result<(), Failure> {
+    let wait =
+        response.headers().get(RETRY_AFTER).and_then(|wait| retry_after(wait.to_str().ok()?)?.to_std().ok());
+    match (response.status(), wait) {
+        (status, _) if status.is_success() => Ok(()),
+        (StatusCode::TOO_MANY_REQUESTS, Some(wait)) => {
+            Err(Failure::later(Some(wait.min(WAIT_MAX)), "the webhook limits its requests"))
+        }
+        (status, _) => Err(Failure::transient(format!("the webhook returned status {status}"))),
+    }
+}
+
+fn body(Message { text, link }: &Message) -> Value {
+    // A space of no width keeps a name from being a mention, and an address from being a link.
+    let text = text.replace('@', "@\u{200b}").replace("://", ":\u{200b}//");
+    let escaped = text.chars().flat_map(|c| r"\*_~`|[]<>".contains(c).then_some('\\').into_iter().chain([c]));
+    let discord =
+        escaped.collect::<String>() + &link.as_ref().map(|link| format!(" <{link}>")).unwrap_or_default();
+    let slack = Message { text, link: link.clone() }.to_string();
+    json!({
+        "text": slack.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
+        "mrkdwn": false,
+        "unfurl_links": false,
+        "unfurl_media": false,
+        "content": discord,
+        "allowed_mentions": {"parse": []},
+        "flags": SUPPRESS_EMBEDS,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::extract::Path;
+    use axum::routing::any;
+    use testkit::http::Server;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_success_counts_as_sent_and_no_failure_has_the_url() {
+        let respond = async |Path(status): Path<u16>| {
+            (
+                StatusCode::from_u16(status).unwrap(),
+                [("retry-after", "7"), ("location", "/t0ken/200")],
+                "t0ken",
+            )
+        };
+        let server = Server::start(Router::new().route("/t0ken/{status}", any(respond))).await;
+        let webhook = Webhook::new(Key::Environment(String::new())).unwrap();
+        let (message, id) =
+            (Message { text: "A".to_owned(), link: None }, tailcar::Identity::new("a").job_id());
+
+        for (scheme, status, expected) in [
+            ("http", 200, "Ok"),
+            ("http", 204, "Ok"),
+            ("http", 429, "Later { after: Some(7s)"),
+            ("http", 302, "Transient"),
+            ("http", 404, "Transient"),
+            ("https", 200, "cannot be reached"),
+        ] {
+            let url = format!("{scheme}://{}/t0ken/{status}", server.address).parse().unwrap();
+            let outcome = format!("{:?}", webhook.post_to(url, &message, &id).await);
+            assert!(outcome.contains(expected) && !outcome.contains("t0ken"), "{outcome}");
+        }
+    }
+
+    #[test]
+    fn headline_stays_text_and_mentions_nobody() {
+        let text = "<!channel> @here *A&B* [x](http://e.org)".to_owned();
+
+        let body = body(&Message { text, link: Some("https://e.org/a_b".to_owned()) });
+
+        let [slack, discord] =
+            ["text", "content"].map(|field| body[field].as_str().unwrap().replace('\u{200b}', "·"));
+        assert_eq!(slack, "&lt;!channel&gt; @·here *A&amp;B* [x](http:·//e.org) https://e.org/a_b");
+        assert_eq!(discord, r"\<!channel\> @·here \*A&B\* \[x\](http:·//e.org) <https://e.org/a_b>");
+    }
+}

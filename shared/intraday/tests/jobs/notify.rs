@@ -1,0 +1,106 @@
+//! Notices: which are enqueued, and in which order they are sent.
+
+use intraday::config::location::BUNDLED;
+use intraday::config::{Config, Key};
+use serde_json::{Value, json};
+use sqlx::PgPool;
+
+use crate::pipeline::{Pipeline, at};
+
+/// AAPL rises at 10:00, and that is found so many `minutes` later. It is not explained yet.
+pub async fn found_after(pipeline: &mut Pipeline, minutes: i64) {
+    pipeline.config.notifications.has_terminal = true;
+    pipeline.collect(0, &[("AAPL", "100")]).await;
+    pipeline.collect(30, &[("AAPL", "102")]).await;
+    pipeline.deliver_all("price").await;
+    let found = sqlx::query("update price_trigger set created_at = $1").bind(at(30 + minutes));
+    found.execute(&pipeline.db).await.unwrap();
+}
+
+/// The lines that were sent.
+pub async fn sent(pipeline: &Pipeline) -> Vec<Value> {
+    let lines =
+        "select to_jsonb(concat_ws(' ', payload #>> '{message, text}', payload #>> '{message, link}'))
+                   from job where job_type = 'notify' and status = 'SUCCEEDED' order by finished_at";
+    pipeline.rows(lines).await
+}
+
+/// Two causes, a corrected size and a withdrawal.
+async fn eventful_day(pipeline: &Pipeline) {
+    pipeline.settle().await;
+    for (item, title) in [("cause", "Apple raises its guidance"), ("more", "Apple jumps after an upgrade")] {
+        pipeline.publish(item, title, at(25)).await;
+        pipeline.settle().await;
+    }
+    for close in ["103", "100"] {
+        pipeline.collect(30, &[("AAPL", close)]).await;
+        pipeline.settle().await;
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn move_its_first_cause_and_its_withdrawal_are_told_once_as_in_the_manual(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    found_after(&mut pipeline, 16).await;
+
+    eventful_day(&pipeline).await;
+
+    let manual = include_str!("../../../../docs/market.md").split_once("## Notifications").unwrap().1;
+    assert_eq!(
+        sent(&pipeline).await,
+        manual.split("```").nth(1).unwrap().lines().skip(1).collect::<Vec<_>>()
+    );
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn nothing_is_told_of_a_move_that_was_found_late(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    found_after(&mut pipeline, 17).await;
+
+    eventful_day(&pipeline).await;
+
+    assert_eq!(sent(&pipeline).await.len(), 0);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn move_that_a_correction_shifts_or_brings_back_is_told_again(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    found_after(&mut pipeline, 1).await;
+
+    for (minute, close) in [(31, "102"), (30, "100"), (30, "102")] {
+        pipeline.collect(minute, &[("AAPL", close)]).await;
+        pipeline.settle().await;
+    }
+
+    let told = "select jsonb_build_array(notice_count, notified) from price_trigger order by window_start";
+    assert_eq!(pipeline.rows(told).await, [json!([3, "MOVE"]), json!([2, "WITHDRAWAL"])]);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    pipeline.config.notifications.webhook = Key::named("env:NO_SUCH_WEBHOOK");
+    found_after(&mut pipeline, 1).await;
+    pipeline.deliver_all("explain").await;
+    pipeline.collect(30, &[("AAPL", "100")]).await;
+    pipeline.deliver_all("price").await;
+
+    pipeline.deliver_all("explain").await;
+
+    let states =
+        "select to_jsonb(concat_ws(' ', payload ->> 'channel', payload ->> 'number', status, attempt_count))
+                    from job where job_type = 'notify' order by 1";
+    assert_eq!(
+        pipeline.rows(states).await,
+        ["TERMINAL 1 SUCCEEDED 1", "TERMINAL 2 SUCCEEDED 1", "WEBHOOK 1 RETRY 1", "WEBHOOK 2 RETRY 0"]
+    );
+}
+
+#[test]
+fn url_in_the_configuration_is_refused_and_not_quoted() {
+    for place in ["https://e.org/t0ken", "env:https://e.org/t0ken", "e.org/t0ken"] {
+        let error =
+            Config::load(&format!("{BUNDLED}[notifications]\nwebhook = '{place}'")).unwrap_err().to_string();
+        assert!(error.contains("the URL is a secret") && !error.contains("t0ken"), "{error}");
+    }
+}
