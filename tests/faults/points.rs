@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 21] = [
+const NOT_PASSED: [(&str, &str); 23] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -51,6 +51,11 @@ const NOT_PASSED: [(&str, &str); 21] = [
         "model::",
         "no model is configured there; each statement is one transaction, and the pipeline's own tests end between them",
     ),
+    (
+        "explain::choice::",
+        "no model is configured there; the pipeline's own test of order kills these jobs before they commit",
+    ),
+    ("explain::revise::moved.", "only reads, and only with a model"),
     ("sfn::", "Temporal stands for it there; the base's own tests end between its calls"),
     ("secretsmanager::", "a test server has no secret; nothing is held while one is read"),
     ("smoke::", "two requests of a person who tries a stack with jobs that have no effect"),

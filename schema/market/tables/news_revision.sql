@@ -22,6 +22,8 @@ CREATE TABLE news_revision (
     collected_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
     -- The IAM user or role that sent it to the inbox. Null if it was collected, or if an earlier release wrote the row.
     sender text,
+    -- The tickers that its provider sent. Empty if an earlier release wrote the row.
+    tags text[] NOT NULL DEFAULT '{}'::text[],
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
     CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT news_revision_artifact_part_in_range CHECK (artifact_offset >= 0 AND artifact_length > 0),

@@ -28,10 +28,19 @@ CREATE TABLE price_trigger (
     event_count integer NOT NULL DEFAULT 0,
     -- The last of these events was an explanation, not a withdrawal.
     announced boolean NOT NULL DEFAULT false,
+    -- How many notices were enqueued about the trigger.
+    notice_count integer NOT NULL DEFAULT 0,
+    -- What the last of them told; null if there was none.
+    notified text,
+    -- How often a model was asked for the cause, and its last answer. It outlasts revisions; null before the first
+    -- question.
+    choice jsonb,
     CONSTRAINT price_trigger_pkey PRIMARY KEY (dataset, symbol, rule, direction, window_start),
     CONSTRAINT price_trigger_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date),
     CONSTRAINT price_trigger_direction_is_known CHECK (direction = ANY (ARRAY['UP'::text, 'DOWN'::text])),
     CONSTRAINT price_trigger_direction_matches_move CHECK ((direction = 'UP'::text) = (move > 0::numeric)),
+    CONSTRAINT price_trigger_notified_is_known
+        CHECK (notified = ANY (ARRAY['MOVE'::text, 'CAUSE'::text, 'WITHDRAWAL'::text])) NOT VALID,
     CONSTRAINT price_trigger_prices_positive CHECK (reference_close > 0::numeric AND close > 0::numeric),
     CONSTRAINT price_trigger_reference_is_earlier CHECK (reference_window < window_start),
     CONSTRAINT price_trigger_revision_positive CHECK (revision >= 1),

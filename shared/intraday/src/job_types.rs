@@ -16,6 +16,8 @@ pub const NEWS: JobType = JobType::new("news");
 pub const PRICE: JobType = JobType::new("price");
 /// Explains one revision of one trigger.
 pub const EXPLAIN: JobType = JobType::new("explain");
+/// Asks a model for the cause of one trigger.
+pub const CHOOSE: JobType = JobType::new("choose").destination(EXPLAIN.destination);
 /// Tells people of a move. It outlasts an outage of six hours, and is sent within two minutes of its end.
 pub const NOTIFY: JobType = JobType::new("notify")
     .destination(EXPLAIN.destination)

@@ -204,6 +204,9 @@ fn model(mut table: Section) -> Option<ModelSettings> {
         prompt: table.number("prompt", 1..=newest, newest) as usize,
         max_tokens: table.number("max_tokens", 100..=10_000, 1_000).cast_signed(),
         texts_per_day: table.number("texts_per_day", 0..=u32::MAX, 10_000).into(),
+        reads_news: table.optional("reads_news", "true or false", Value::as_bool).unwrap_or(true),
+        chooses_causes: table.flag("chooses_causes"),
+        calls_per_move: table.number("calls_per_move", 1..=20, 6),
         waits_for_budget: table
             .optional("over_budget", "\"wait\" or \"rules\"", |value| match value.as_str()? {
                 "wait" => Some(true),
@@ -212,6 +215,9 @@ fn model(mut table: Section) -> Option<ModelSettings> {
             })
             .unwrap_or_default(),
     };
+    if settings.chooses_causes && settings.id.is_empty() {
+        table.error("chooses_causes", "has no effect without id");
+    }
     (!settings.id.is_empty()).then_some(settings)
 }
 

@@ -193,7 +193,7 @@ pub struct Extraction {
     pub rehearsal_failure_ratio: f64,
 }
 
-/// The language model that reads news and words explanations, and its limits.
+/// The language model that reads news and words or chooses causes, and its limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelSettings {
     /// Its id, or that of an inference profile, as Bedrock's Converse takes it.
@@ -206,6 +206,12 @@ pub struct ModelSettings {
     pub texts_per_day: i64,
     /// Further texts wait for the next day. Otherwise the rules read them.
     pub waits_for_budget: bool,
+    /// It is asked about each news item.
+    pub reads_news: bool,
+    /// It chooses the cause of each move, instead of wording that of the rules.
+    pub chooses_causes: bool,
+    /// The most questions about the cause of one move.
+    pub calls_per_move: u32,
 }
 
 impl ModelSettings {
@@ -236,6 +242,11 @@ impl Config {
     /// and the collector that made the job may have a newer one.
     pub fn dataset_of_job(&self, name: &str) -> Result<&Dataset, Failure> {
         self.dataset(name).ok_or_else(|| Failure::later(None, UnknownDataset(name.to_owned())))
+    }
+
+    /// The model, if it chooses the causes.
+    pub(crate) fn chooser(&self) -> Option<&ModelSettings> {
+        self.model.as_ref().filter(|model| model.chooses_causes)
     }
 
     /// The rate of `destination`, if it has one.

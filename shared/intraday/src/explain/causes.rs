@@ -19,7 +19,7 @@ use super::trigger::TriggerKey;
 use crate::input::tags;
 
 /// Only this many items are cited, the most telling ones.
-const NEWS_MAX: usize = 8;
+pub(super) const NEWS_MAX: usize = 8;
 
 /// What is to be explained.
 #[derive(Debug)]

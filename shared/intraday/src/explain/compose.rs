@@ -53,11 +53,14 @@ pub struct Explanation {
     pub verdict: ExplanationVerdict,
     pub text: String,
     pub evidence: Value,
+    /// The text has a model's sentences.
+    pub is_worded: bool,
 }
 
 impl Explanation {
     pub fn of(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Self {
         Self {
+            is_worded: cause.is_some(),
             verdict: verdict(evidence),
             text: text(evidence, zone, cause),
             evidence: json!(evidence.cited()),
@@ -136,6 +139,15 @@ fn what_happened(evidence: &TriggerEvidence, zone: Tz) -> String {
 fn judgement(evidence: &TriggerEvidence) -> String {
     let symbol = &evidence.subject.key.symbol;
     let role = evidence.news.first().map(|news| news.role);
+    if evidence.choice.is_some() {
+        let follows =
+            !evidence.subject.key.is_market() && verdict(evidence) == ExplanationVerdict::MarketMove;
+        let choice = match role {
+            Some(Role::Cause) => "A model chose the headline that may explain it:",
+            _ => "A model found no cause among the headlines.",
+        };
+        return format!("{}{choice}", if follows { "It moved with the market. " } else { "" });
+    }
     if evidence.subject.key.is_market() {
         return match role {
             Some(Role::Cause) => "News about the market may explain it:",
@@ -160,8 +172,11 @@ fn judgement(evidence: &TriggerEvidence) -> String {
 }
 
 fn citation(news: &News, number: usize, zone: Tz) -> String {
-    let kind =
-        news.basis.map_or_else(|| news.event_kind.to_lowercase(), |basis| basis.label(&news.event_kind));
+    let kind = match (news.basis, news.role) {
+        (Some(basis), _) => basis.label(&news.event_kind),
+        (None, Role::Cause) if news.matched.is_empty() => "the model's choice".to_owned(),
+        (None, _) => news.event_kind.to_lowercase(),
+    };
     let role = match news.role {
         Role::Cause => "",
         Role::Contrary => ", against the move",

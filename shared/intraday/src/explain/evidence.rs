@@ -25,6 +25,14 @@ pub struct TriggerEvidence {
     pub has_name: bool,
     /// What the other symbols did in the same time.
     pub market: Market,
+    /// `None` if the roles of the news are those that the rules gave them.
+    pub choice: Option<Choice>,
+}
+
+/// A model has chosen the cause, or found none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Choice {
+    pub model: String,
 }
 
 /// The prices of the symbol around the trigger.
@@ -84,7 +92,7 @@ pub struct News {
     /// Its strength times its freshness, from 0 to 1.
     pub weight: Decimal,
     pub role: Role,
-    /// `None` for a mention.
+    /// `None` for a mention, and for a model's choice.
     pub basis: Option<Basis>,
 }
 
@@ -162,8 +170,9 @@ pub enum Exhibit<'a> {
     /// The symbol's own prices; always the first.
     Prices(&'a Prices),
     News(&'a News),
-    /// The other symbols; always the last.
+    /// The other symbols; always after the news.
     Market(&'a Market),
+    Choice(&'a Choice),
 }
 
 impl TriggerEvidence {
@@ -176,7 +185,7 @@ impl TriggerEvidence {
         let prices = std::iter::once(Exhibit::Prices(&self.prices));
         let news = self.news.iter().map(Exhibit::News);
         let market = std::iter::once(Exhibit::Market(&self.market));
-        let exhibits = prices.chain(news).chain(market);
+        let exhibits = prices.chain(news).chain(market).chain(self.choice.iter().map(Exhibit::Choice));
         exhibits.enumerate().map(|(index, exhibit)| Cited { number: index + 1, exhibit }).collect()
     }
 }

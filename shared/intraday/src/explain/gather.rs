@@ -67,6 +67,7 @@ pub async fn evidence(
         news: most_telling(&of, findings(tx, dataset, &of).await?),
         has_name: !names.is_empty(),
         market,
+        choice: None,
     })
 }
 

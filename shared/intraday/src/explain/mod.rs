@@ -5,9 +5,10 @@
 //!
 //! [`gather`] collects the evidence, `causes` weighs its news, [`compose`] turns it into a verdict and a text, [`rows`]
 //! writes them, [`events`] publishes them and [`notify`] tells people.
-//! A model may put the cause into words ([`wording`]); verdict, figures and evidence are always computed.
+//! A model may put the cause into words ([`wording`]) or choose it ([`choice`]); verdict and figures are always computed.
 
 mod causes;
+pub mod choice;
 pub mod closes;
 pub mod compose;
 pub mod events;
@@ -29,22 +30,26 @@ use sqlx::PgConnection;
 use tailcar::{Failure, Handler, Job, JobType, Pipeline};
 use tracing::info;
 
+use self::choice::{Cause, ChooseHandler};
 use self::compose::{Explanation, ExplanationVerdict};
 use self::evidence::{News, TriggerEvidence};
 use self::notify::NotifyHandler;
 use self::rows::Stored;
 use self::trigger::Values;
-use crate::config::{Config, Dataset};
+use crate::config::Config;
 use crate::job_types::EXPLAIN;
 use crate::model::Model;
 pub use subject::Subject;
 
 /// The handlers of the destination `explain`.
 pub fn pipeline(config: &Config) -> Pipeline {
-    let [explain, notify] = [(); 2].map(|()| config.clone());
+    let [explain, choose, notify] = [(); 3].map(|()| config.clone());
     Pipeline::new()
         .handler_with(config.limits(EXPLAIN), async move |start| {
             Ok(ExplainHandler { model: Model::configured(&explain, start), config: explain })
+        })
+        .handler_from(async move |start| {
+            Ok(ChooseHandler { model: Model::configured(&choose, start), config: choose })
         })
         .handler_from(async move |start| Ok(NotifyHandler::new(&notify, start.connections(1))?))
 }
@@ -63,17 +68,6 @@ pub struct Worded {
     news: Vec<News>,
 }
 
-/// Locks the trigger's row, and the news about its symbol, until the transaction ends.
-async fn read(
-    db: &mut PgConnection,
-    dataset: &Dataset,
-    subject: &Subject,
-) -> Result<(TriggerEvidence, Values), Failure> {
-    let (values, context) = rows::lock(db, subject).await?.ok_or(Failure::Stale)?;
-    revise::lock_news(db, &[&subject.key.symbol]).await?;
-    Ok((gather::evidence(db, dataset, subject, &values, context).await?, values))
-}
-
 impl Handler for ExplainHandler {
     type Payload = Subject;
     type Prepared = Option<Worded>;
@@ -83,11 +77,10 @@ impl Handler for ExplainHandler {
     }
 
     async fn prepare(&self, job: &Job<Subject>) -> Result<Option<Worded>, Failure> {
-        let Some(model) = &self.model else { return Ok(None) };
-        let dataset = self.config.dataset_of_job(&job.payload.dataset)?;
+        let (Some(model), None) = (&self.model, self.config.chooser()) else { return Ok(None) };
         // Outside of a transaction, so the locks end at once.
         let mut connection = model.db.acquire().await?;
-        let (evidence, _) = read(&mut connection, dataset, &job.payload).await?;
+        let (evidence, _) = read(&mut connection, &self.config, &job.payload).await?.ok_or(Failure::Stale)?;
         drop(connection);
         // Without news there is nothing to word, and a fall of the market would cost thousands of requests.
         if compose::verdict(&evidence) != ExplanationVerdict::News {
@@ -104,18 +97,44 @@ impl Handler for ExplainHandler {
         job: &Job<Subject>,
         worded: Option<Worded>,
     ) -> Result<(), Failure> {
-        let subject = &job.payload;
-        let dataset = self.config.dataset_of_job(&subject.dataset)?;
-        let (evidence, values) = read(tx, dataset, subject).await?;
-        // With other news its numbers would mean something else.
-        let cause = worded.filter(|worded| worded.news == evidence.news).map(|worded| worded.cause);
-        let explanation = Explanation::of(&evidence, dataset.zone, cause);
-        notify::explained(tx, &self.config.notifications, dataset, &evidence, evidence.cause()).await?;
-        let written = rows::write(tx, subject, &explanation).await? == Stored::Written;
-        if written {
-            events::explained(tx, dataset, &subject.key, &values, &explanation).await?;
-        }
-        info!(verdict = explanation.verdict.as_str(), written, "explained the trigger");
-        Ok(())
+        explain(tx, &self.config, &job.payload, worded).await
     }
+}
+
+async fn explain(
+    tx: &mut PgConnection,
+    config: &Config,
+    subject: &Subject,
+    worded: Option<Worded>,
+) -> Result<(), Failure> {
+    let dataset = config.dataset_of_job(&subject.dataset)?;
+    let (mut evidence, values) = read(tx, config, subject).await?.ok_or(Failure::Stale)?;
+    let standing = match config.chooser() {
+        Some(settings) => choice::consult(tx, settings, dataset, &mut evidence).await?,
+        None => Cause::Stands,
+    };
+    let cause = evidence.cause().filter(|_| standing == Cause::Stands);
+    notify::explained(tx, &config.notifications, dataset, &evidence, cause).await?;
+
+    // With other news its numbers would mean something else.
+    let sentences = worded.filter(|worded| worded.news == evidence.news).map(|worded| worded.cause);
+    let explanation = Explanation::of(&evidence, dataset.zone, sentences);
+    let written = rows::write(tx, subject, &explanation).await? == Stored::Written;
+    if written {
+        events::explained(tx, dataset, &subject.key, &values, &explanation).await?;
+    }
+    info!(verdict = explanation.verdict.as_str(), written, "explained the trigger");
+    Ok(())
+}
+
+/// Locks the trigger's row, and the news that bear on it, until the transaction ends. `None` if `subject` is outdated.
+async fn read(
+    db: &mut PgConnection,
+    config: &Config,
+    subject: &Subject,
+) -> Result<Option<(TriggerEvidence, Values)>, Failure> {
+    let dataset = config.dataset_of_job(&subject.dataset)?;
+    let Some((values, context)) = rows::lock(db, subject).await? else { return Ok(None) };
+    revise::lock_news(db, config, &[&subject.key.symbol]).await?;
+    Ok(Some((gather::evidence(db, dataset, subject, &values, context).await?, values)))
 }

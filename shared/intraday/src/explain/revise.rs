@@ -10,8 +10,9 @@ use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
 use super::Subject;
+use super::choice::Scope;
 use super::relevance::{AFTER_MAX, CLOSED_MAX, Period};
-use super::trigger::TriggerKey;
+use super::trigger::{MARKET, TriggerKey};
 use crate::config::Config;
 
 /// The first key of our advisory locks: "news" in ASCII.
@@ -20,8 +21,17 @@ const LOCK_CLASS: i32 = 0x6e65_7773;
 /// A symbol, and when a text about it was published.
 pub type Mention = (String, DateTime<Utc>);
 
+/// A headline, and when it was published.
+pub type Title = (String, DateTime<Utc>);
+
 /// Locks the news about `symbols` until the transaction ends.
-pub(super) async fn lock_news(tx: &mut PgConnection, symbols: &[&str]) -> Result<(), sqlx::Error> {
+pub(super) async fn lock_news(
+    tx: &mut PgConnection,
+    config: &Config,
+    symbols: &[&str],
+) -> Result<(), sqlx::Error> {
+    // A model that chooses may be shown any headline, so all news share one lock.
+    let symbols = if config.chooser().is_some() { &[MARKET] } else { symbols };
     sqlx::query!(
         r#"
         -- explain::revise::lock_news
@@ -38,8 +48,55 @@ pub(super) async fn lock_news(tx: &mut PgConnection, symbols: &[&str]) -> Result
     Ok(())
 }
 
-/// The triggers whose evidence changes because this transaction adds or removes `mentions`.
+/// The triggers whose evidence changes because this transaction adds or removes an item's `titles` and `mentions`.
 pub async fn affected(
+    tx: &mut PgConnection,
+    config: &Config,
+    titles: &[Title],
+    mentions: &[Mention],
+) -> Result<BTreeSet<Subject>, sqlx::Error> {
+    if config.chooser().is_none() {
+        return of_symbols(tx, config, mentions).await;
+    }
+    lock_news(tx, config, &[]).await?;
+    let found: Vec<String> = mentions.iter().map(|(symbol, _)| symbol.clone()).collect();
+    let mut shown_for = Vec::new();
+    for (title, published_at) in titles {
+        for dataset in &config.datasets {
+            let mut symbols = moved(tx, &dataset.name, *published_at).await?;
+            symbols.retain(|symbol| Scope::new(dataset, symbol).relation(title, &found).is_some());
+            shown_for.extend(symbols.into_iter().map(|symbol| (symbol, *published_at)));
+        }
+    }
+    of_symbols(tx, config, &shown_for).await
+}
+
+/// The symbols with a trigger for which news of this time may count.
+async fn moved(
+    tx: &mut PgConnection,
+    dataset: &str,
+    published_at: DateTime<Utc>,
+) -> Result<Vec<String>, sqlx::Error> {
+    sqlx::query_scalar!(
+        r#"
+        -- explain::revise::moved
+        select distinct symbol
+          from price_trigger
+         where dataset = $1
+           -- Anywhere on earth.
+           and session_date between $2::date - 1 and $3::date + 1
+           and withdrawn_at is null
+        "#,
+        dataset,
+        (published_at - AFTER_MAX).date_naive(),
+        (published_at + CLOSED_MAX).date_naive(),
+    )
+    .fetch_all(tx)
+    .fault_point("explain::revise::moved")
+    .await
+}
+
+async fn of_symbols(
     tx: &mut PgConnection,
     config: &Config,
     mentions: &[Mention],
@@ -50,7 +107,7 @@ pub async fn affected(
     let datasets: Vec<&str> = config.datasets.iter().map(|dataset| dataset.name.as_str()).collect();
     let (symbols, times): (Vec<&str>, Vec<_>) =
         mentions.iter().map(|(symbol, at)| (symbol.as_str(), *at)).unzip();
-    lock_news(tx, &symbols).await?;
+    lock_news(tx, config, &symbols).await?;
     let rows = sqlx::query!(
         r#"
         -- explain::revise::affected

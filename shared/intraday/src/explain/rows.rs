@@ -12,7 +12,7 @@ use super::trigger::{Context, Values};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stored {
     Written,
-    /// The stored explanation has the same verdict and evidence.
+    /// The stored explanation has the same verdict and evidence, and no worse a text.
     Unchanged,
 }
 
@@ -76,6 +76,8 @@ pub async fn write(
                written_at       = clock_timestamp()
          where (known.trigger_revision, known.verdict, known.evidence)
                <> (excluded.trigger_revision, excluded.verdict, excluded.evidence)
+               -- A model's sentences replace the standard text, and never the other way round.
+            or ($10 and known.body <> excluded.body)
         "#,
         dataset,
         key.symbol,
@@ -86,6 +88,7 @@ pub async fn write(
         explanation.verdict.as_str(),
         explanation.text,
         explanation.evidence,
+        explanation.is_worded,
     )
     .execute(tx)
     .fault_point("explanation::rows::write")

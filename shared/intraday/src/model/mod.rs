@@ -45,6 +45,8 @@ pub struct Model {
     bedrock: Bedrock,
     /// A reservation older than this belongs to a function that has ended.
     function_timeout: Duration,
+    /// It asks nothing new once so many texts were asked about today.
+    budget: i64,
 }
 
 impl Model {
@@ -57,7 +59,19 @@ impl Model {
     pub fn new(settings: &ModelSettings, aws: &SdkConfig, db: PgPool, function_timeout: Duration) -> Self {
         // The other half is for the database, before and after.
         let bedrock = Bedrock::new(settings, aws, function_timeout / 2);
-        Self { db, bedrock, settings: settings.clone(), function_timeout }
+        let reserve = if settings.chooses_causes { settings.texts_per_day / 2 } else { 0 };
+        Self {
+            db,
+            bedrock,
+            settings: settings.clone(),
+            function_timeout,
+            budget: settings.texts_per_day - reserve,
+        }
+    }
+
+    /// With the half of the day's budget that is kept for choosing causes once a session's news are in.
+    pub(crate) fn with_reserve(&self) -> Self {
+        Self { budget: self.settings.texts_per_day, ..self.clone() }
     }
 
     /// What `check` makes of the model's response, or `None` if the caller has to do without: the request or the response
@@ -69,7 +83,7 @@ impl Model {
         check: impl FnOnce(&str) -> Result<T, Unusable>,
     ) -> Result<Option<T>, Failure> {
         let digest = self.digest(prompt);
-        match rows::reserve(&self.db, &digest, self.settings.texts_per_day, self.function_timeout).await? {
+        match rows::reserve(&self.db, &digest, self.budget, self.function_timeout).await? {
             Reservation::Granted => {}
             Reservation::Answered(answer) => return Ok(counted(check(&answer))),
             Reservation::HeldByAnother => {

@@ -8,6 +8,7 @@ use crate::config::ModelSettings;
 pub const EXTRACTION: [&str; ModelSettings::NEWEST_PROMPT as usize] =
     [include_str!("prompts/extraction-1.txt"), include_str!("prompts/extraction-2.txt")];
 pub const EXPLANATION: &str = include_str!("prompts/explanation.txt");
+pub const CHOICE: &str = include_str!("prompts/choice.txt");
 
 #[derive(Clone, Debug)]
 pub struct Prompt {
@@ -17,12 +18,13 @@ pub struct Prompt {
     pub schema: Value,
 }
 
-/// The schema of `{name: [{fields}]}`. Bedrock refuses open objects, and limits on lengths and numbers.
+/// The schema of `{fields}`. Bedrock refuses open objects, and limits on lengths and numbers.
+pub fn object_schema(fields: &Value) -> Value {
+    let required: Vec<&String> = fields.as_object().into_iter().flat_map(|fields| fields.keys()).collect();
+    json!({"type": "object", "properties": fields, "required": required, "additionalProperties": false})
+}
+
+/// The schema of `{name: [{fields}]}`.
 pub fn list_schema(name: &str, fields: &Value) -> Value {
-    let object = |fields: &Value| {
-        let required: Vec<&String> =
-            fields.as_object().into_iter().flat_map(|fields| fields.keys()).collect();
-        json!({"type": "object", "properties": fields, "required": required, "additionalProperties": false})
-    };
-    object(&json!({name: {"type": "array", "items": object(fields)}}))
+    object_schema(&json!({name: {"type": "array", "items": object_schema(fields)}}))
 }

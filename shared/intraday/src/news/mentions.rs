@@ -30,7 +30,7 @@ pub(super) async fn count(
     let removed = match head {
         Head::Newer => return Ok(Vec::new()),
         Head::First => Vec::new(),
-        Head::Replaced { revision, published_at } => {
+        Head::Replaced { revision, published_at, .. } => {
             dated(symbols(&mut *tx, item_id, revision).await?, *published_at)
         }
     };

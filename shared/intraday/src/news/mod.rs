@@ -77,7 +77,9 @@ impl<D: Documents> NewsHandler<D> {
         is_last_attempt: bool,
     ) -> Result<Vec<Finding>, Failure> {
         let by_rules = self.rules.findings(segments, tags);
-        let Some(model) = &self.model else { return Ok(by_rules) };
+        let Some(model) = self.model.as_ref().filter(|model| model.settings.reads_news) else {
+            return Ok(by_rules);
+        };
         let candidates = self.rules.candidates(segments, tags);
         if candidates.is_empty() {
             return Ok(by_rules);
@@ -132,7 +134,11 @@ impl<D: Documents> Handler for NewsHandler<D> {
         rows::insert_findings(tx, revision, &findings).await?;
         let head = rows::move_head(tx, revision, &collected).await?;
         let mentions = mentions::count(tx, revision, &collected, &head).await?;
-        let affected = revise::affected(tx, &self.config, &mentions).await?;
+        let mut titles = vec![(collected.title, collected.published_at)];
+        if let rows::Head::Replaced { title, published_at, .. } = &head {
+            titles.push((title.clone(), *published_at));
+        }
+        let affected = revise::affected(tx, &self.config, &titles, &mentions).await?;
         let explain = self.config.limits(EXPLAIN);
         let jobs =
             affected.iter().map(|subject| subject.revision_job(job.id(), &explain, job.trace_header()));

@@ -18,6 +18,7 @@ use crate::job_types::{EXPLAIN, enqueue_all};
 struct Stored {
     item_id: String,
     revision: String,
+    title: String,
     published_at: DateTime<Utc>,
     segments: Vec<String>,
     tags: Vec<String>,
@@ -51,7 +52,7 @@ async fn add(
     item: Stored,
     findings: Vec<Finding>,
 ) -> Result<(), Failure> {
-    let Stored { item_id, revision, published_at, found, .. } = item;
+    let Stored { item_id, revision, title, published_at, found, .. } = item;
     // One start may find a symbol by its tag, and the next by its name.
     let change = Identity::new("reread")
         .text("item_id", &item_id)
@@ -62,7 +63,8 @@ async fn add(
     let added: Vec<_> = findings.iter().map(|finding| (finding.symbol.clone(), published_at)).collect();
     mentions::count_further(tx, &head, &added).await?;
     rows::insert_findings(tx, &head, &findings).await?;
-    let (affected, explain) = (revise::affected(tx, config, &added).await?, config.limits(EXPLAIN));
+    let (affected, explain) =
+        (revise::affected(tx, config, &[(title, published_at)], &added).await?, config.limits(EXPLAIN));
     let jobs: Vec<_> = affected.iter().map(|subject| subject.revision_job(&change, &explain, None)).collect();
     enqueue_all(tx, &jobs).await
 }
@@ -72,7 +74,7 @@ async fn stored(tx: &mut PgConnection, since: DateTime<Utc>) -> Result<Vec<Store
         Stored,
         r#"
         -- news::reread::stored
-        select item_id, revision, item.published_at, tags,
+        select item_id, revision, item.title, item.published_at, tags,
                array(select symbol from news_finding where (item_id, revision) = (item.item_id, item.revision)) as "found!",
                array(select body
                        from news_segment

@@ -32,6 +32,7 @@ pub(super) enum Head {
     First,
     Replaced {
         revision: String,
+        title: String,
         published_at: DateTime<Utc>,
     },
     /// A newer revision was read before and remains the head.
@@ -138,7 +139,7 @@ pub(super) async fn move_head(
     let head = sqlx::query!(
         r#"
         -- news::rows::move_head
-        select revision, sequence, published_at
+        select revision, sequence, title, published_at
           from news_item
          where item_id = $1
            for update
@@ -152,7 +153,7 @@ pub(super) async fn move_head(
         return Ok(Head::Newer);
     }
     replace_head(tx, revision, collected).await?;
-    Ok(Head::Replaced { revision: head.revision, published_at: head.published_at })
+    Ok(Head::Replaced { revision: head.revision, title: head.title, published_at: head.published_at })
 }
 
 /// Waits if another job is just inserting the item's first head.

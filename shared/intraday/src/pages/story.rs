@@ -37,6 +37,9 @@ enum Exhibit {
         median: Option<Decimal>,
         benchmark: Option<Benchmark>,
     },
+    Choice {
+        model: String,
+    },
 }
 
 pub(super) struct Story<'s> {
@@ -111,7 +114,7 @@ impl<'s> Story<'s> {
                 Some(html! { p { "Likely a " (ratio) " split." } })
             }
             Exhibit::News { headline, role, .. } if is_news || role.as_deref() == Some("CAUSE") => {
-                Some(headline.show(self.session, &html! {}))
+                Some(headline.show(self.session, &html! { " · chosen by " (self.chooser()) }))
             }
             _ => None,
         });
@@ -135,11 +138,23 @@ impl<'s> Story<'s> {
         let others: Vec<_> = others.take(OTHER_HEADLINES_MAX).collect();
         html! {
             @if let Some(market) = market { (self.exhibit(market)) }
+            @if self.model().is_some() { p { small { "No cause was found by " (self.chooser()) "." } } }
             @if !others.is_empty() {
                 p { small { "Other headlines" } }
                 ul.evidence { @for headline in others { li { (headline) } } }
             }
         }
+    }
+
+    fn model(&self) -> Option<&str> {
+        self.evidence.iter().find_map(|(_, exhibit)| match exhibit {
+            Exhibit::Choice { model } => Some(model.as_str()),
+            _ => None,
+        })
+    }
+
+    fn chooser(&self) -> Markup {
+        html! { @if let Some(model) = self.model() { span title=(model) { "the model" } } @else { "the rules" } }
     }
 
     fn exhibits(&self, exhibits: &[&(u64, Exhibit)]) -> Markup {
@@ -165,6 +180,11 @@ impl<'s> Story<'s> {
                     @if let Some(threshold) = threshold { " The threshold was " (percent(*threshold).trim_start_matches('+')) "." }
                 }
             },
+            Exhibit::Choice { model } => html! { small.headline { "Model: " (model) } },
+            Exhibit::News { headline, role: Some(role), .. } if role == "CAUSE" && self.model().is_some() => {
+                headline
+                    .show(self.session, &html! { " · chosen by " (self.chooser()) " " (role_badge(role)) })
+            }
             Exhibit::News { headline, event_kind, matched, role, basis } => {
                 let note = html! {
                     " · " (basis.map_or_else(|| event_kind.to_lowercase(), |basis| basis.label(event_kind)))

@@ -6,6 +6,7 @@ use fastrand::Rng;
 use serde_json::{Value, json};
 use sqlx::PgPool;
 
+use crate::choice::{choosing, judge};
 use crate::pipeline::{DESTINATIONS, Pipeline, at};
 
 fn publishing(mut pipeline: Pipeline, queue: &str) -> Pipeline {
@@ -126,6 +127,7 @@ fn inputs() -> Vec<Input> {
         ("Tesla is sued", 10),
         ("Tesla receives a takeover offer", 50),
         ("AMD opens an office", 55),
+        ("A strike worries the tech sector", 58),
     ];
     bars.chain(news.map(|(title, minute)| Input::News(title, minute))).collect()
 }
@@ -153,6 +155,7 @@ impl Input {
 
 /// Runs some of the waiting jobs, those of each destination side by side, and kills some before they commit.
 async fn work_a_little(pipeline: &Pipeline, random: &mut Rng) {
+    pipeline.pass_time().await;
     let mut deliveries = Vec::new();
     for destination in DESTINATIONS {
         let mut messages = pipeline.waiting(destination).await;
@@ -191,7 +194,10 @@ mod long {
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
     async fn any_order_of_bars_news_and_kills_ends_in_the_same_verdicts_and_evidence(db: PgPool) {
         let db = testkit::pools::crowd(&db, 6).await;
-        for pipeline in [Pipeline::shipped(db.clone()), Pipeline::new(db)] {
+        // Each further headline changes its answer.
+        let model = judge(|headlines| headlines.len() % 3);
+        let with_model = choosing(Pipeline::shipped(db.clone()), model.wait(), "calls_per_move = 20");
+        for pipeline in [Pipeline::shipped(db.clone()), Pipeline::new(db), with_model] {
             let pipeline = publishing(pipeline, "moves.fifo");
             pipeline.clear().await;
             for input in inputs() {

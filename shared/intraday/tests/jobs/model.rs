@@ -191,7 +191,7 @@ async fn question_of_a_consumer_that_died_is_asked_again(db: PgPool) {
 }
 
 /// The body of each request.
-fn requests(model: &ScriptedModel) -> Vec<Value> {
+pub fn requests(model: &ScriptedModel) -> Vec<Value> {
     model
         .asked()
         .iter()
@@ -326,4 +326,28 @@ async fn sentence_that_its_evidence_does_not_support_is_not_stored(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple was bought"}]});
     let (body, _) = explained(db, said).await;
     assert!(body.as_str().unwrap().contains("News about AAPL may explain it:"));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn model_s_sentence_replaces_the_standard_text_and_not_the_other_way_round(db: PgPool) {
+    let said = json!({"sentences": [{"text": "Apple raises its guidance"}]});
+    let model = ScriptedModel::new(move |_| Reaction::Says(said.to_string()));
+    let (wording, plain) = (pipeline(&db, &model, &settings(""), Duration::from_mins(1)), Pipeline::new(db));
+    plain.collect(0, &[("AAPL", "100")]).await;
+    plain.collect(30, &[("AAPL", "102")]).await;
+    plain.deliver_all("price").await;
+    plain.publish("1", "Apple raises its guidance", at(25)).await;
+    plain.publish("2", "Is $AAPL a buy?", at(25)).await;
+    plain.deliver_all("news").await;
+    let jobs = plain.messages("explain").await;
+
+    for (job, (consumer, is_worded)) in
+        [(&plain, false), (&wording, true), (&plain, true)].into_iter().enumerate()
+    {
+        consumer.deliver("explain", &jobs[job..=job]).await;
+        assert_eq!(
+            plain.rows("select to_jsonb(body ~ 'may follow the news') from explanation").await,
+            [is_worded]
+        );
+    }
 }

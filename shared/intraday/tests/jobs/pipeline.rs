@@ -8,6 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use intraday::config::location::BUNDLED;
 use intraday::config::{Config, TriggerSettings};
 use intraday::explain::ExplainHandler;
+use intraday::explain::choice::ChooseHandler;
 use intraday::explain::notify::NotifyHandler;
 use intraday::input::feeds::document::{ItemDocument, VERSION};
 use intraday::job_types::{NEWS, PRICE};
@@ -82,7 +83,8 @@ impl Pipeline {
     }
 
     pub async fn clear(&self) {
-        let truncate = "truncate artifact, trading_session, mention_bucket, outbox_event, job cascade";
+        let truncate =
+            "truncate artifact, trading_session, mention_bucket, model_answer, outbox_event, job cascade";
         sqlx::query(truncate).execute(&self.db).await.unwrap();
     }
 
@@ -215,6 +217,7 @@ impl Pipeline {
             sqlx::query_scalar::<_, String>("select job_type from job where job_id = $1::jsonb ->> 'job_id'");
         let (config, model) = (self.config.clone(), self.model.clone());
         match job_type.bind(&body[0]).fetch_one(&self.db).await.unwrap().as_str() {
+            "choose" => self.run(ChooseHandler { config, model }, body).await,
             "notify" => self.run(NotifyHandler::new(&config, self.db.clone()).unwrap(), body).await,
             _ => self.run(ExplainHandler { config, model }, body).await,
         }
@@ -235,7 +238,7 @@ impl Pipeline {
     pub async fn settle(&self) {
         let open =
             "select to_jsonb(job) from job where finished_at is null or dead_reason <> 'STALE' limit 1";
-        for _ in 0..5 {
+        for _ in 0..20 {
             self.pass_time().await;
             for destination in DESTINATIONS {
                 self.deliver(destination, &self.waiting(destination).await).await;
@@ -275,12 +278,11 @@ impl Pipeline {
         while self.rows(waiting).await.is_empty() {}
     }
 
-    /// Makes every job in RETRY due now.
+    /// Makes every job in RETRY due now, and lets a minute pass since the news were read.
     pub async fn pass_time(&self) {
-        sqlx::query("update job set next_attempt_at = now() where status = 'RETRY'")
-            .execute(&self.db)
-            .await
-            .unwrap();
+        let later = "update job set next_attempt_at = now() where status = 'RETRY';
+                     update news_item set extracted_at = extracted_at - interval '1 min'";
+        sqlx::raw_sql(later).execute(&self.db).await.unwrap();
     }
 
     /// How many jobs of a destination are in each state. DEAD jobs are counted by reason.

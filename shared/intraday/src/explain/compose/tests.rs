@@ -40,6 +40,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
         },
         news,
         has_name: true,
+        choice: None,
         market: Market {
             benchmark: None,
             threshold: decimal("0.005"),

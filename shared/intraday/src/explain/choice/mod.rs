@@ -1,0 +1,162 @@
+//! A model chooses the cause of a move among the headlines, or says that there is none.
+//!
+//! An explain job never waits for it: it applies the stored answer, and enqueues a choose job if the question has changed
+//! since. That job asks, stores the answer and explains again. Its key is the number of the round, so however much news
+//! arrives, a trigger has one such job at a time.
+
+mod question;
+mod rounds;
+mod rows;
+mod scope;
+
+use std::time::Duration;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use serde::{Deserialize, Serialize};
+use sqlx::PgConnection;
+use tailcar::{Failure, Handler, Job, JobType, Payload};
+use tracing::warn;
+
+use self::question::{Pick, Question};
+use self::rounds::Outcome;
+pub(super) use self::scope::Scope;
+use super::Subject;
+use super::evidence::TriggerEvidence;
+use super::trigger::TriggerKey;
+use crate::config::{Config, Dataset, ModelSettings};
+use crate::job_types::CHOOSE;
+use crate::model::Model;
+
+/// A past session's news are in once none has been read for this long.
+const QUIET: Duration = Duration::from_secs(30);
+/// The last call waits this long in any case: a laptop that has just woken has yet to fetch the news.
+const LAST_WAIT: Duration = Duration::from_mins(2);
+/// For an answer that is due within this time, people are not told of the rules' cause.
+const SOON: TimeDelta = TimeDelta::minutes(5);
+
+/// The payload of a choose job. It is about whichever revision its trigger has by then.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Round {
+    dataset: String,
+    #[serde(flatten)]
+    trigger: TriggerKey,
+    /// From 1.
+    number: u32,
+}
+
+impl Payload for Round {
+    const TYPE: JobType = CHOOSE;
+}
+
+impl Round {
+    fn subject(&self, revision: i32) -> Subject {
+        Subject { dataset: self.dataset.clone(), key: self.trigger.clone(), revision }
+    }
+}
+
+/// Whether the cause in a trigger's evidence is worth a notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    Stands,
+    AwaitsModel,
+}
+
+/// Applies the stored answer to `evidence`, and enqueues the next round if one is needed and left.
+pub(super) async fn consult(
+    tx: &mut PgConnection,
+    settings: &ModelSettings,
+    dataset: &Dataset,
+    evidence: &mut TriggerEvidence,
+) -> Result<Cause, Failure> {
+    let trigger = evidence.subject.key.clone();
+    let rows::State { rounds, now, .. } =
+        rows::lock(tx, &dataset.name, &trigger).await?.ok_or(Failure::Stale)?;
+    let question = Question::read(tx, dataset, evidence).await?;
+    if let Some(answer) = &rounds.answer {
+        question.apply(answer, evidence);
+    }
+    let Some(due) = rounds.next_call(&question, settings) else { return Ok(Cause::Stands) };
+    let round = Round { dataset: dataset.name.clone(), trigger, number: rounds.ended + 1 };
+    let key = format!("{} {}", round.trigger.id(&dataset.name), round.number);
+    round.key(key).run_at(due).enqueue(tx).await?;
+    let awaits = evidence.choice.is_none() && !rounds.has_failed && due <= now + SOON;
+    Ok(if awaits { Cause::AwaitsModel } else { Cause::Stands })
+}
+
+#[derive(Clone, Debug)]
+pub struct ChooseHandler {
+    pub config: Config,
+    pub model: Option<Model>,
+}
+
+impl Handler for ChooseHandler {
+    type Payload = Round;
+    type Prepared = Outcome;
+
+    fn job_type(&self) -> JobType {
+        CHOOSE
+    }
+
+    async fn prepare(&self, job: &Job<Round>) -> Result<Outcome, Failure> {
+        let (Some(model), Some(settings)) = (&self.model, self.config.chooser()) else {
+            return Ok(Outcome::Needless);
+        };
+        let round = &job.payload;
+        let dataset = self.config.dataset_of_job(&round.dataset)?;
+        // Outside of a transaction, so the locks end at once.
+        let mut db = model.db.acquire().await?;
+        let rows::State { revision, rounds, now } =
+            rows::lock(&mut db, &round.dataset, &round.trigger).await?.ok_or(Failure::Stale)?;
+        let Some((evidence, _)) = super::read(&mut db, &self.config, &round.subject(revision)).await? else {
+            return Ok(Outcome::Needless);
+        };
+        let question = Question::read(&mut db, dataset, &evidence).await?;
+        drop(db);
+
+        if rounds.next_call(&question, settings).is_none() {
+            Ok(Outcome::Needless)
+        } else if now < question.news_in_at {
+            ask(model, &question, job).await
+        } else if let Some(wait) =
+            wait_for_news(&question, rounds.is_last_call(settings) && job.deferrals() == 0, now)
+        {
+            Err(Failure::later(Some(wait), "the session's news may still be coming in"))
+        } else {
+            ask(&model.with_reserve(), &question, job).await
+        }
+    }
+
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<Round>, outcome: Outcome) -> Result<(), Failure> {
+        let round = &job.payload;
+        let rows::State { revision, rounds, now } =
+            rows::lock(tx, &round.dataset, &round.trigger).await?.ok_or(Failure::Stale)?;
+        rows::end_round(tx, round, &rounds.0.after(outcome, now)).await?.ok_or(Failure::Stale)?;
+        match super::explain(tx, &self.config, &round.subject(revision), None).await {
+            // The round must end even so, or a withdrawn trigger that comes back could begin no other.
+            Err(Failure::Stale) => Ok(()),
+            explained => explained,
+        }
+    }
+}
+
+fn wait_for_news(question: &Question, must_wait: bool, now: DateTime<Utc>) -> Option<Duration> {
+    if must_wait { Some(LAST_WAIT) } else { (question.news_read_at > Some(now - QUIET)).then_some(QUIET) }
+}
+
+async fn ask(model: &Model, question: &Question, job: &Job<Round>) -> Result<Outcome, Failure> {
+    let mut pick = None;
+    let check = |response: &str| {
+        let checked = question.pick(response);
+        pick = Some(checked.clone().unwrap_or(Pick::Unusable));
+        checked
+    };
+    match model.ask(&question.prompt, job.is_last_attempt(), check).await {
+        // A pause of the destination would hold up the explanations and notices, which need no model.
+        Err(Failure::Busy { source, .. }) if !job.is_last_attempt() => {
+            return Err(Failure::Transient(source));
+        }
+        Err(Failure::Busy { source, .. }) => warn!(error = %source, "the model has not chosen a cause"),
+        other => drop(other?),
+    }
+    Ok(pick.map_or(Outcome::Failed, |pick| Outcome::Answered(question.answer(&model.settings.id, pick))))
+}

@@ -1,0 +1,197 @@
+//! What a model is asked about a move, and what its answer does to the evidence.
+//!
+//! The question depends only on the bars and the news, not on their order. The response is a number, so the model can
+//! invent nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::{DateTime, TimeDelta, Utc};
+use chrono_tz::Tz;
+use rust_decimal::Decimal;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sqlx::PgConnection;
+use tailcar::sha256_hex;
+
+use super::rows::{self, Item};
+use super::scope::Scope;
+use crate::config::Dataset;
+use crate::explain::causes::NEWS_MAX;
+use crate::explain::compose::{movement, signed};
+use crate::explain::evidence::{Choice, News, TriggerEvidence};
+use crate::explain::headline::split_publisher;
+use crate::explain::relevance::{Period, Role};
+use crate::explain::tone::Tone;
+use crate::input::printable::shortened;
+use crate::model::prompt::{CHOICE, Prompt, object_schema};
+use crate::model::{self, Unusable};
+
+/// About 5,000 tokens.
+const HEADLINES_MAX: usize = 120;
+const TITLE_CHARS_MAX: usize = 250;
+/// How long after its publication an item may appear in its feed.
+const FEED_DELAY: TimeDelta = TimeDelta::minutes(10);
+
+pub(super) struct Question {
+    pub prompt: Prompt,
+    /// When all news of the move's period should have been collected, and when any was last read.
+    pub news_in_at: DateTime<Utc>,
+    pub news_read_at: Option<DateTime<Utc>>,
+    /// By fingerprint, all that are in scope.
+    items: BTreeMap<String, Item>,
+    /// The fingerprints of those in the prompt, in its order.
+    offered: Vec<String>,
+}
+
+/// A response, as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Answer {
+    model: String,
+    /// The digest of what was asked.
+    question: String,
+    offered: Vec<String>,
+    pick: Pick,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub(super) enum Pick {
+    /// By its fingerprint.
+    Headline(String),
+    NoCause,
+    Unusable,
+}
+
+#[derive(Deserialize)]
+struct Response {
+    cause: usize,
+}
+
+impl Question {
+    /// `evidence` is that of the rules.
+    pub(super) async fn read(
+        db: &mut PgConnection,
+        dataset: &Dataset,
+        evidence: &TriggerEvidence,
+    ) -> Result<Self, sqlx::Error> {
+        let key = &evidence.subject.key;
+        let (scope, published) =
+            (Scope::new(dataset, &key.symbol), Period::around(dataset, key.at).published);
+        let all = rows::items(db, &dataset.name, key, &published).await?;
+        let news_read_at = all.iter().map(|item| item.extracted_at).max();
+        let in_scope = all.into_iter().filter(|item| scope.relation(&item.title, &item.symbols).is_some());
+        // Of a headline's copies the oldest stays.
+        let items = in_scope.map(|item| (fingerprint(&item.title), item)).collect();
+        let offered = offered(&items, &scope, evidence);
+        let prompt = prompt(evidence, &scope, dataset.zone, offered.iter().map(|one| &items[one]));
+        let interval = dataset.news.iter().map(|source| source.pace.interval).max().unwrap_or_default();
+        Ok(Self { prompt, news_in_at: published.end + FEED_DELAY + interval, news_read_at, items, offered })
+    }
+
+    /// Whether there is anything to choose from, and the `last` answer was to another question.
+    pub(super) fn is_open(&self, last: Option<&Answer>) -> bool {
+        !self.offered.is_empty() && last.is_none_or(|answer| answer.question != self.digest())
+    }
+
+    pub(super) fn pick(&self, response: &str) -> Result<Pick, Unusable> {
+        match model::parsed::<Response>(response)?.cause {
+            0 => Ok(Pick::NoCause),
+            number => self.offered.get(number - 1).cloned().map(Pick::Headline).ok_or(Unusable::Unsupported),
+        }
+    }
+
+    pub(super) fn answer(&self, model: &str, pick: Pick) -> Answer {
+        Answer { model: model.to_owned(), question: self.digest(), offered: self.offered.clone(), pick }
+    }
+
+    /// Replaces the causes of the rules by the model's.
+    ///
+    /// An answer to an earlier question holds too, or each further headline would undo it for a while. But a choice ends
+    /// with its headline, and "none" with a cause of the rules that the model has not seen.
+    pub(super) fn apply(&self, answer: &Answer, evidence: &mut TriggerEvidence) {
+        let is_unseen =
+            |news: &News| news.role == Role::Cause && !answer.offered.contains(&fingerprint(&news.title));
+        let cause = match &answer.pick {
+            Pick::Headline(chosen) if self.items.contains_key(chosen) => {
+                evidence.news.retain(|news| fingerprint(&news.title) != *chosen);
+                Some(as_cause(self.items[chosen].clone()))
+            }
+            Pick::NoCause if !self.offered.is_empty() && !evidence.news.iter().any(is_unseen) => None,
+            _ => return,
+        };
+        for news in evidence.news.iter_mut().filter(|news| news.role == Role::Cause) {
+            (news.role, news.basis) = (Role::Mention, None);
+        }
+        evidence.news.extend(cause);
+        evidence.news.sort_by_key(|news| news.role);
+        evidence.news.truncate(NEWS_MAX);
+        evidence.choice = Some(Choice { model: answer.model.clone() });
+    }
+
+    fn digest(&self) -> String {
+        sha256_hex(self.prompt.input.as_bytes())
+    }
+}
+
+/// The same for the copies of a headline in several feeds.
+fn fingerprint(title: &str) -> String {
+    sha256_hex(split_publisher(title).0.to_lowercase().as_bytes())[..16].to_owned()
+}
+
+/// Oldest first. If there are too many, those that the rules cite stay, and each relation's in turn, the nearest to the
+/// move first: a company with a hundred headlines must not crowd out the market's.
+fn offered(items: &BTreeMap<String, Item>, scope: &Scope<'_>, evidence: &TriggerEvidence) -> Vec<String> {
+    let cited: BTreeSet<_> = evidence.news.iter().map(|news| fingerprint(&news.title)).collect();
+    let mut nearest = Vec::from_iter(items);
+    nearest.sort_by_key(|(_, item)| (item.published_at - evidence.subject.key.at).abs());
+    let (mut turns, mut ranked) = (BTreeMap::new(), BTreeSet::new());
+    for (fingerprint, item) in nearest {
+        let turn: &mut usize = turns.entry(scope.relation(&item.title, &item.symbols)).or_default();
+        *turn += 1;
+        ranked.insert((!cited.contains(fingerprint), *turn, fingerprint));
+    }
+    let mut offered: Vec<_> = ranked.into_iter().take(HEADLINES_MAX).map(|(.., one)| one.clone()).collect();
+    offered.sort_by_key(|one| (items[one].published_at, &items[one].title));
+    offered
+}
+
+fn prompt<'i>(
+    evidence: &TriggerEvidence,
+    scope: &Scope<'_>,
+    zone: Tz,
+    items: impl Iterator<Item = &'i Item>,
+) -> Prompt {
+    let key = &evidence.subject.key;
+    let time = |at: DateTime<Utc>| at.with_timezone(&zone).format("%a %F %R").to_string();
+    let mut of = json!({"of": "the whole market", "what": movement(evidence, zone), "time": time(key.at)});
+    if !key.is_market() {
+        of["of"] = json!({"symbol": scope.symbol, "names": scope.names});
+        // Rounded, so that a late bar of another symbol seldom costs a call.
+        of["market_meanwhile"] = json!(evidence.market.part().map(|part| signed(part.round_dp(3))));
+    }
+    let headline = |(item, number): (&Item, usize)| json!({"number": number, "time": time(item.published_at), "title": shortened(&item.title, TITLE_CHARS_MAX)});
+    Prompt {
+        instructions: CHOICE,
+        input: json!({"move": of, "headlines": items.zip(1..).map(headline).collect::<Vec<_>>()}).to_string(),
+        schema: object_schema(&json!({"cause": {"type": "integer"}})),
+    }
+}
+
+/// It rests on no finding, and has no weight.
+fn as_cause(Item { id, revision, feed, title, link, published_at, .. }: Item) -> News {
+    News {
+        item_id: id,
+        revision,
+        feed,
+        title,
+        link,
+        published_at,
+        event_kind: "OTHER".to_owned(),
+        confidence: Decimal::ZERO,
+        matched: String::new(),
+        tone: Tone::Unclear,
+        weight: Decimal::ZERO,
+        role: Role::Cause,
+        basis: None,
+    }
+}

@@ -1,0 +1,205 @@
+//! A model chooses the cause: what it is shown, how often it is asked, and what stands without its answer.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use chrono::Utc;
+use intraday::config::Config;
+use intraday::config::location::BUNDLED;
+use intraday::model::Model;
+use serde_json::{Value, json};
+use sqlx::PgPool;
+use testkit::model::{Reaction, ScriptedModel};
+
+use crate::notify::{found_after, sent};
+use crate::pages::get;
+use crate::pipeline::{DESTINATIONS, Pipeline, at};
+
+const OWN: &str = "Apple raises its guidance";
+const SECTOR: &str = "Tariffs on phones are lifted, to the relief of tech stocks";
+
+pub fn choosing(mut pipeline: Pipeline, model: &ScriptedModel, entries: &str) -> Pipeline {
+    let others = BUNDLED.split_once("[model]").unwrap().0;
+    let text = format!("{others}[model]\nid = 'large'\nchooses_causes = true\nreads_news = false\n{entries}");
+    let settings = Config::load(&text).unwrap().model.unwrap();
+    pipeline.model = Some(Model::new(&settings, &model.aws(), pipeline.db.clone(), Duration::from_mins(1)));
+    pipeline.config.model = Some(settings);
+    pipeline
+}
+
+/// A model whose answer follows from the headlines that it is shown.
+pub fn judge(choose: fn(&[String]) -> usize) -> Arc<OnceLock<ScriptedModel>> {
+    let model = Arc::new(OnceLock::<ScriptedModel>::new());
+    let own = Arc::clone(&model);
+    model.get_or_init(|| ScriptedModel::new(move |number| picks(choose(&shown(own.wait())[number]))));
+    model
+}
+
+fn picks(number: usize) -> Reaction {
+    Reaction::Says(json!({"cause": number}).to_string())
+}
+
+/// The headlines of each question.
+fn shown(model: &ScriptedModel) -> Vec<Vec<String>> {
+    let titles = |request: &Value| {
+        let input: Value =
+            serde_json::from_str(request["messages"][0]["content"][0]["text"].as_str().unwrap()).unwrap();
+        input["headlines"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["title"].as_str().unwrap().to_owned())
+            .collect()
+    };
+    crate::model::requests(model).iter().map(titles).collect()
+}
+
+/// The causes, and the model if one has decided.
+async fn causes(pipeline: &Pipeline) -> Vec<Value> {
+    let causes = "select coalesce(piece -> 'title', piece -> 'model') from explanation, jsonb_array_elements(evidence) as piece
+                   where piece ->> 'role' = 'CAUSE' or piece ->> 'kind' = 'CHOICE'";
+    pipeline.rows(causes).await
+}
+
+/// A new move, and a headline that the rules take for its cause.
+async fn moved(db: &PgPool, model: &ScriptedModel, entries: &str) -> Pipeline {
+    let mut pipeline = choosing(Pipeline::new(db.clone()), model, entries);
+    pipeline.publish("own", OWN, at(20)).await;
+    found_after(&mut pipeline, 1).await;
+    pipeline
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn one_call_chooses_among_the_headlines_of_company_sector_and_market(db: PgPool) {
+    let model = ScriptedModel::new(|_| picks(2));
+    let pipeline = moved(&db, &model, "").await;
+    pipeline.publish("sector", SECTOR, at(21)).await;
+    pipeline.publish("copy", &format!("{SECTOR} - Wire"), at(22)).await;
+    pipeline.publish_tagged("tagged", "Apple Looks Ahead", at(23), &["APLE"]).await;
+    pipeline.publish("other", "Tesla recalls a pineapple", at(24)).await;
+
+    pipeline.settle().await;
+
+    assert_eq!(shown(&model), [[OWN, SECTOR, "Apple Looks Ahead"]]);
+    assert_eq!(causes(&pipeline).await, [SECTOR, "large"]);
+    assert!(get(&pipeline, "/").await.1.contains("chosen by <span title=\"large\">the model"));
+    assert!(matches!(&sent(&pipeline).await[..], [_, cause] if cause.to_string().contains(SECTOR)));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn none_overrules_only_the_causes_that_the_model_has_seen(db: PgPool) {
+    let model = ScriptedModel::new(|_| picks(0));
+    let pipeline = moved(&db, &model, "calls_per_move = 1").await;
+    let report = "Apple jumps after an upgrade";
+    pipeline.settle().await;
+
+    for (title, expected) in [(SECTOR, &["large"][..]), (report, &[report, OWN])] {
+        pipeline.publish(title, title, at(25)).await;
+        pipeline.settle().await;
+        assert_eq!(causes(&pipeline).await, expected);
+    }
+    assert_eq!(model.asked().len(), 1);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn trigger_that_was_withdrawn_during_its_round_is_asked_about_when_it_is_back(db: PgPool) {
+    let model = ScriptedModel::new(|_| picks(1));
+    let pipeline = moved(&db, &model, "calls_per_move = 1").await;
+    pipeline.deliver_all("news").await;
+    pipeline.deliver_all("explain").await;
+
+    for close in ["100", "102"] {
+        pipeline.collect(30, &[("AAPL", close)]).await;
+        pipeline.settle().await;
+    }
+
+    assert_eq!(causes(&pipeline).await, [OWN, "large"]);
+}
+
+mod long {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn unusable_answer_outage_or_used_up_budget_leaves_the_rules_result(db: PgPool) {
+        let prose: fn(usize) -> Reaction = |_| Reaction::Says("Apple was bought.".to_owned());
+        for (script, entries, requests) in [
+            (prose, "", 1),
+            (|_| picks(2), "", 1),
+            (|_| Reaction::Fails(429), "calls_per_move = 1", 8),
+            (|_| Reaction::Fails(500), "calls_per_move = 1", 8),
+            (|_| picks(0), "texts_per_day = 0", 0),
+        ] {
+            let model = ScriptedModel::new(script);
+            let pipeline = moved(&db, &model, entries).await;
+
+            pipeline.settle().await;
+
+            assert_eq!((causes(&pipeline).await, model.asked().len()), (vec![json!(OWN)], requests));
+            assert!(get(&pipeline, "/").await.1.contains("chosen by the rules"));
+            assert!(sent(&pipeline).await[1].to_string().contains(OWN));
+            pipeline.clear().await;
+        }
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn later_news_is_asked_about_ever_later_and_the_last_call_waits_for_the_close(db: PgPool) {
+        let model = judge(<[String]>::len);
+        let pipeline = choosing(Pipeline::new(db), model.wait(), "calls_per_move = 4");
+        let now = (Utc::now() - at(0)).num_minutes();
+        pipeline.collect(now - 30, &[("AAPL", "100")]).await;
+        pipeline.collect(now, &[("AAPL", "102")]).await;
+        // A period lasts for at least half an hour after its move.
+        let wait = "select to_jsonb(least(round(extract(epoch from enqueued_at - now()) / 60), 30)::int)
+                      from job where finished_at is null";
+        let pass = "update job set enqueued_at = now(), next_attempt_at = now() where finished_at is null";
+
+        for (number, minutes) in (0..).zip([0, 1, 4, 30]) {
+            let title = format!("{SECTOR}, part {number}");
+            pipeline.publish(&title, &title, at(now - 9 + number)).await;
+            for destination in DESTINATIONS {
+                pipeline.deliver_all(destination).await;
+            }
+            assert_eq!(pipeline.rows(wait).await, [minutes]);
+            assert_eq!(
+                causes(&pipeline).await.is_empty(),
+                number == 0,
+                "the earlier choice stands meanwhile"
+            );
+
+            sqlx::query(pass).execute(&pipeline.db).await.unwrap();
+            pipeline.settle().await;
+            assert_eq!(causes(&pipeline).await, [&title, "large"]);
+        }
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn chatter_about_the_company_crowds_out_neither_the_sector_nor_the_rules_cause(db: PgPool) {
+        let model = ScriptedModel::new(|_| picks(0));
+        let mut pipeline = choosing(Pipeline::new(db), &model, "");
+        let chatter = (0..125).map(|number| (format!("Is $AAPL a buy, part {number}?"), 30));
+        for (title, minute) in chatter.chain([(OWN.to_owned(), -600), (SECTOR.to_owned(), -500)]) {
+            pipeline.publish(&title, &title, at(minute)).await;
+        }
+        pipeline.settle().await;
+        found_after(&mut pipeline, 1).await;
+
+        pipeline.settle().await;
+
+        let shown = shown(&model).concat();
+        assert_eq!((shown.len(), &*shown[0], &*shown[1]), (120, OWN, SECTOR));
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn reading_leaves_half_of_the_days_budget_to_the_last_calls(db: PgPool) {
+        let model = ScriptedModel::new(|_| picks(1));
+        let mut pipeline = moved(&db, &model, "texts_per_day = 2").await;
+        let settings = pipeline.config.model.as_mut().unwrap();
+        settings.reads_news = true;
+        pipeline.model = Some(Model::new(settings, &model.aws(), db, Duration::from_mins(1)));
+        pipeline.publish("other", "Tesla recalls a car", at(24)).await;
+
+        pipeline.settle().await;
+
+        assert_eq!(causes(&pipeline).await, [OWN, "large"]);
+    }
+}
