@@ -34,13 +34,13 @@ async fn main() -> ExitCode {
 async fn run() -> Result<(), Failed> {
     let mut arguments = std::env::args().skip(1);
     let folder = arguments.next().ok_or("usage: market FOLDER [SYMBOL …]")?;
-    let given = if variable("TAILCAR_CONFIG").is_some() { Some(location::load().await?) } else { None };
+    let given = if environment("TAILCAR_CONFIG").is_some() { Some(location::load().await?) } else { None };
     let mut config = configuration(given, &arguments.collect::<Vec<_>>())?;
-    if variable("TAILCAR_WEBHOOK").is_some() {
+    if environment("TAILCAR_WEBHOOK").is_some() {
         config.notifications.webhook = Key::named("env:TAILCAR_WEBHOOK");
     }
     let db =
-        PgPoolOptions::new().connect(&variable("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;
+        PgPoolOptions::new().connect(&environment("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;
     // The default chain would ask EC2 for a region.
     let region = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
         .or_else(ProfileFileRegionProvider::new());
@@ -56,14 +56,14 @@ async fn run() -> Result<(), Failed> {
     market.run_until(pages, std::future::pending::<()>()).await
 }
 
-fn variable(name: &str) -> Option<String> {
+fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.trim().is_empty())
 }
 
 /// Without `TAILCAR_PORT` it takes any free port if the default is in use.
 async fn listen() -> Result<TcpListener, Failed> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    let Some(port) = variable("TAILCAR_PORT") else {
+    let Some(port) = environment("TAILCAR_PORT") else {
         return Ok(match bind(DEFAULT_PORT).await {
             Ok(listener) => listener,
             Err(_) => bind(0).await?,
