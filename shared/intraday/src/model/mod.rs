@@ -26,6 +26,11 @@ use self::prompt::Prompt;
 use self::rows::Reservation;
 use crate::config::{Config, ModelSettings};
 
+/// Only a worker has a longer timeout, which stands for none.
+const LAMBDA_TIMEOUT_MAX: Duration = Duration::from_mins(15);
+/// In its place, so that neither a call that hangs nor the reservation of a killed process lasts for ever.
+const WORKER_TIMEOUT: Duration = Duration::from_mins(1);
+
 /// Why a response that was paid for is not used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
@@ -57,6 +62,8 @@ impl Model {
     }
 
     pub fn new(settings: &ModelSettings, aws: &SdkConfig, db: PgPool, function_timeout: Duration) -> Self {
+        let function_timeout =
+            if function_timeout > LAMBDA_TIMEOUT_MAX { WORKER_TIMEOUT } else { function_timeout };
         // The other half is for the database, before and after.
         let bedrock = Bedrock::new(settings, aws, function_timeout / 2);
         let reserve = if settings.chooses_causes { settings.texts_per_day / 2 } else { 0 };
@@ -71,7 +78,8 @@ impl Model {
 
     /// With the half of the day's budget that is kept for choosing causes once a session's news are in.
     pub(crate) fn with_reserve(&self) -> Self {
-        Self { budget: self.settings.texts_per_day, ..self.clone() }
+        let settings = ModelSettings { waits_for_budget: false, ..self.settings.clone() };
+        Self { budget: settings.texts_per_day, settings, ..self.clone() }
     }
 
     /// What `check` makes of the model's response, or `None` if the caller has to do without: the request or the response

@@ -116,6 +116,22 @@ async fn trigger_that_was_withdrawn_during_its_round_is_asked_about_when_it_is_b
     assert_eq!(causes(&pipeline).await, [OWN, "large"]);
 }
 
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn rules_cause_of_a_live_move_is_told_after_the_first_call_that_fails(db: PgPool) {
+    let model = ScriptedModel::new(|_| Reaction::Fails(429));
+    let mut pipeline = moved(&db, &model, "").await;
+    // So the session's news are not in yet.
+    pipeline.config.datasets[0].news[0].pace.interval = Utc::now() - at(0);
+    pipeline.deliver_all("news").await;
+
+    for _ in 0..3 {
+        pipeline.deliver_all("explain").await;
+    }
+
+    assert!(sent(&pipeline).await[1].to_string().contains(OWN));
+    assert_eq!(model.asked().len(), 1);
+}
+
 mod long {
     use super::*;
 

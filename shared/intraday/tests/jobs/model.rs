@@ -172,9 +172,9 @@ async fn text_over_the_budget_is_read_by_the_rules_or_waits_as_configured(db: Pg
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn question_of_a_consumer_that_died_is_asked_again(db: PgPool) {
+async fn question_of_a_consumer_that_died_is_asked_again_even_by_a_worker_without_a_timeout(db: PgPool) {
     let model = ScriptedModel::new(sues);
-    let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
+    let pipeline = pipeline(&db, &model, &settings(""), Duration::from_hours(365 * 24));
     pipeline.publish("1", HEADLINE, at(0)).await;
     pipeline.deliver_all("news").await;
     sqlx::query("update model_answer set answer = null").execute(&db).await.unwrap();

@@ -14,6 +14,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
+use tailcar::lambda::telemetry::Chain;
 use tailcar::{Failure, Handler, Job, JobType, Payload};
 use tracing::warn;
 
@@ -116,13 +117,14 @@ impl Handler for ChooseHandler {
         if rounds.next_call(&question, settings).is_none() {
             Ok(Outcome::Needless)
         } else if now < question.news_in_at {
-            ask(model, &question, job).await
+            // Not retried: a later round follows, and people wait for the rules' cause meanwhile.
+            ask(model, &question, true).await
         } else if let Some(wait) =
             wait_for_news(&question, rounds.is_last_call(settings) && job.deferrals() == 0, now)
         {
             Err(Failure::later(Some(wait), "the session's news may still be coming in"))
         } else {
-            ask(&model.with_reserve(), &question, job).await
+            ask(&model.with_reserve(), &question, job.is_last_attempt()).await
         }
     }
 
@@ -143,19 +145,21 @@ fn wait_for_news(question: &Question, must_wait: bool, now: DateTime<Utc>) -> Op
     if must_wait { Some(LAST_WAIT) } else { (question.news_read_at > Some(now - QUIET)).then_some(QUIET) }
 }
 
-async fn ask(model: &Model, question: &Question, job: &Job<Round>) -> Result<Outcome, Failure> {
+async fn ask(model: &Model, question: &Question, is_last_attempt: bool) -> Result<Outcome, Failure> {
     let mut pick = None;
     let check = |response: &str| {
         let checked = question.pick(response);
         pick = Some(checked.clone().unwrap_or(Pick::Unusable));
         checked
     };
-    match model.ask(&question.prompt, job.is_last_attempt(), check).await {
+    match model.ask(&question.prompt, is_last_attempt, check).await {
         // A pause of the destination would hold up the explanations and notices, which need no model.
-        Err(Failure::Busy { source, .. }) if !job.is_last_attempt() => {
+        Err(Failure::Busy { source, .. }) if !is_last_attempt => {
             return Err(Failure::Transient(source));
         }
-        Err(Failure::Busy { source, .. }) => warn!(error = %source, "the model has not chosen a cause"),
+        Err(Failure::Busy { source, .. }) => {
+            warn!(error = %Chain(&*source), "the model has not chosen a cause");
+        }
         other => drop(other?),
     }
     Ok(pick.map_or(Outcome::Failed, |pick| Outcome::Answered(question.answer(&model.settings.id, pick))))
