@@ -111,7 +111,9 @@ fn dataset(name: String, mut table: Section) -> Dataset {
     if dataset.instruments.is_empty() && dataset.listing.is_none() {
         table.error("instruments", "must not be empty");
     }
-    if let Some(benchmark) = table.optional("benchmark", SYMBOL, symbol) {
+    if let Some(benchmark) = table
+        .optional("benchmark", "a symbol such as SPY", |value| symbol(value).filter(|symbol| symbol != "*"))
+    {
         dataset.set_benchmark(benchmark);
     }
     if dataset.bars.is_empty() {

@@ -96,6 +96,21 @@ async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
     );
 }
 
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn move_that_shows_only_while_a_correction_is_stored_is_not_told(db: PgPool) {
+    let mut pipeline = Pipeline::new(db);
+    found_after(&mut pipeline, 1).await;
+
+    for (minute, close) in [(31, "102"), (30, "100"), (31, "100")] {
+        pipeline.collect(minute, &[("AAPL", close)]).await;
+        pipeline.deliver_all("price").await;
+        pipeline.deliver_all("explain").await;
+    }
+    pipeline.settle().await;
+
+    assert_eq!(sent(&pipeline).await.len(), 2, "the move at 10:00, and its withdrawal");
+}
+
 #[test]
 fn url_in_the_configuration_is_refused_and_not_quoted() {
     for place in ["https://e.org/t0ken", "env:https://e.org/t0ken", "e.org/t0ken"] {

@@ -278,10 +278,11 @@ impl Pipeline {
         while self.rows(waiting).await.is_empty() {}
     }
 
-    /// Makes every job in RETRY due now, and lets a minute pass since the news were read.
+    /// Makes every job in RETRY due now, and lets a minute pass since the news were read and the moves found.
     pub async fn pass_time(&self) {
         let later = "update job set next_attempt_at = now() where status = 'RETRY';
-                     update news_item set extracted_at = extracted_at - interval '1 min'";
+                     update news_item set extracted_at = extracted_at - interval '1 min';
+                     update price_trigger set created_at = now() - interval '1 min' where created_at > now() - interval '1 min'";
         sqlx::raw_sql(later).execute(&self.db).await.unwrap();
     }
 

@@ -41,7 +41,10 @@ impl Message {
 
     pub(super) fn of_withdrawal(dataset: &Dataset, key: &TriggerKey) -> Self {
         Self::new(
-            &format!("{} is withdrawn: it no longer follows from the prices.", reference(dataset, key)),
+            &format!(
+                "{} is withdrawn: by newer prices, it is no sharp move of its own.",
+                reference(dataset, key)
+            ),
             None,
         )
     }
@@ -52,7 +55,8 @@ impl Message {
         // Some chats find a mention even within a link.
         let link = cause.and_then(|news| Some(news.link.as_ref()?.replace('@', "%40")));
         Self {
-            text: printable(&format!("{sentence}{}", headline.unwrap_or_default())),
+            text: printable(&format!("{sentence}{}", headline.unwrap_or_default()))
+                .replace(is_direction_mark, ""),
             link: link.filter(|link| link.len() <= LINK_BYTES_MAX),
         }
     }
@@ -65,6 +69,11 @@ impl fmt::Display for Message {
             None => f.write_str(&self.text),
         }
     }
+}
+
+/// One that is left open would reverse the link after it.
+fn is_direction_mark(c: char) -> bool {
+    matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Names a move that people have been told of.

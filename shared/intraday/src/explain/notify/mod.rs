@@ -21,6 +21,8 @@ use super::trigger::TriggerKey;
 use crate::config::{Config, Dataset, Notifications};
 use crate::job_types::NOTIFY;
 
+/// A correction is stored minute by minute, so for a moment the bars can show a move that never was.
+const SETTLING: Duration = Duration::from_secs(10);
 /// A job that waits for more than a minute needs no message meanwhile.
 const WAIT_SECONDS_MAX: u64 = 64;
 
@@ -95,19 +97,22 @@ impl ExternalHandler for NotifyHandler {
                 Ok(())
             }
             (Channel::Webhook, Some(webhook)) => webhook.post(&notice.message, job.id()).await,
-            (Channel::Webhook, None) => Err(Failure::transient("this configuration has no webhook")),
+            (Channel::Webhook, None) => Err(Failure::transient(
+                "the webhook is no longer configured; bring it back, or cancel this job",
+            )),
         }
     }
 }
 
-/// Call it before the explanation is written, under the lock of its trigger.
+/// Call it before the explanation is written, under the lock of its trigger. It postpones the job of a move that
+/// was found just now.
 pub(super) async fn explained(
     tx: &mut PgConnection,
     settings: &Notifications,
     dataset: &Dataset,
     evidence: &TriggerEvidence,
     cause: Option<&News>,
-) -> Result<(), Error> {
+) -> Result<(), Failure> {
     let key = &evidence.subject.key;
     let topic = if cause.is_some() { Topic::Cause } else { Topic::Move };
     let message = |is_move_told| match cause {
@@ -122,7 +127,7 @@ pub(crate) async fn withdrawn(
     settings: &Notifications,
     dataset: &Dataset,
     key: &TriggerKey,
-) -> Result<(), Error> {
+) -> Result<(), Failure> {
     tell(tx, settings, dataset, key, Topic::Withdrawal, |_| Message::of_withdrawal(dataset, key)).await
 }
 
@@ -133,14 +138,18 @@ async fn tell(
     key: &TriggerKey,
     topic: Topic,
     message: impl Fn(bool) -> Message,
-) -> Result<(), Error> {
+) -> Result<(), Failure> {
     let channels = [
         settings.has_terminal.then_some(Channel::Terminal),
         settings.webhook.is_some().then_some(Channel::Webhook),
     ];
     if channels.iter().any(Option::is_some)
-        && let Some(rows::Numbered { number, is_move_told }) = rows::number(tx, dataset, key, topic).await?
+        && let Some(rows::Numbered { number, is_move_told, age_seconds }) =
+            rows::number(tx, dataset, key, topic).await?
     {
+        if number == 1 && age_seconds.unsigned_abs() < SETTLING.as_secs() {
+            return Err(Failure::later(Some(SETTLING), "the prices of a new move may still be coming in"));
+        }
         for channel in channels.into_iter().flatten() {
             let notice =
                 Notice { channel, trigger_id: key.id(&dataset.name), number, message: message(is_move_told) };

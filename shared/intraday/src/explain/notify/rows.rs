@@ -22,6 +22,8 @@ pub(super) enum Topic {
 pub(super) struct Numbered {
     pub number: i32,
     pub is_move_told: bool,
+    /// Since the trigger was first found.
+    pub age_seconds: i64,
 }
 
 /// Takes the trigger's next notice number; `None` if `topic` is nothing new. The caller has locked its row.
@@ -56,7 +58,8 @@ pub(super) async fn number(
                                       and shifted.window_start between $5 - interval '30 min' and $5 + interval '30 min'
                                       and shifted.notified = 'WITHDRAWAL')
                end
-        returning trigger.notice_count as number, former.notified is not distinct from 'MOVE' as "is_move_told!"
+        returning trigger.notice_count as number, former.notified is not distinct from 'MOVE' as "is_move_told!",
+                  extract(epoch from now() - former.created_at)::bigint as "age_seconds!"
         "#,
         dataset.name,
         key.symbol,

@@ -75,13 +75,16 @@ fn check(response: &Response) -> Result<(), Failure> {
         (StatusCode::TOO_MANY_REQUESTS, Some(wait)) => {
             Err(Failure::later(Some(wait.min(WAIT_MAX)), "the webhook limits its requests"))
         }
+        (status, _) if matches!(status.as_u16(), 300..=410) => {
+            Err(Failure::transient(format!("the webhook returned status {status}; check its URL")))
+        }
         (status, _) => Err(Failure::transient(format!("the webhook returned status {status}"))),
     }
 }
 
 fn body(Message { text, link }: &Message) -> Value {
     // A space of no width keeps a name from being a mention, and an address from being a link.
-    let text = text.replace('@', "@\u{200b}").replace("://", ":\u{200b}//");
+    let text = text.replace('@', "@\u{200b}").replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.");
     let escaped = text.chars().flat_map(|c| r"\*_~`|[]<>".contains(c).then_some('\\').into_iter().chain([c]));
     let discord =
         escaped.collect::<String>() + &link.as_ref().map(|link| format!(" <{link}>")).unwrap_or_default();
