@@ -1,20 +1,26 @@
 """A consumer's one connection, which is opened when it is needed and replaced when it is broken or old."""
 
+import json
 import random
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import Any
 
 from ._driver import Connection, Driver, Parameters
 from ._errors import explaining_old_schema
 from ._failure import is_obstacle
+from ._libpq import libpq
+from ._login import session_limits
 
 # Below the 350 s after which network paths drop an idle flow. It also makes a new address or password count.
 LIFETIME_SECONDS = 240
 # Between two tries. Short at first, since a deadlock is over by then.
 FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
+# Supabase's pooler drops startup options in silence.
+SET_DROPPED = """select set_config(name, value, false) from json_each_text(%s::json) join pg_settings on name = key
+                  where source not in ('client', 'session')"""
 
 
 class Database:
@@ -27,8 +33,18 @@ class Database:
         # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
         if self._connection is None or not self._connection.is_ready() or time.time() - self._opened_at > LIFETIME_SECONDS:
             self.close()
-            self._connection, self._opened_at = self._driver._connect(self._parameters()), time.time()
+            self._connection, self._opened_at = self._connect(), time.time()
         return self._connection
+
+    def _connect(self) -> Connection:
+        parameters = self._parameters()
+        connection = self._driver._connect(parameters)
+        with ExitStack() as on_error:
+            on_error.callback(connection.close)
+            if limits := session_limits(parameters):
+                connection.execute(SET_DROPPED, [json.dumps(limits)])
+            on_error.pop_all()
+        return connection
 
     def connection_to_lend(self) -> Connection:
         if not self.connection().link.can_lend():
@@ -51,11 +67,13 @@ class Database:
             pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
 
     def is_lost(self) -> bool:
-        """Whether the connection has failed, other than by a handler that closed it."""
+        """Whether the connection has failed, other than by a handler that closed it, or there is no room for another."""
         if self._connection is None or self._connection.link.is_broken():
             return True
         try:
             self.call("select", (), patience=0)
+            if parameters := self._parameters():
+                libpq().connect(**parameters).close()
         except Exception:
             return True
         return False

@@ -13,6 +13,8 @@ from ._libpq import libpq
 
 # 08: the connection. 53: the server has too little memory, disk or connections.
 PASSING_CLASSES = ("08", "53")
+# 3D: the database's name. 42: a permission.
+MISTAKEN_CLASSES = ("3D", "42")
 PASSING = {
     "25006",  # read only: after a failover we are still on the old writer
     "40001",  # serialization failure
@@ -75,7 +77,8 @@ class Failure:
 def is_obstacle(error: BaseException) -> bool:
     """Whether it was a lock, a deadlock, a serialization failure or a missing connection, which says nothing about the job."""
     if code := sqlstate(error):
-        return code in PASSING or code.startswith(PASSING_CLASSES)
+        is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISTAKEN_CLASSES)
+        return code in PASSING or code.startswith(PASSING_CLASSES) or is_turned_away
     return any(isinstance(cause, libpq().OperationalError | libpq().InterfaceError) for cause in causes(error))
 
 
@@ -99,6 +102,11 @@ def _refusal(error: BaseException) -> str | None:
         return "BAD_EVENT"
     raised_in = _diagnostic(error, "context", "context").partition("\n")[0]
     return next((reasons.get(sqlstate(error) or "") for name, reasons in REFUSALS.items() if re.search(name, raised_in)), None)
+
+
+def _is_from_pooler(error: BaseException) -> bool:
+    """Poolers agree on neither words nor codes. But only PostgreSQL itself names the source file of an error."""
+    return _diagnostic(error, "severity", "severity") == "FATAL" and not _diagnostic(error, "source_file", "server_source_filename")
 
 
 def _spares_connection(error: BaseException) -> bool:

@@ -16,7 +16,7 @@ log = logging.getLogger("tailcar")
 
 WAYS = ("DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER")
 # The server enforces these, also while the sandbox is frozen.
-SESSION_LIMITS = "-c statement_timeout=30s -c lock_timeout=5s -c idle_in_transaction_session_timeout=30s -c jit=off"
+SESSION_LIMITS = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_in_transaction_session_timeout": "30s", "jit": "off"}
 # So that a server which has gone without a word fails a statement well before the invocation ends.
 DEFAULTS = {
     "application_name": "tailcar",
@@ -33,6 +33,9 @@ class Login:
         if sum(way in self._variables for way in WAYS) != 1:
             raise Error(f"exactly one of {', '.join(WAYS)} must be set")
         self._secret: dict[str, str] | None = None
+        # Lambda gives a start a whole core, and an invocation only its share.
+        if "DATABASE_URL" not in self._variables:
+            _client("secretsmanager" if "DATABASE_SECRET_ARN" in self._variables else "rds")
 
     def parameters(self) -> dict[str, str]:
         """libpq's, for one new connection."""
@@ -45,7 +48,7 @@ class Login:
             found = self._tls() | self._with_token({"user": variables["DATABASE_IAM_USER"], "port": "5432"} | self._address())
         # A transaction pooler refuses them. There the login user has them.
         if variables.get("DATABASE_POOLER") != "transaction":
-            found["options"] = f"{SESSION_LIMITS} {found.get('options', '')}"
+            found["options"] = "".join(f"-c {name}={value} " for name, value in SESSION_LIMITS.items()) + found.get("options", "")
         return DEFAULTS | found
 
     def _address(self) -> dict[str, str]:
@@ -74,6 +77,12 @@ class Login:
         else:
             self._secret = _of_secret(arn, text)
         return self._secret
+
+
+def session_limits(parameters: Mapping[str, str]) -> dict[str, str]:
+    """Those that a session is to have for good, with the values of the URL where it has any."""
+    options = dict(re.findall(r"(\w+)=(\S+)", parameters.get("options", "").replace("\\ ", "")))
+    return {name: options[name] for name in SESSION_LIMITS} if SESSION_LIMITS.keys() <= options.keys() else {}
 
 
 def of_url(url: str) -> dict[str, str]:

@@ -81,7 +81,7 @@ pub async fn reconciler() -> Result<(), Failed> {
 /// A monitor: publishes gauges once a minute, for alarms to watch. The destinations of `job_types` must be
 /// those in `DEAD_LETTER_QUEUE_URLS`.
 pub async fn monitor(job_types: &[JobType]) -> Result<(), Failed> {
-    monitor_with(job_types, async |_| Ok(Vec::new())).await
+    functions::plain_monitor(job_types).await
 }
 
 /// A migrator: updates Tailcar's schema, then that of the pipeline, and returns the migrations it applied.

@@ -1,5 +1,5 @@
-//! A network in front of PostgreSQL that goes down, forgets its connections in silence, or loses a response. It passes
-//! TLS on, and counts round trips.
+//! A network in front of PostgreSQL that goes down, forgets its connections in silence, loses a response, or is a
+//! full pooler. It passes TLS on, and counts round trips.
 
 mod statements;
 
@@ -80,6 +80,11 @@ impl Network {
         *self.link.to_lose.lock().unwrap() = Some(text.to_owned());
     }
 
+    /// Refuses the next `clients` with this SQLSTATE, as a pooler does.
+    pub fn turn_away(&self, clients: usize, code: &'static str) {
+        *self.link.refusals.lock().unwrap() = vec![code; clients];
+    }
+
     /// How many responses were lost since the last call.
     pub fn lost_responses(&self) -> usize {
         self.link.lost.swap(0, Ordering::Relaxed)
@@ -91,6 +96,7 @@ impl Network {
 struct Link {
     upstream: (String, u16),
     to_lose: Mutex<Option<String>>,
+    refusals: Mutex<Vec<&'static str>>,
     lost: AtomicUsize,
     trips: AtomicUsize,
 }
@@ -101,6 +107,10 @@ impl Link {
         mut client: TcpStream,
         mut events: watch::Receiver<Event>,
     ) -> io::Result<()> {
+        let refusal = self.refusals.lock().unwrap().pop();
+        if let Some(code) = refusal {
+            return refuse(client, code).await;
+        }
         let mut server = TcpStream::connect(&self.upstream).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
@@ -154,4 +164,14 @@ impl Link {
         }
         Ok(())
     }
+}
+
+async fn refuse(mut client: TcpStream, code: &str) -> io::Result<()> {
+    const TLS_REQUEST_LENGTH: usize = 8;
+    while client.read(&mut [0; 1024]).await? == TLS_REQUEST_LENGTH {
+        client.write_all(b"N").await?;
+    }
+    let fields = format!("SFATAL\0C{code}\0Mno room\0\0");
+    let length = u32::try_from(fields.len() + 4).unwrap().to_be_bytes();
+    client.write_all(&[b"E", &length[..], fields.as_bytes()].concat()).await
 }

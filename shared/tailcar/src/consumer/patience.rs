@@ -15,7 +15,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    pub(super) fn lasting(time: Duration) -> Self {
+    pub(crate) fn lasting(time: Duration) -> Self {
         Self { until: TimeLeft::lasting(time), tries: 0 }
     }
 

@@ -6,6 +6,7 @@ use sqlx::pool::PoolConnection;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, PgTransaction, Postgres, Row};
 
+use crate::database::pool;
 use crate::fault::FaultPoint;
 
 pub(super) struct Session {
@@ -16,7 +17,7 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) async fn acquire(db: &PgPool) -> sqlx::Result<Self> {
-        let mut connection = db.acquire().await?;
+        let mut connection = pool::acquire(db).await?;
         let show = sqlx::raw_sql(AssertSqlSafe(format!("-- session::acquire\n{}", Settings::SHOW)));
         let settings =
             Settings::read(&show.fetch_all(&mut *connection).fault_point("session::acquire").await?)?;

@@ -9,10 +9,13 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{Connection, PgConnection, PgPool, Row};
+use sqlx::{Connection, PgConnection, PgPool, Postgres, Row};
 
 use crate::Error;
+use crate::consumer::patience::Patience;
+use crate::job::error::is_turned_away;
 
 /// How long a statement waits for a connection, including the time to open one.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,6 +59,32 @@ pub fn with_limits(options: PgConnectOptions) -> PgConnectOptions {
 
 /// A pool of at most `max_connections` connections with `options`; none is opened yet.
 pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
+    checked(max_connections).connect_lazy_with(named(options))
+}
+
+/// Like [`lazy`], but sets each session's limits once more: Supabase's pooler drops startup options in silence.
+#[cfg(feature = "lambda")]
+pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) -> PgPool {
+    checked(max_connections)
+        .after_connect(|connection, _| {
+            let set = SESSION.map(|(name, value)| format!("set {name} = '{value}';")).concat();
+            Box::pin(async { sqlx::raw_sql(sqlx::AssertSqlSafe(set)).execute(connection).await.map(drop) })
+        })
+        .connect_lazy_with(named(options))
+}
+
+/// Waits for a full pooler as sqlx does for a full server. Meanwhile a connection of the pool may become free.
+pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
+    let mut patience = Patience::lasting(db.options().get_acquire_timeout());
+    loop {
+        match db.acquire().await {
+            Err(error) if is_turned_away(&error) && patience.wait().await => {}
+            acquired => return acquired,
+        }
+    }
+}
+
+fn checked(max_connections: u32) -> PgPoolOptions {
     let check = Arc::new(Check::default());
     PgPoolOptions::new()
         .max_connections(max_connections)
@@ -69,7 +98,6 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
             let check = Arc::clone(&check);
             Box::pin(async move { check.is_usable(connection, meta.idle_for).await })
         })
-        .connect_lazy_with(named(options))
 }
 
 fn named(options: PgConnectOptions) -> PgConnectOptions {
@@ -110,6 +138,15 @@ impl Pools {
     pub async fn ping(&self) -> sqlx::Result<()> {
         for pool in self.all() {
             pool.acquire().await?.ping().await?;
+        }
+        Ok(())
+    }
+
+    /// Opens a connection in each that has none.
+    #[cfg(feature = "lambda")]
+    pub async fn open(&self) -> sqlx::Result<()> {
+        for pool in self.all().into_iter().filter(|pool| pool.size() == 0) {
+            pool.acquire().await?;
         }
         Ok(())
     }

@@ -159,6 +159,19 @@ pub fn is_locked(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "55P03")
 }
 
+/// Whether a pooler has refused the connection, as a full one does.
+pub(crate) fn is_turned_away(error: &sqlx::Error) -> bool {
+    let refusal = error.as_database_error().and_then(|refusal| refusal.try_downcast_ref());
+    refusal.is_some_and(is_from_pooler)
+}
+
+/// Poolers agree on neither words nor codes. But only PostgreSQL itself names the source file of an error.
+fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
+    // 28: the login. 3D: the database's name. 42: a permission.
+    let is_mistake = ["28", "3D", "42"].iter().any(|class| refusal.code().starts_with(class));
+    refusal.severity() == PgSeverity::Fatal && refusal.file().is_none() && !is_mistake
+}
+
 /// Whether `error` or one of its causes was an obstacle: a lock, a deadlock, a serialization failure, or no
 /// connection. Such an error says nothing about the work itself.
 pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
@@ -168,7 +181,7 @@ pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
 /// What was in the way of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// The server has refused it for the moment, and the connection is still good.
+    /// The server is up, but it or its pooler has refused the statement for the moment.
     Refusal,
     /// A connection could not be made, or was lost.
     Connection,
@@ -188,6 +201,9 @@ impl Obstacle {
     }
 
     fn of_refusal(refusal: &PgDatabaseError) -> Option<Self> {
+        if is_from_pooler(refusal) {
+            return Some(Self::Refusal);
+        }
         // A statement that ran for too long may succeed later, but the work itself caused that.
         let passes = is_passing(refusal.code()) && !matches!(refusal.code(), "57014" | "25P03");
         passes.then_some(if refusal.severity() == PgSeverity::Error {
@@ -211,7 +227,9 @@ impl Obstacle {
 
 fn is_transient(error: &sqlx::Error) -> bool {
     match error {
-        sqlx::Error::Database(refusal) => refusal.code().is_some_and(|code| is_passing(&code)),
+        sqlx::Error::Database(refusal) => {
+            is_turned_away(error) || refusal.code().is_some_and(|code| is_passing(&code))
+        }
         sqlx::Error::Io(_)
         | sqlx::Error::PoolTimedOut
         | sqlx::Error::PoolClosed

@@ -1,6 +1,7 @@
 //! The console and the operator's actions as Lambda functions.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::Request;
@@ -11,12 +12,16 @@ use serde_json::Value;
 use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 
-use super::functions::{events, start};
+use super::functions::{events, start, start_sequential, start_with};
 use super::postgres::Postgres;
 use crate::api::{Caller, Problem, actions, home, router, routes};
 use crate::process::telemetry::{Chain, failed};
+use crate::process::time_left::TimeLeft;
 use crate::process::{Failed, function};
 use crate::repair::operator;
+
+/// About as long as a person waits for a page.
+const PAGE_TIME: Duration = Duration::from_secs(15);
 
 /// Serves `routes` at a function's URL: the last line of a `main`.
 pub async fn serve(routes: OpenApiRouter<PgPool>) -> Result<(), Failed> {
@@ -31,7 +36,7 @@ pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Re
     let ready = move |request: Request, next: Next| {
         let postgres = Arc::clone(&postgres);
         async move {
-            match postgres.ready().await {
+            match postgres.wait_until_ready(TimeLeft::lasting(PAGE_TIME)).await {
                 Ok(()) => next.run(request).await,
                 Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
             }
@@ -45,9 +50,11 @@ pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Re
 /// With `TAILCAR_FUNCTION=api` it serves the pipeline's pages instead, so that a stack needs no binary for them.
 pub async fn operator() -> Result<(), Failed> {
     if function::name().as_deref() == Some("api") {
-        return Box::pin(serve(routes().merge(home()))).await;
+        // A search scans two parts of the table at once.
+        let ((), _, postgres) = start_with(|()| 2, |_| ()).await?;
+        return Box::pin(serve_with(postgres, routes().merge(home()))).await;
     }
-    let ((), _, postgres) = start(|_| ()).await?;
+    let ((), _, postgres) = start_sequential(|_| ()).await?;
     let router = router(actions(), postgres.pool().clone());
     let run = async |event: LambdaEvent<Value>| {
         let Some(context) = event.payload.get("requestContext") else {

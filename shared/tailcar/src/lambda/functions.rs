@@ -29,13 +29,31 @@ use crate::relay::{self, Relay, Settings};
 use crate::repair::dead_letter::DeadLetter;
 use crate::repair::{janitor, reconciler};
 
+/// Of a function that does not know its own.
+const USUAL_TIMEOUT: Duration = Duration::from_secs(45);
+
 /// The first line of a `main`: starts logging, reads the database settings and whatever `read` adds, and
 /// creates the clients for AWS and PostgreSQL.
 pub async fn start<T>(read: impl FnOnce(&mut Reader) -> T) -> Result<(T, SdkConfig, Postgres), Failed> {
+    start_with(|_| u32::MAX, read).await
+}
+
+/// For a function that sends one statement after another.
+pub(super) async fn start_sequential<T>(
+    read: impl FnOnce(&mut Reader) -> T,
+) -> Result<(T, SdkConfig, Postgres), Failed> {
+    start_with(|_| 1, read).await
+}
+
+/// `connections` says how many the function can use at once.
+pub(super) async fn start_with<T>(
+    connections: impl FnOnce(&T) -> u32,
+    read: impl FnOnce(&mut Reader) -> T,
+) -> Result<(T, SdkConfig, Postgres), Failed> {
     telemetry::init();
     let (settings, database) = settings::read(|env| (read(env), env.database())).map_err(failed)?;
     let aws = aws::load().await;
-    let postgres = Postgres::new(&database, &aws).map_err(failed)?;
+    let postgres = Postgres::with_at_most(connections(&settings), database, &aws).map_err(failed)?;
     Ok((settings, aws, postgres))
 }
 
@@ -48,7 +66,7 @@ where
     // Boxed, or the nested future types exceed the compiler's limit.
     let run = service_fn(|event: LambdaEvent<Value>| {
         Box::pin(async move {
-            postgres.ready().await.map_err(failed)?;
+            postgres.wait_until_ready(TimeLeft::of(&event.context, USUAL_TIMEOUT)).await.map_err(failed)?;
             Box::pin(handle(event)).await
         })
     });
@@ -80,7 +98,7 @@ pub async fn consume<H: Dispatch, Q: Queue>(
     let started = OnceCell::new();
     let consume = async |event: LambdaEvent<Value>| {
         let time_left = TimeLeft::of(&event.context, timeout);
-        if let Err(error) = startup::wait_for(postgres, time_left).await {
+        if let Err(error) = postgres.wait_until_ready(time_left).await {
             startup::count_failure();
             engine.come_back_soon(&event.payload, time_left).await;
             return Err(failed(error));
@@ -101,13 +119,17 @@ pub(crate) async fn relay(
         let timeout = env.timeout();
         (timeout, adjust(Settings::read(env, &destinations(job_types), timeout)))
     };
-    let ((timeout, settings), aws, postgres) = start(read).await?;
+    // One for each lane, and one that watches the outbox.
+    let connections =
+        |(_, settings): &(_, Settings)| u32::try_from(settings.queues.len() + 1).unwrap_or(u32::MAX);
+    let ((timeout, settings), aws, postgres) = start_with(connections, read).await?;
     let sqs = SqsSender::new(&aws, settings.send_timeout);
     let relay = Relay::new(postgres.pool().clone(), sqs, settings);
     // Not `scheduled`: a database that is unavailable from the start has to count as the relay's error too.
     let run = async |event: LambdaEvent<Value>| -> Result<Value, Failed> {
-        postgres.ready().await.inspect_err(|_| relay::count_failure()).map_err(failed)?;
-        let report = relay.run(TimeLeft::of(&event.context, timeout).remaining()).await;
+        let time_left = TimeLeft::of(&event.context, timeout);
+        postgres.wait_until_ready(time_left).await.inspect_err(|_| relay::count_failure()).map_err(failed)?;
+        let report = relay.run(time_left.remaining()).await;
         relay::count(&report);
         let report = serde_json::to_value(report.map_err(failed)?)?;
         metrics::heartbeat("relay");
@@ -120,7 +142,7 @@ pub(crate) async fn relay(
 /// `job_types`, which must be those in `QUEUE_URLS`. Unfinished jobs get a new message.
 pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
     let read = |env: &mut Reader| env.queues("QUEUE_URLS", &destinations(job_types));
-    let (queues, aws, postgres) = start(read).await?;
+    let (queues, aws, postgres) = start_sequential(read).await?;
     let sqs = aws::sqs(&aws);
     let dead_letter = DeadLetter::new(postgres.pool().clone(), queues, |url| SqsQueue::new(sqs.clone(), url));
     let decide = async |event: LambdaEvent<Value>| dead_letter.handle(&event.payload).await.map_err(failed);
@@ -131,7 +153,7 @@ pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
 pub(crate) async fn reconciler(
     first: impl AsyncFn(&PgPool) -> Result<(), crate::Error>,
 ) -> Result<(), Failed> {
-    let ((pace, timeout), _, postgres) = start(|env| (env.pace(), env.timeout())).await?;
+    let ((pace, timeout), _, postgres) = start_sequential(|env| (env.pace(), env.timeout())).await?;
     let position = Mutex::default();
     let run = async |time| {
         let db = postgres.pool();
@@ -144,7 +166,8 @@ pub(crate) async fn reconciler(
 
 /// A janitor: removes events and jobs whose retention is over.
 pub async fn janitor() -> Result<(), Failed> {
-    let ((retention, timeout), _, postgres) = start(|env| (env.retention(), env.timeout())).await?;
+    let ((retention, timeout), _, postgres) =
+        start_sequential(|env| (env.retention(), env.timeout())).await?;
     let run = async |time| janitor::run(postgres.pool(), &retention, time).await;
     scheduled(&postgres, "janitor", timeout, run).await
 }
@@ -154,7 +177,7 @@ pub async fn sweeper() -> Result<(), Failed> {
     let read = |env: &mut Reader| {
         (env.text("ARTIFACT_BUCKET"), env.positive_seconds("SWEEP_GRACE_SECONDS"), env.timeout())
     };
-    let ((bucket, grace, timeout), aws, postgres) = start(read).await?;
+    let ((bucket, grace, timeout), aws, postgres) = start_sequential(read).await?;
     let (db, artifacts) = (postgres.pool(), Artifacts::new(aws::s3(&aws), &bucket));
     let run = async |event: LambdaEvent<Value>| {
         let time = TimeLeft::of(&event.context, timeout);
@@ -177,8 +200,20 @@ pub async fn monitor_with(
     job_types: &[JobType],
     own: impl AsyncFn(&PgPool) -> Result<Vec<Line>, crate::Error>,
 ) -> Result<(), Failed> {
+    serve_monitor(job_types, u32::MAX, own).await
+}
+
+pub(crate) async fn plain_monitor(job_types: &[JobType]) -> Result<(), Failed> {
+    serve_monitor(job_types, 1, async |_| Ok(Vec::new())).await
+}
+
+async fn serve_monitor(
+    job_types: &[JobType],
+    connections: u32,
+    own: impl AsyncFn(&PgPool) -> Result<Vec<Line>, crate::Error>,
+) -> Result<(), Failed> {
     let read = |env: &mut Reader| env.queues("DEAD_LETTER_QUEUE_URLS", &destinations(job_types));
-    let (queues, aws, postgres) = start(read).await?;
+    let (queues, aws, postgres) = start_with(|_| connections, read).await?;
     let queues = SqsQueue::of_each(&aws::sqs(&aws), queues);
     let run = async |_: LambdaEvent<Value>| {
         let own = own(postgres.pool()).await.map_err(failed)?;

@@ -1,4 +1,4 @@
-//! A consumer's start: waits for its database, and makes a failure heard.
+//! A consumer's start: makes a failure heard.
 //!
 //! A consumer that cannot start fails no attempt, so its jobs would only grow old.
 
@@ -9,14 +9,12 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::time::timeout;
 
-use super::postgres::{Error as PostgresError, Postgres};
-use crate::consumer::patience::Patience;
+use super::postgres::Postgres;
 use crate::consumer::start_failure;
 use crate::lambda::aws;
 use crate::process::metrics::Line;
 use crate::process::settings::{self, Reader};
 use crate::process::telemetry::{Chain, panic_message};
-use crate::process::time_left::TimeLeft;
 use crate::process::{Failed, function};
 
 /// Lambda gives a start ten seconds at first.
@@ -46,16 +44,6 @@ pub(super) async fn watch<T>(
 /// Fires the alarm at once, also if the database cannot be told.
 pub(super) fn count_failure() {
     Line::stack().count("FailingDestinations", 1).emit();
-}
-
-pub(super) async fn wait_for(postgres: &Postgres, time_left: TimeLeft) -> Result<(), PostgresError> {
-    let mut patience = Patience::before_work(time_left);
-    loop {
-        match postgres.ready().await {
-            Err(PostgresError::Database(error)) if error.is_transient() && patience.wait().await => {}
-            ready => return ready,
-        }
-    }
 }
 
 /// Needs only the database's settings, since any other may be what is wrong.

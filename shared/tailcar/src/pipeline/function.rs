@@ -48,7 +48,7 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
         }
         "janitor" => functions::janitor().await,
         "sweeper" => functions::sweeper().await,
-        "monitor" => functions::monitor_with(&job_types, async |_| Ok(Vec::new())).await,
+        "monitor" => functions::plain_monitor(&job_types).await,
         "migrator" => {
             deploy::serve(Plan {
                 own: pipeline.migrations,

@@ -10,6 +10,7 @@ mod closures;
 mod dispositions;
 mod external;
 mod failures;
+mod full_pooler;
 mod isolation;
 mod lost_claims;
 mod outages;

@@ -66,10 +66,12 @@ pub async fn serve(plan: Plan<'_>) -> Result<(), Failed> {
     };
     let handle = async |event: LambdaEvent<Value>| -> Result<Value, Failed> {
         let time_left = TimeLeft::of(&event.context, timeout);
-        match CloudFormationRequest::parse(&event.payload).map_err(failed)? {
-            None => Ok(migration.run(time_left).await.map_err(failed)?.to_json()),
+        let answer = match CloudFormationRequest::parse(&event.payload).map_err(failed)? {
+            None => migration.run(time_left).await.map(|migrated| migrated.to_json()).map_err(failed),
             Some(request) => custom_resource::answer(&request, &migration, time_left).await.map_err(failed),
-        }
+        };
+        migration.database.disconnect().await;
+        answer
     };
     lambda_runtime::run(service_fn(|event| Box::pin(handle(event)))).await
 }
@@ -104,7 +106,8 @@ async fn start(plan: Plan<'_>) -> Result<(Migration<'_>, Duration), Failed> {
         let timeout = env.seconds_or("FUNCTION_TIMEOUT_SECONDS", Duration::from_mins(15));
         (logins, login, env.port("SECURITY_GROUP_PORT"), env.optional("TAILCAR_PIPELINE"), timeout)
     };
-    let ((logins, login, open_port, template, timeout), aws, database) = functions::start(read).await?;
+    let ((logins, login, open_port, template, timeout), aws, database) =
+        functions::start_sequential(read).await?;
     let function_login =
         login.map(|(settings, secret, pooler)| FunctionLogin { settings, secret, pooler, aws });
     Ok((

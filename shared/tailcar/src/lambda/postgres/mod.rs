@@ -16,14 +16,17 @@ use std::time::{Duration, Instant};
 use aws_config::SdkConfig;
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 pub use secret::SecretError;
 
 use self::settings::{Access, Database, Pooler, Tls};
+use crate::consumer::patience::Patience;
 use crate::database::migrate;
 use crate::database::pool::{self, Pools};
+use crate::job::error::is_turned_away;
 use crate::process::telemetry::Chain;
+use crate::process::time_left::TimeLeft;
 
 /// Root certificates of RDS and its proxies; see `certificates/README.md`.
 const RDS_ROOTS: &[u8] = include_bytes!("../../../certificates/rds.pem");
@@ -32,6 +35,9 @@ const RDS_ROOTS: &[u8] = include_bytes!("../../../certificates/rds.pem");
 const SECRET_HELD_MAX: Duration = Duration::from_mins(5);
 /// How long that may take. The old password is probably still right, so no event has to wait for an outage.
 const SECRET_REFRESH_MAX: Duration = Duration::from_secs(2);
+/// Between two looks for a connection that is on its way back to the pool.
+const RETURN_POLL: Duration = Duration::from_millis(5);
+const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// Why the function cannot work on an event. The invocation fails; the next one tries again.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +60,8 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Postgres {
     pub(crate) pools: Pools,
+    /// The pool is as small as Tailcar's own work allows, and no user's code keeps a connection of it.
+    is_cut_down: bool,
     access: Access,
     aws: SdkConfig,
     /// Without the password, and without anything that comes from a secret.
@@ -70,14 +78,27 @@ impl Postgres {
     /// [`Error::Settings`]: the function must not start.
     pub fn new(settings: &Database, aws: &SdkConfig) -> Result<Self, Error> {
         let options = options(settings)?;
+        let pool = match settings.pooler {
+            Pooler::None => pool::lazy_with_limits(options.clone(), settings.connections_max),
+            Pooler::Transaction => pool::lazy(options.clone(), settings.connections_max),
+        };
         Ok(Self {
-            pools: Pools::of(pool::lazy(options.clone(), settings.connections_max)),
+            pools: Pools::of(pool),
+            is_cut_down: false,
             access: settings.access.clone(),
             aws: aws.clone(),
             options,
             secret_read_at: Mutex::new(None),
             schema_is_known: AtomicBool::new(false),
         })
+    }
+
+    /// For a function that can use only so many `connections` at once. A larger pool would fill up anyway, since sqlx
+    /// opens another connection while it checks the one that was just given back.
+    pub(super) fn with_at_most(connections: u32, settings: Database, aws: &SdkConfig) -> Result<Self, Error> {
+        let is_cut_down = connections <= settings.connections_max;
+        let settings = Database { connections_max: settings.connections_max.min(connections), ..settings };
+        Ok(Self { is_cut_down, ..Self::new(&settings, aws)? })
     }
 
     /// Before [`Postgres::ready`] its connections may be refused.
@@ -108,6 +129,44 @@ impl Postgres {
             Access::Secret { .. } => self.renew_secret().await?,
         }
         Ok(())
+    }
+
+    /// Like [`Self::ready`], but waits out an outage or a full pooler, for a third of `time_left`.
+    pub(crate) async fn wait_until_ready(&self, time_left: TimeLeft) -> Result<(), Error> {
+        self.wait_until_free().await;
+        let mut patience = Patience::before_work(time_left);
+        loop {
+            match self.ready().await {
+                Err(Error::Database(error)) if error.is_transient() && patience.wait().await => {}
+                ready => break ready?,
+            }
+        }
+        // No error, since the work may not need every pool.
+        while self.pools.open().await.is_err_and(|error| is_turned_away(&error)) && patience.wait().await {}
+        Ok(())
+    }
+
+    /// Waits until the last invocation has left a connection free.
+    ///
+    /// sqlx pings a connection that is given back, without a timeout. If that hangs, so does this, and Lambda replaces
+    /// the sandbox. Otherwise it would keep one in which each invocation fails.
+    async fn wait_until_free(&self) {
+        while self.is_cut_down && self.pools.any_is_exhausted() {
+            sleep(RETURN_POLL).await;
+        }
+    }
+
+    /// Closes the pool's connections, which a frozen sandbox would keep. The next statement opens a new one.
+    pub(crate) async fn disconnect(&self) {
+        let close_all = async {
+            while self.pool().size() > 0 {
+                match self.pool().try_acquire() {
+                    Some(connection) => drop(connection.close().await),
+                    None => sleep(RETURN_POLL).await,
+                }
+            }
+        };
+        let _ = timeout(DISCONNECT_MAX, close_all).await;
     }
 
     async fn renew_token(&self) -> Result<(), Error> {
