@@ -1,5 +1,7 @@
 """What a reader of the manual's pages for Python does."""
 
+import os
+import re
 import shutil
 import subprocess
 
@@ -41,8 +43,11 @@ class Steps:
         assert project.run("git", "status", "--porcelain") == ""
         login = postgres.secret(project.server, project.database) | {"host": "localhost", "sslmode": "verify-full"}
         secret = aws.keep_secret(self.now, "owner", login | {"sslrootcert": switch_on_tls(project.server, "localhost").read_text()})
-        parameters = ["Profile=manual", f"DatabaseName={project.database}", f"DatabaseSecretArn={secret}", *parameters]
-        project.run("sam", "deploy", "--no-confirm-changeset", "--parameter-overrides", *parameters)
+        self.deploy_built(f"DatabaseSecretArn={secret}", *parameters)
+
+    def deploy_built(self, *parameters):
+        parameters = ["Profile=manual", f"DatabaseName={self.project.database}", *parameters]
+        self.project.run("sam", "deploy", "--no-confirm-changeset", "--parameter-overrides", *parameters)
         self.stack = self.now | deploy.describe(self.now, {}, STACK)
 
     def invoke(self, function):
@@ -50,6 +55,16 @@ class Steps:
 
     def relay_until(self, query):
         until(lambda: self.invoke("relay") and self.project.rows(query))
+
+    def compiled_at_a_cold_start(self, function, module):
+        built = self.project.folder / ".aws-sam/build" / function
+        for source in built.rglob("*.py"):
+            os.utime(source, (0, 0))  # as in SAM's zip files
+        command = ["python", "-BSvc", f"import {module}"]
+        said = subprocess.check_output(command, cwd=built, env=self.project.environment, stderr=subprocess.STDOUT, text=True)
+        loaded = re.findall(f"# code object from '?({re.escape(str(built))}[^'\\n]+)", said)
+        assert len(loaded) > 100
+        return [file for file in loaded if file.endswith(".py")]
 
     def first_job(self):
         self.follow("docs/python.md")
@@ -63,6 +78,7 @@ class Steps:
         self.follow("docs/python-tutorial.md")
         assert "Dear user 1" in self.run_locally("shop.jobs")
         self.deploy()
+        assert self.compiled_at_a_cold_start("AccountsConsumerFunction", "shop.jobs") == []
         inbox = alarms.subscribe(self.stack, STACK)
 
         [[job]] = project.rows("""select job_id from tailcar_outbox.tailcar_enqueue_job('bonus', '{"user_id": 17}')""")

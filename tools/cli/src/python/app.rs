@@ -34,7 +34,7 @@ impl App {
 }
 
 /// That of the active virtual environment, or else of the one that this command was installed in.
-fn interpreter() -> PathBuf {
+pub(super) fn interpreter() -> PathBuf {
     let active = std::env::var_os("VIRTUAL_ENV").map(|folder| PathBuf::from(folder).join("bin/python3"));
     let own =
         std::env::current_exe().and_then(std::fs::canonicalize).map(|own| own.with_file_name("python3"));

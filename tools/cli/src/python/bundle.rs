@@ -5,7 +5,7 @@ use std::{env, fs};
 
 use tailcar::foreign;
 
-use super::App;
+use super::{App, bytecode};
 use crate::Error;
 
 /// The name that Lambda starts.
@@ -14,6 +14,8 @@ const PROGRAM: &str = "bootstrap";
 const DESCRIPTION: &str = "pipeline.json";
 /// The wheels for other systems install the program for Lambda under this name, beside the command.
 const PROGRAM_IN_WHEEL: &str = "tailcar-bootstrap";
+/// SAM offers no step after it has built the consumers, but it builds this function after them.
+const BUILT_LAST: &str = "OperatorFunction";
 /// `provided.al2023` has glibc 2.34.
 const GLIBC_MINOR_MAX: u32 = 34;
 
@@ -24,7 +26,13 @@ pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
     let program = program()?;
     fs::create_dir_all(folder)?;
     fs::copy(program, folder.join(PROGRAM))?;
-    Ok(fs::write(folder.join(DESCRIPTION), description)?)
+    fs::write(folder.join(DESCRIPTION), description)?;
+    if let Some(build) = folder.parent().filter(|_| folder.ends_with(BUILT_LAST))
+        && let Err(error) = bytecode::add(build)
+    {
+        eprintln!("warning: the consumers get no bytecode, and will start more slowly: {error}");
+    }
+    Ok(())
 }
 
 /// The description, if this process was started from a bundle.

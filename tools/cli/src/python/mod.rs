@@ -2,6 +2,7 @@
 
 mod app;
 pub mod bundle;
+mod bytecode;
 mod consumers;
 
 use std::rc::Rc;
