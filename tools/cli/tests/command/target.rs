@@ -51,14 +51,23 @@ impl Stack {
 
     /// The exit code and standard error.
     async fn run(&self, url: impl AsRef<OsStr>, arguments: &str) -> (i32, String) {
+        self.run_with(&[("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")], url, arguments)
+            .await
+    }
+
+    async fn run_with(
+        &self,
+        credentials: &[(&str, &str)],
+        url: impl AsRef<OsStr>,
+        arguments: &str,
+    ) -> (i32, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tailcar"));
         command.args(arguments.split(' ')).env_clear().env("DATABASE_URL", url).envs([
             ("AWS_ENDPOINT_URL", self.address.as_str()),
             ("AWS_EC2_METADATA_DISABLED", "true"),
             ("AWS_REGION", "eu-west-1"),
-            ("AWS_ACCESS_KEY_ID", "test"),
-            ("AWS_SECRET_ACCESS_KEY", "test"),
         ]);
+        command.envs(credentials.iter().copied());
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         assert!(!String::from_utf8(output.stdout).unwrap().contains("Using"));
         (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
@@ -117,6 +126,38 @@ async fn missing_outbox_is_named_if_the_stack_cannot_be_used_either(db: PgPool) 
     testkit::pools::empty(&db).await;
     let said = stack.run(db.connect_options().to_url_lossy().as_str(), "status").await;
     assert_says(said, 2, "`tailcar migrate` installs; and cannot read the stack");
+}
+
+#[tokio::test]
+async fn credentials_come_from_aws_login_or_from_a_process() {
+    /// Named after the SHA-256 of the session.
+    const CACHED: &str =
+        ".aws/login/cache/3f3af1ecebbd1410ab417ec0d27bbfcb5d340e177ae159b59fc8626c2dfd9175.json";
+    const PROFILES: &str = r#"
+[profile login]
+login_session = session
+[profile process]
+credential_process = echo '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b"}'
+[profile logged-out]
+login_session = another
+"#;
+    const TOKEN: &str = r#"{
+        "accessToken": {"accessKeyId": "a", "secretAccessKey": "b", "sessionToken": "c", "accountId": "1",
+                        "expiresAt": "2999-01-01T00:00:00Z"},
+        "refreshToken": "d", "clientId": "e", "dpopKey": "f"}"#;
+    let (stack, home) = (Stack::with(&[], &[]).await, concat!(env!("CARGO_TARGET_TMPDIR"), "/aws-home"));
+    std::fs::create_dir_all(format!("{home}/.aws/login/cache")).unwrap();
+    std::fs::write(format!("{home}/.aws/config"), PROFILES).unwrap();
+    std::fs::write(format!("{home}/{CACHED}"), TOKEN).unwrap();
+
+    for (profile, code, text) in [("login", 0, "Using"), ("process", 0, "Using"), ("logged-out", 2, "login")]
+    {
+        assert_says(
+            stack.run_with(&[("HOME", home), ("AWS_PROFILE", profile)], "", CANCEL).await,
+            code,
+            text,
+        );
+    }
 }
 
 #[tokio::test]
