@@ -15,7 +15,7 @@ Metadata:
   AWS::CloudFormation::Interface:
     ParameterGroups:
       - Label: { default: The database }
-        Parameters: [DatabaseSecretArn, DatabaseHost, DatabaseName, DatabaseResourceId, FunctionSecretArn, PoolerHost]
+        Parameters: [DatabaseSecretArn, DatabaseHost, DatabaseName, DatabaseResourceId, DatabaseOwner, FunctionSecretArn, PoolerHost]
       - Label: { default: "The network: none, or the database's VPC" }
         Parameters: [VpcId, SubnetIds, DatabaseSecurityGroupId, VpcEndpoints]
       # >>> parameter groups
@@ -38,9 +38,10 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   DatabaseSecretArn:
     Description: >-
       The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
-      logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given.
+      logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
-    AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$
+    Default: ""
+    AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$|^$
     ConstraintDescription: must be the whole ARN of a secret, with the hyphen and six characters at its end
   DatabaseHost:
     Description: >-
@@ -60,6 +61,14 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
       cluster-…, prx-…). Each function but the migrator then logs in as its own user. Empty: they use a secret.
     Type: String
     Default: ""
+  DatabaseOwner:
+    Description: >-
+      Instead of DatabaseSecretArn, where the master user has no password, as in Aurora's express configuration: its name,
+      such as postgres. The migrator then logs in by IAM too.
+    Type: String
+    Default: ""
+    AllowedPattern: ^[A-Za-z0-9_]*$
+    ConstraintDescription: must be empty or the name of a database user
   FunctionSecretArn:
     Description: >-
       Without IAM: a second secret, for all functions but the migrator, of a user that owns nothing. docs/database.md says
@@ -132,9 +141,13 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
 
 Conditions:
   ByIam: !Not [!Equals [!Ref DatabaseResourceId, ""]]
+  OwnerByIam: !Not [!Equals [!Ref DatabaseOwner, ""]]
+  OwnerBySecret: !Not [!Equals [!Ref DatabaseSecretArn, ""]]
   BySecret: !Equals [!Ref DatabaseResourceId, ""]
   HasFunctionSecret: !Not [!Equals [!Ref FunctionSecretArn, ""]]
-  HasOwnLogin: !Or [!Condition ByIam, !And [!Condition HasFunctionSecret, !Not [!Equals [!Ref FunctionSecretArn, !Ref DatabaseSecretArn]]]]
+  HasOwnLogin: !And # other than the owner's secret
+    - !Condition OwnerBySecret
+    - !Or [!Condition ByIam, !And [!Condition HasFunctionSecret, !Not [!Equals [!Ref FunctionSecretArn, !Ref DatabaseSecretArn]]]]
   HasHost: !Not [!Equals [!Ref DatabaseHost, ""]]
   ByPooler: !Not [!Equals [!Ref PoolerHost, ""]]
   InVpc: !Not [!Equals [!Ref VpcId, ""]]
@@ -150,6 +163,18 @@ Conditions:
   # <<<
 
 Rules:
+  NeedsDatabase:
+    RuleCondition: !Equals [!Ref DatabaseOwner, ""]
+    Assertions:
+      - Assert: !Not [!Equals [!Ref DatabaseSecretArn, ""]]
+        AssertDescription: Give DatabaseSecretArn or DatabaseOwner.
+  OwnerNeedsIam:
+    RuleCondition: !Not [!Equals [!Ref DatabaseOwner, ""]]
+    Assertions:
+      - Assert: !Equals [!Ref DatabaseSecretArn, ""]
+        AssertDescription: Give DatabaseSecretArn or DatabaseOwner, not both.
+      - Assert: !Not [!Equals [!Ref DatabaseResourceId, ""]]
+        AssertDescription: With DatabaseOwner, DatabaseResourceId is needed as well.
   IamNeedsHost:
     RuleCondition: !Not [!Equals [!Ref DatabaseResourceId, ""]]
     Assertions:
@@ -417,7 +442,8 @@ Resources:
         Variables:
           TAILCAR_FUNCTION: migrator
           FUNCTION_TIMEOUT_SECONDS: !FindInMap [Times, !Ref Profile, MigratorTimeout]
-          DATABASE_SECRET_ARN: !Ref DatabaseSecretArn # also with IAM
+          DATABASE_SECRET_ARN: !If [OwnerBySecret, !Ref DatabaseSecretArn, !Ref AWS::NoValue] # also if the others use IAM
+          DATABASE_IAM_USER: !If [OwnerByIam, !Ref DatabaseOwner, !Ref AWS::NoValue]
           DATABASE_LOGINS: !If [ByIam, iam, none] # whether it creates the other functions' users
           FUNCTION_SECRET_ARN: !If [HasFunctionSecret, !Ref FunctionSecretArn, !Ref AWS::NoValue] # a deploy tries it
           FUNCTION_POOLER_HOST: !If [ByPooler, !Ref PoolerHost, !Ref AWS::NoValue]
@@ -441,7 +467,16 @@ Resources:
             Version: "2012-10-17"
             Statement:
               - { Effect: Allow, Action: [logs:CreateLogStream, logs:PutLogEvents], Resource: !GetAtt MigratorLog.Arn }
-              - { Effect: Allow, Action: secretsmanager:GetSecretValue, Resource: !Ref DatabaseSecretArn }
+              - !If
+                - OwnerBySecret
+                - { Effect: Allow, Action: secretsmanager:GetSecretValue, Resource: !Ref DatabaseSecretArn }
+                - !Ref AWS::NoValue
+              - !If
+                - OwnerByIam
+                - Effect: Allow
+                  Action: rds-db:connect
+                  Resource: !Sub arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${DatabaseResourceId}/${DatabaseOwner}
+                - !Ref AWS::NoValue
               - !If # to try one of the functions' logins
                 - ByIam
                 - Effect: Allow
@@ -469,6 +504,7 @@ Resources:
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
+      Owner: !Ref DatabaseOwner
       FunctionSecret: !Ref FunctionSecretArn
       Needs: # what the migrator needs to reach the database, its password and CloudFormation
         - !If [OpensDatabase, !Ref DatabaseIngress, !Ref AWS::NoValue]
@@ -569,6 +605,7 @@ Resources:
   ExplainConsumerFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: explain-consumer } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-explain-consumer
@@ -664,6 +701,7 @@ Resources:
   NewsConsumerFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: news-consumer } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-news-consumer
@@ -754,6 +792,7 @@ Resources:
   PriceConsumerFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: price-consumer } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-price-consumer
@@ -819,6 +858,7 @@ Resources:
   DeadLetterFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: dead-letter } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-dead-letter
@@ -1153,6 +1193,7 @@ Resources:
   ApiFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: api } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-api
@@ -1194,6 +1235,7 @@ Resources:
   OperatorFunction:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: operator } }
     Properties:
       FunctionName: !Sub ${AWS::StackName}-operator
@@ -1675,4 +1717,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: 05a9dd88c97d0bd0
+# Digest: 2855d36b96263163

@@ -45,6 +45,8 @@ class TestMarket:
     def ways(self):
         known = self.before["Parameters"]
         ways = {way: dict(self.REQUIRED) | parameters for way, parameters in WAYS.items()}
+        if "DatabaseOwner" not in known:
+            del ways["by IAM alone"]
         return {way: {name: value for name, value in given.items() if name in known} for way, given in ways.items()}
 
     def test_no_queue_bucket_topic_log_or_function_is_replaced(self):

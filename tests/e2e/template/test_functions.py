@@ -63,6 +63,11 @@ class Runs(unittest.TestCase):
         scheduled = [named(part["Target"]["Arn"]) for part in properties("AWS::Scheduler::Schedule").values()]
         self.assertEqual({name: repeated[name] for name in scheduled}, dict.fromkeys(scheduled, 0))
 
+    def test_only_what_is_invoked_asynchronously_is_configured_for_it(self):
+        configured = [part["FunctionName"] for part in properties("AWS::Lambda::EventInvokeConfig").values()]
+        scheduled = [named(part["Target"]["Arn"]) for part in properties("AWS::Scheduler::Schedule").values()]
+        self.assertCountEqual(configured, [*scheduled, "MigratorFunction"])
+
 
 class Schema(unittest.TestCase):
     def test_every_function_but_the_migrator_is_updated_after_the_schema(self):
@@ -115,9 +120,9 @@ class Settings(unittest.TestCase):
                 self.assertEqual(int(log["RetentionInDays"]), 30)
 
     @market_only
-    def test_guided_deploy_has_at_most_fifteen_questions_and_one_without_a_default(self):
+    def test_guided_deploy_has_at_most_sixteen_questions_each_with_a_default(self):
         """SAM demands an answer to every hidden parameter, so there is none."""
         declared = whole()["Parameters"]
-        self.assertLessEqual(len(declared), 15)
-        self.assertEqual([name for name, part in declared.items() if "Default" not in part], ["DatabaseSecretArn"])
+        self.assertLessEqual(len(declared), 16)
+        self.assertEqual([name for name, part in declared.items() if "Default" not in part], [])
         self.assertEqual([name for name, part in declared.items() if part.get("NoEcho")], [])

@@ -2,13 +2,16 @@
 
 import unittest
 
-from .translated import IAM, SECRET, VPC, WAYS, resources
+from .translated import EXPRESS, IAM, SECRET, VPC, WAYS, resources
 
 REFUSED = {
     "no database": ({}, "DatabaseSecretArn"),
     "a secret's ARN without its end": ({"DatabaseSecretArn": SECRET["DatabaseSecretArn"][:-7]}, "the whole ARN"),
     "IAM without a host": ({**IAM, "DatabaseHost": ""}, "DatabaseHost is needed"),
     "two ways for the functions": ({**IAM, "FunctionSecretArn": SECRET["DatabaseSecretArn"]}, "not both"),
+    "two ways for the owner": ({**EXPRESS, **SECRET}, "not both"),
+    "an owner without IAM": ({**EXPRESS, "DatabaseResourceId": ""}, "DatabaseResourceId is needed"),
+    "every user as the owner": ({**EXPRESS, "DatabaseOwner": "*"}, "the name of a database user"),
     "a VPC without subnets": ({**SECRET, **VPC, "SubnetIds": ""}, "SubnetIds is needed"),
     "a VPC without a way to AWS": ({**SECRET, **VPC, "VpcEndpoints": ""}, "VpcEndpoints is needed"),
     "subnets of no VPC": ({**SECRET, "SubnetIds": "subnet-1"}, "no effect without VpcId"),

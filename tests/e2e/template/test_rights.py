@@ -52,6 +52,11 @@ class Roles(unittest.TestCase):
                     allowed.get(named(function["Role"])), function["Environment"]["Variables"].get("DATABASE_IAM_USER")
                 )
 
+    def test_without_a_secret_only_the_migrator_may_sign_in_as_the_owner(self):
+        allowed = [(name, resource) for name, each in statements(WAYS["by IAM alone"]) for resource in listed(each["Resource"])]
+        self.assertEqual([name for name, resource in allowed if resource.endswith("db-ABC/postgres")], ["MigratorRole"])
+        self.assertEqual([name for name, resource in allowed if not resource], [])
+
     def test_only_the_migrator_reads_the_owner_s_secret(self):
         own, owner_s = SECRET["DatabaseSecretArn"].replace("tailcar", "functions"), SECRET["DatabaseSecretArn"]
         ways = {**SECRET, "FunctionSecretArn": own}

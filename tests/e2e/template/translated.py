@@ -8,11 +8,13 @@ FILE = TEMPLATE
 
 SECRET = {"DatabaseSecretArn": "arn:aws:secretsmanager:eu-central-1:123456789012:secret:tailcar-AbCdEf"}
 IAM = {**SECRET, "DatabaseResourceId": "db-ABC", "DatabaseHost": "host"}
+EXPRESS = {**IAM, "DatabaseSecretArn": "", "DatabaseOwner": "postgres"}
 VPC = {"VpcId": "vpc-1", "SubnetIds": "subnet-1,subnet-2", "VpcEndpoints": "rtb-1", "DatabaseSecurityGroupId": "sg-1"}
 
 WAYS = {
     "by secret": SECRET,
     "by IAM": IAM,
+    "by IAM alone": EXPRESS,
     "by secret in a VPC": {**SECRET, **VPC},
     "by IAM in a VPC, with a configuration": {**IAM, **VPC, "ConfigUri": "s3://bucket/key", "SourceBucket": "source"},
 }

@@ -5,6 +5,9 @@
   {{ id }}Function:
     Type: AWS::Serverless::Function
     DependsOn: Schema
+    {% if login in ["consumer", "dead_letter", "api", "operator"] %}
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
+    {% endif %}
     {% if python and login == "consumer" %}
     Properties:
       Runtime: *python-runtime

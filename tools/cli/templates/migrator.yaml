@@ -2,6 +2,9 @@
 
   MigratorFunction:
     Type: AWS::Serverless::Function
+    {% if kind != "market" %}
+    IgnoreGlobals: [EventInvokeConfig] # see MigratorRetries
+    {% endif %}
     Metadata: {{ build("migrator") }}
     Properties:
       FunctionName: !Sub ${AWS::StackName}-migrator
@@ -9,8 +12,9 @@
       Role: !GetAtt MigratorRole.Arn
       Timeout: !FindInMap [Times, !Ref Profile, MigratorTimeout]
       LoggingConfig: { LogGroup: !Ref MigratorLog }
+      {% if kind == "market" %}
       EventInvokeConfig: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 } # CloudFormation asks only once
-      {% if kind != "market" %}
+      {% else %}
       AutoPublishAlias: deployed # new code gets a new version, which makes Schema run it
       {% endif %}
       Environment:
@@ -20,7 +24,8 @@
           TAILCAR_PIPELINE: &pipeline '{{ needs }}' # the deploy fails if the code differs
           {% endif %}
           FUNCTION_TIMEOUT_SECONDS: !FindInMap [Times, !Ref Profile, MigratorTimeout]
-          DATABASE_SECRET_ARN: {{ "!If [ByUrl, !Ref AWS::NoValue, !Ref DatabaseSecretArn]" if kind == "binaries" else "!Ref DatabaseSecretArn" }} # also with IAM
+          DATABASE_SECRET_ARN: !If [OwnerBySecret, !Ref DatabaseSecretArn, !Ref AWS::NoValue] # also if the others use IAM
+          DATABASE_IAM_USER: !If [OwnerByIam, !Ref DatabaseOwner, !Ref AWS::NoValue]
           DATABASE_LOGINS: !If [ByIam, iam, none] # whether it creates the other functions' users
           FUNCTION_SECRET_ARN: !If [HasFunctionSecret, !Ref FunctionSecretArn, !Ref AWS::NoValue] # a deploy tries it
           FUNCTION_POOLER_HOST: !If [ByPooler, !Ref PoolerHost, !Ref AWS::NoValue]
@@ -29,7 +34,7 @@
           DATABASE_HOST: !If [HasHost, !Select [0, !Split [":", !Ref DatabaseHost]], !Ref AWS::NoValue]
 
   {% if kind != "market" %}
-  MigratorRetries: # SAM sets EventInvokeConfig on the alias, but CloudFormation calls the function itself
+  MigratorRetries: # CloudFormation asks only once. It calls the function itself, and SAM would configure the alias
     Type: AWS::Lambda::EventInvokeConfig
     Properties: { FunctionName: !Ref MigratorFunction, Qualifier: $LATEST, MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
 
@@ -52,8 +57,16 @@
             Version: "2012-10-17"
             Statement:
               - { Effect: Allow, Action: [logs:CreateLogStream, logs:PutLogEvents], Resource: !GetAtt MigratorLog.Arn }
-              {% set read = "{ Effect: Allow, Action: secretsmanager:GetSecretValue, Resource: !Ref DatabaseSecretArn }" %}
-              - {{ "!If [ByUrl, !Ref AWS::NoValue, " ~ read ~ "]" if kind == "binaries" else read }}
+              - !If
+                - OwnerBySecret
+                - { Effect: Allow, Action: secretsmanager:GetSecretValue, Resource: !Ref DatabaseSecretArn }
+                - !Ref AWS::NoValue
+              - !If
+                - OwnerByIam
+                - Effect: Allow
+                  Action: rds-db:connect
+                  Resource: !Sub arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${DatabaseResourceId}/${DatabaseOwner}
+                - !Ref AWS::NoValue
               - !If # to try one of the functions' logins
                 - ByIam
                 - Effect: Allow
@@ -87,6 +100,7 @@
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
+      Owner: !Ref DatabaseOwner
       FunctionSecret: !Ref FunctionSecretArn
       Needs: # what the migrator needs to reach the database, its password and CloudFormation
         - !If [OpensDatabase, !Ref DatabaseIngress, !Ref AWS::NoValue]

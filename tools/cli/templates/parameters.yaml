@@ -2,12 +2,10 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   DatabaseSecretArn:
     Description: >-
       The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
-      logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given.
+      logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
-    {% if kind == "binaries" %}
     Default: ""
-    {% endif %}
-    AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}${{ "|^$" if kind == "binaries" }}
+    AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$|^$
     ConstraintDescription: must be the whole ARN of a secret, with the hyphen and six characters at its end
   DatabaseHost:
     Description: >-
@@ -29,6 +27,14 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
       cluster-…, prx-…). Each function but the migrator then logs in as its own user. Empty: they use a secret.
     Type: String
     Default: ""
+  DatabaseOwner:
+    Description: >-
+      Instead of DatabaseSecretArn, where the master user has no password, as in Aurora's express configuration: its name,
+      such as postgres. The migrator then logs in by IAM too.
+    Type: String
+    Default: ""
+    AllowedPattern: ^[A-Za-z0-9_]*$
+    ConstraintDescription: must be empty or the name of a database user
   FunctionSecretArn:
     Description: >-
       Without IAM: a second secret, for all functions but the migrator, of a user that owns nothing. docs/database.md says
@@ -110,15 +116,18 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
 
 Conditions:
   ByIam: !Not [!Equals [!Ref DatabaseResourceId, ""]]
+  OwnerByIam: !Not [!Equals [!Ref DatabaseOwner, ""]]
+  OwnerBySecret: !Not [!Equals [!Ref DatabaseSecretArn, ""]]
   {% if kind == "binaries" %}
-  ByUrl: !Equals [!Ref DatabaseSecretArn, ""]
+  ByUrl: !Not [!Or [!Condition OwnerByIam, !Condition OwnerBySecret]]
   BySecret: !Not [!Or [!Condition ByIam, !Condition ByUrl]]
   {% else %}
   BySecret: !Equals [!Ref DatabaseResourceId, ""]
   {% endif %}
   HasFunctionSecret: !Not [!Equals [!Ref FunctionSecretArn, ""]]
-  {% set own_login = "!Or [!Condition ByIam, !And [!Condition HasFunctionSecret, !Not [!Equals [!Ref FunctionSecretArn, !Ref DatabaseSecretArn]]]]" %}
-  HasOwnLogin: {{ "!And [!Not [!Condition ByUrl], " ~ own_login ~ "]" if kind == "binaries" else own_login }}
+  HasOwnLogin: !And # other than the owner's secret
+    - !Condition OwnerBySecret
+    - !Or [!Condition ByIam, !And [!Condition HasFunctionSecret, !Not [!Equals [!Ref FunctionSecretArn, !Ref DatabaseSecretArn]]]]
   HasHost: !Not [!Equals [!Ref DatabaseHost, ""]]
   ByPooler: !Not [!Equals [!Ref PoolerHost, ""]]
   InVpc: !Not [!Equals [!Ref VpcId, ""]]
@@ -134,12 +143,18 @@ Conditions:
   # <<<
 
 Rules:
-  {% if kind == "binaries" %}
   NeedsDatabase:
+    RuleCondition: !Equals [!Ref DatabaseOwner, ""]
     Assertions:
-      - Assert: !Not [!Equals [!Ref DatabaseSecretArn, !Ref DatabaseUrl]]
-        AssertDescription: Give DatabaseSecretArn or DatabaseUrl.
-  {% endif %}
+      - Assert: !Not [!Equals [!Ref DatabaseSecretArn, {{ "!Ref DatabaseUrl" if kind == "binaries" else '""' }}]]
+        AssertDescription: Give DatabaseSecretArn{{ ", DatabaseUrl" if kind == "binaries" }} or DatabaseOwner.
+  OwnerNeedsIam:
+    RuleCondition: !Not [!Equals [!Ref DatabaseOwner, ""]]
+    Assertions:
+      - Assert: !Equals [!Ref DatabaseSecretArn, ""]
+        AssertDescription: Give DatabaseSecretArn or DatabaseOwner, not both.
+      - Assert: !Not [!Equals [!Ref DatabaseResourceId, ""]]
+        AssertDescription: With DatabaseOwner, DatabaseResourceId is needed as well.
   IamNeedsHost:
     RuleCondition: !Not [!Equals [!Ref DatabaseResourceId, ""]]
     Assertions:

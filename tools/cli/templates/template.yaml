@@ -11,13 +11,14 @@ Metadata:
   cfn-lint:
     config:
       ignore_checks:
+        - W1030 # the empty default of DatabaseSecretArn is no ARN, but it is never used
         - W1033 # the empty default of SubnetIds is no subnet, but it is never used
         - W3005 # functions wait for Schema also where no IAM login refers to it
         - W8003 # the settings below are written here and not asked for
   AWS::CloudFormation::Interface:
     ParameterGroups:
       - Label: { default: The database }
-        Parameters: [DatabaseSecretArn, DatabaseHost, DatabaseName, DatabaseResourceId, FunctionSecretArn, PoolerHost]
+        Parameters: [DatabaseSecretArn, DatabaseHost, DatabaseName, DatabaseResourceId, DatabaseOwner, FunctionSecretArn, PoolerHost]
       - Label: { default: "The network: none, or the database's VPC" }
         Parameters: [VpcId, SubnetIds, DatabaseSecurityGroupId, VpcEndpoints]
       # >>> parameter groups
