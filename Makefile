@@ -198,7 +198,7 @@ wheels: ## Build the two wheels for Python into target/wheels
 	python3 -m tools.stack.python wheels
 
 .PHONY: test-python-adoption
-test-python-adoption: ## Deploy the Django example and a stack that only publishes; check the recipes for Terraform and CDK; build optimised wheels from the last commit's git URL (ONLY="words")
+test-python-adoption: ## Deploy the Django example, a stack that only publishes and one without a secret; check the recipes for Terraform and CDK; build optimised wheels from the last commit's git URL (ONLY="words")
 	$(E2E)/wheels $(if $(ONLY),--only="$(ONLY)",-m slow)
 
 .PHONY: test-extending

@@ -9,6 +9,7 @@ Metadata:
   cfn-lint:
     config:
       ignore_checks:
+        - W1030 # the empty default of DatabaseSecretArn is no ARN, but it is never used
         - W1033 # the empty default of SubnetIds is no subnet, but it is never used
         - W3005 # functions wait for Schema also where no IAM login refers to it
         - W8003 # the settings below are written here and not asked for
@@ -498,7 +499,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 1d2dc2b7a73a0647
+      SchemaHash: b9aee0690e459924
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
@@ -1717,4 +1718,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: 2855d36b96263163
+# Digest: 3ec73abf4e691ea4

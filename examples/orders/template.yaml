@@ -9,6 +9,7 @@ Metadata:
   cfn-lint:
     config:
       ignore_checks:
+        - W1030 # the empty default of DatabaseSecretArn is no ARN, but it is never used
         - W1033 # the empty default of SubnetIds is no subnet, but it is never used
         - W3005 # functions wait for Schema also where no IAM login refers to it
         - W8003 # the settings below are written here and not asked for
@@ -1260,4 +1261,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 6e7c6171c47a1c3a
+# Digest: adc81e424940db10

@@ -32,7 +32,7 @@ async fn handler_that_is_turned_away_keeps_its_attempt_unless_it_names_a_wrong_d
     let own = &pool::lazy(pooler.options.clone(), 1);
     let consumer = Consumer::new(&db, |_| async { Ok(own.acquire().await.map(drop)?) });
     for code in CODES.into_iter().chain(["3D000"]) {
-        let mail = jobs(&db, 1, 1).await;
+        let mail = jobs(&db, 1, 2).await;
         pooler.turn_away(1, code);
 
         consumer.consume(&mail, MINUTE).await.unwrap();
