@@ -79,8 +79,8 @@ pub mod workflow;
 pub use axum;
 #[cfg(feature = "_engine")]
 pub use consumer::{
-    ExternalFn, ExternalHandler, Failure, FinishMode, Handler, Isolation, Job, TransactionFn, external,
-    external_fn, transaction, transaction_fn,
+    ExternalFn, ExternalHandler, Failure, FinishMode, Handler, Isolation, Job, StopSignal, TransactionFn,
+    external, external_fn, transaction, transaction_fn,
 };
 #[cfg(feature = "_engine")]
 pub use database::migrate::{Migrated, install as migrate, migration_sql};

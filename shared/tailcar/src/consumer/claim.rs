@@ -14,6 +14,7 @@ use tracing::{error, info, warn};
 
 use super::Answer;
 use super::delegation::Delegation;
+use super::stop::Stop;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
@@ -38,6 +39,7 @@ pub struct Claim {
     group: Option<String>,
     key: Option<String>,
     delegation: Delegation,
+    stop: Stop,
 }
 
 impl Claim {
@@ -86,6 +88,10 @@ impl Claim {
 
     pub(super) fn delegation(&self) -> &Delegation {
         &self.delegation
+    }
+
+    pub(super) fn stop(&self) -> &Stop {
+        &self.stop
     }
 
     pub(super) fn workflow_generation(&self) -> i32 {
@@ -152,6 +158,9 @@ pub async fn claim_batch(
     asked: &[JobRef],
     lease: Duration,
 ) -> Result<Vec<Answered>, Error> {
+    if asked.is_empty() {
+        return Ok(Vec::new());
+    }
     claim(db, destination, asked, lease, false).await
 }
 
@@ -166,20 +175,29 @@ pub async fn claim_new_first(
 ) -> Result<Vec<Answered>, Error> {
     let mut connection = db.acquire().await?;
     let won = claim_new(&mut *connection, destination, asked, lease).await?;
-    let left: Vec<JobRef> =
-        asked.iter().zip(&won).filter(|(_, won)| won.is_none()).map(|(asked, _)| asked.clone()).collect();
-    if left.is_empty() {
-        return Ok(won.into_iter().flatten().collect());
-    }
-    let mut others = match claim_batch(&mut *connection, destination, &left, lease).await {
-        Err(error) if left.len() < asked.len() => {
-            warn!(messages = left.len(), error = %Chain(&error), "some jobs of the batch were not claimed");
+    let left = unanswered(asked, &won);
+    fill_in(won, claim_batch(&mut *connection, destination, &left, lease).await)
+}
+
+pub(super) fn unanswered(asked: &[JobRef], answers: &[Option<Answered>]) -> Vec<JobRef> {
+    asked.iter().zip(answers).filter(|(_, answer)| answer.is_none()).map(|(asked, _)| asked.clone()).collect()
+}
+
+/// Fills the gaps of `answers` with `others`, or after an error with [`Answer::Held`]. Fails if that would be all.
+pub(super) fn fill_in(
+    answers: Vec<Option<Answered>>,
+    others: Result<Vec<Answered>, Error>,
+) -> Result<Vec<Answered>, Error> {
+    let mut others = match others {
+        Err(error) if answers.iter().any(Option::is_some) => {
+            let messages = answers.iter().filter(|answer| answer.is_none()).count();
+            warn!(messages, error = %Chain(&error), "some jobs of the batch were not claimed");
             Vec::new().into_iter()
         }
         others => others?.into_iter(),
     };
     let held = || Answered { answer: Answer::Held, wait: None, job: None };
-    Ok(won.into_iter().map(|won| won.or_else(|| others.next()).unwrap_or_else(held)).collect())
+    Ok(answers.into_iter().map(|answer| answer.or_else(|| others.next()).unwrap_or_else(held)).collect())
 }
 
 /// Asks for one job and claims it for `lease`, even if it must run alone.
@@ -228,7 +246,7 @@ pub async fn standing(db: impl PgExecutor<'_>, claim: &Claim) -> Result<Standing
 }
 
 /// Answers the first message of each job that has never run and may run now.
-async fn claim_new(
+pub(super) async fn claim_new(
     db: impl PgExecutor<'_>,
     destination: &str,
     asked: &[JobRef],
@@ -348,6 +366,7 @@ impl Row {
             group: self.group_name,
             key: self.job_key,
             delegation: Delegation::default(),
+            stop: Stop::default(),
         };
         let window = match (self.dataset, self.window_start, self.window_generation) {
             (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),

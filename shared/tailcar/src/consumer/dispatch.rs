@@ -1,5 +1,7 @@
 //! Finds the handler of each job, and hides its types, so that one batch can hold jobs of several.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use sqlx::PgConnection;
 
@@ -15,6 +17,12 @@ pub trait Dispatch: Send + Sync {
     /// The handler of `job`, or what becomes of a job without one.
     #[doc(hidden)]
     fn handler_of(&self, job: &ClaimedJob) -> Result<&dyn AnyHandler, Failure>;
+
+    /// How long the handler of `job_type` may run in one attempt.
+    #[doc(hidden)]
+    fn timeout_of(&self, _job_type: &str) -> Option<Duration> {
+        None
+    }
 }
 
 impl<H: Handler> Dispatch for H {
@@ -33,6 +41,8 @@ pub trait AnyHandler: Send + Sync {
 
     fn prepares(&self) -> bool;
 
+    fn has_transaction(&self) -> bool;
+
     /// Reads the payload and runs `prepare`.
     fn prepare(&self, claimed: ClaimedJob) -> BoxFuture<'_, Result<Box<dyn Effects + '_>, Failure>>;
 }
@@ -44,6 +54,10 @@ impl<H: Handler> AnyHandler for H {
 
     fn prepares(&self) -> bool {
         Handler::prepares(self)
+    }
+
+    fn has_transaction(&self) -> bool {
+        self.finish_mode() != FinishMode::NO_WRITES
     }
 
     fn prepare(&self, claimed: ClaimedJob) -> BoxFuture<'_, Result<Box<dyn Effects + '_>, Failure>> {

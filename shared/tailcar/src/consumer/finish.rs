@@ -4,16 +4,16 @@
 //! that lost its job, to another claim after the lease or to a redrive, can no longer change the row. A claim
 //! whose lease ended but whose job nobody took over is still good: nobody else can have done the work.
 
-use std::io::ErrorKind;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use sqlx::types::Uuid;
-use sqlx::{PgExecutor, PgPool};
-
-use tokio::time::timeout_at;
+use sqlx::{PgConnection, PgExecutor, PgPool};
+use tokio::time::timeout;
 
 use super::claim::Claim;
 use crate::Error;
+use crate::database::pool;
+use crate::database::watchdog::Watchdog;
 use crate::fault::FaultPoint;
 
 /// The columns that a claim must match, for several claims.
@@ -99,16 +99,12 @@ impl Step {
         claims: &[&Claim],
         limit: Duration,
     ) -> Result<Vec<Uuid>, Error> {
-        let until = tokio::time::Instant::now() + limit;
-        let mut connection =
-            timeout_at(until, db.acquire()).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
-        let done = match self {
-            Self::Complete => timeout_at(until, complete(&mut *connection, claims)).await,
-            Self::Confirm => timeout_at(until, confirm(&mut *connection, claims)).await,
+        let began = Instant::now();
+        let connection = timeout(limit, pool::acquire(db)).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
+        let step = async |db: &mut PgConnection| match self {
+            Self::Complete => complete(db, claims).await,
+            Self::Confirm => confirm(db, claims).await,
         };
-        done.unwrap_or_else(|_| {
-            drop(connection.detach());
-            Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into())
-        })
+        Watchdog::after(limit.saturating_sub(began.elapsed())).run_on(db, connection, step).await
     }
 }

@@ -16,7 +16,7 @@ use futures::lock::Mutex;
 use futures::{FutureExt, Stream, StreamExt};
 use sqlx::PgPool;
 use tokio::time::timeout;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::attempt::{Attempt, Ready, Undone};
 use super::claim::{self, Claim, Standing};
@@ -29,6 +29,8 @@ use super::patience::Patience;
 use super::session::{Open, Session};
 use super::tally::Tally;
 use super::transaction::{Aborted, Transaction};
+use crate::database::watchdog::Watchdog;
+use crate::job::error::Obstacle;
 use crate::process::telemetry::Chain;
 
 /// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
@@ -47,7 +49,7 @@ const COMPLETION_TIME: (Duration, Duration) = (Duration::from_millis(600), Durat
 pub(super) async fn finish<'d>(
     db: &PgPool,
     deadline: Deadline,
-    hold: Option<&Hold<'_>>,
+    hold: Option<&Hold>,
     tally: &Tally,
     groups: impl Stream<Item = Vec<Ready<'d>>> + Unpin,
     report: impl Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync,
@@ -108,7 +110,7 @@ fn completion_time(deadline: Deadline) -> Duration {
 struct Finisher<'a, 'd, R> {
     db: &'a PgPool,
     deadline: Deadline,
-    hold: Option<&'a Hold<'a>>,
+    hold: Option<&'a Hold>,
     tally: &'a Tally,
     report: R,
     /// Takes the jobs whose last step is to be repeated.
@@ -180,11 +182,22 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
 
     async fn apply_patiently(&self, ready: &Ready<'d>) -> Result<(), Undone> {
         let mut patience = Patience::lasting(self.deadline.remaining());
+        // An invocation ends by itself. A worker waits out any outage, but a lock may never be released.
+        let (began, contention_max) = (Instant::now(), self.hold.map_or(Duration::MAX, Hold::lease));
+        let mut tries = 1;
         loop {
+            tries += 1;
             let turn = self.turn.lock().await;
             let outcome = self.apply(&mut None, ready, false).await;
             drop(turn);
             match outcome {
+                Err(undone)
+                    if undone.obstacle() == Some(Obstacle::Contention)
+                        && began.elapsed() > contention_max =>
+                {
+                    warn!(parent: &ready.attempt.span, tries, "other transactions have blocked apply for a whole lease");
+                    return Err(undone);
+                }
                 Err(undone) if undone.is_obstacle() && !self.db.is_closed() && patience.wait().await => {}
                 outcome => return outcome,
             }
@@ -196,9 +209,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         let (began, jobs) = (Instant::now(), std::slice::from_ref(ready));
         let mut done = self.transact(begun, Transaction::of(jobs).chained(chains), Duration::MAX).await;
         // The rollback has brought the claim back, so it was the handler that cancelled its own job.
-        if matches!(done, Err(Aborted::Undone(Undone::Lost)))
-            && claim::standing(self.db, &ready.attempt.claim).await.is_ok_and(|claim| claim != Standing::Lost)
-        {
+        if matches!(done, Err(Aborted::Undone(Undone::Lost))) && self.holds(&ready.attempt.claim).await {
             done = self.transact(begun, Transaction::of(jobs).naming_its_claim(), Duration::MAX).await;
         }
         done.map(drop).map_err(|aborted| match aborted {
@@ -207,6 +218,11 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
             Aborted::TimedOut if self.hold.is_some() => Undone::Failed("apply", Failure::transient(TOO_LONG)),
             Aborted::TimedOut => self.deadline.missed("apply", ready.prepared_in + began.elapsed()),
         })
+    }
+
+    async fn holds(&self, claim: &Claim) -> bool {
+        let standing = Watchdog::default().run(self.db, async |db| claim::standing(db, claim).await).await;
+        standing.is_ok_and(|standing| standing != Standing::Lost)
     }
 
     async fn share(&self, jobs: &mut Vec<Ready<'d>>) {
@@ -246,7 +262,7 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
         transaction: Transaction<'_, 'd>,
         mut limit: Duration,
     ) -> Result<usize, Aborted> {
-        let _turn = OptionFuture::from(self.hold.map(Hold::turn_for_transaction)).await.transpose()?;
+        let _place = OptionFuture::from(self.hold.map(Hold::place_for_transaction)).await.transpose()?;
         let mut open = match (self.deadline.remaining(), begun.take()) {
             (Duration::ZERO, begun) => {
                 begun.into_iter().for_each(Open::close);
@@ -254,21 +270,21 @@ impl<'d, R: Fn(Attempt<'d>, Result<(), Undone>) + Send + Sync> Finisher<'_, 'd, 
             }
             (_, Some(open)) => open,
             (left, None) => {
-                let acquired = timeout(left, Session::acquire(self.db)).await.map_err(|_| too_late())?;
-                let mut session = acquired.map_err(Undone::blocked)?;
                 if let Some(hold) = self.hold {
-                    limit = limit
-                        .min(hold.before_transaction(&mut session.connection, transaction.mode()).await?);
+                    limit = limit.min(hold.before_transaction(self.db, transaction.mode()).await?);
                 }
-                transaction.begin(session, self.hold).await?
+                let acquired = timeout(left, Session::acquire(self.db)).await.map_err(|_| too_late())?;
+                transaction.begin(acquired.map_err(Undone::blocked)?, self.hold).await?
             }
         };
         let is_chained = transaction.is_chained();
         let done = transaction.run(&mut open, limit.min(self.deadline.remaining()), self.hold).await;
-        match done {
+        match &done {
             Ok(_) if is_chained => *begun = Some(open),
             // Nobody knows what state these have left the connection in.
             Err(Aborted::TimedOut | Aborted::Stopped(_) | Aborted::EndedBy(_)) => open.close(),
+            // Its server may have become a reader.
+            Err(Aborted::Undone(undone)) if undone.obstacle() == Some(Obstacle::Refusal) => open.close(),
             _ => {}
         }
         done

@@ -103,8 +103,8 @@ pub trait Handler: Send + Sync {
 
     /// The slow work: S3, HTTP, reading. No transaction is open and no connection is held.
     ///
-    /// Set a timeout for everything it waits for: Lambda stops it only a second before the function ends, and a
-    /// worker has no limit.
+    /// Set a timeout for everything it waits for, or `Pipeline::timeout`: Lambda stops it only a second before the
+    /// function ends, and a worker has no limit.
     fn prepare(
         &self,
         job: &Job<Self::Payload>,

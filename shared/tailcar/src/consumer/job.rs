@@ -7,6 +7,7 @@ use super::claim::ClaimedJob;
 use super::delegation::Delegation;
 use super::failure::Failure;
 use super::mode::FinishMode;
+use super::stop::StopSignal;
 use crate::job::{JobId, JobType, Part, Statement, WindowRef, payload, tick};
 
 /// A claimed job with its payload.
@@ -109,6 +110,31 @@ impl<P> Job<P> {
     /// [`JobRequest::trace_header`](crate::JobRequest::trace_header).
     pub fn trace_header(&self) -> Option<&str> {
         self.claimed.trace_header.as_deref()
+    }
+
+    /// A signal that is set when this attempt should end: its worker shuts down, its time is over, its worker has found
+    /// the job cancelled or taken over, or the attempt has ended.
+    ///
+    /// ```
+    /// # fn render(_frame: u32) {}
+    /// async fn video(job: tailcar::Job<u32>) -> Result<(), tailcar::Failed> {
+    ///     let stop = job.stop_signal();
+    ///     let frames = move || {
+    ///         for frame in 0..job.payload {
+    ///             if stop.is_set() {
+    ///                 return Err("stopped".into());
+    ///             }
+    ///             render(frame);
+    ///         }
+    ///         Ok(())
+    ///     };
+    ///     tokio::task::spawn_blocking(frames).await?
+    /// }
+    /// ```
+    ///
+    /// Return an error then, since `Ok` completes the job. While the worker shuts down, that costs no attempt.
+    pub fn stop_signal(&self) -> StopSignal {
+        self.claimed.claim.stop().signal()
     }
 
     /// The statement with which an external handler completes this job in a transaction of its own, with any driver. The

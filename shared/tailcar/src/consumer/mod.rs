@@ -45,6 +45,7 @@ pub(crate) mod singly;
 pub(crate) mod source;
 mod start;
 pub(crate) mod start_failure;
+mod stop;
 pub(crate) mod tally;
 mod transaction;
 mod undone;
@@ -64,6 +65,7 @@ pub use mode::{FinishMode, Isolation};
 pub use queue::{Queue, VisibilityChange};
 pub use settings::ConsumerSettings;
 pub use start::Start;
+pub use stop::StopSignal;
 
 #[cfg(feature = "lambda")]
 pub use crate::lambda::sqs::SqsQueue;

@@ -7,6 +7,7 @@ use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, PgTransaction, Postgres, Row};
 
 use crate::database::pool;
+use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
 
 pub(super) struct Session {
@@ -19,9 +20,12 @@ impl Session {
     pub(super) async fn acquire(db: &PgPool) -> sqlx::Result<Self> {
         let mut connection = pool::acquire(db).await?;
         let show = sqlx::raw_sql(AssertSqlSafe(format!("-- session::acquire\n{}", Settings::SHOW)));
-        let settings =
-            Settings::read(&show.fetch_all(&mut *connection).fault_point("session::acquire").await?)?;
-        Ok(Self { connection, settings })
+        let show = show.fetch_all(&mut *connection).fault_point("session::acquire");
+        let Ok(rows) = within(ANSWER_TIME, show).await else {
+            drop(connection.detach());
+            return Err(silence());
+        };
+        Ok(Self { connection, settings: Settings::read(&rows?)? })
     }
 
     pub(super) async fn begin(self, statement: String) -> sqlx::Result<Open> {
@@ -30,8 +34,13 @@ impl Session {
             let begin = connection.borrow_mut().begin_with(AssertSqlSafe(statement));
             async move { begin.await.map(|begun| *tx = Some(begun)) }.boxed()
         });
-        begin.fault_point("transaction::begin").await?;
-        Ok(Open { lent, settings: self.settings })
+        let begun = within(ANSWER_TIME, begin.fault_point("transaction::begin")).await;
+        let open = Open { lent, settings: self.settings };
+        if let Err(error) = begun.unwrap_or_else(|_| Err(silence())) {
+            open.close();
+            return Err(error);
+        }
+        Ok(open)
     }
 }
 

@@ -9,6 +9,8 @@ use super::delivery::Delivery;
 use crate::process::Failed;
 
 /// A queue that hides a received message for a time, and delivers it again unless it was deleted by then.
+///
+/// Each call has a timeout of its own.
 pub(crate) trait Source: Send + Sync {
     /// Returns at most `most` messages, perhaps none.
     fn receive(&self, most: usize, hidden_for: Duration) -> BoxFuture<'_, Result<Vec<Delivery>, Failed>>;

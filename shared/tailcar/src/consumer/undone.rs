@@ -17,8 +17,11 @@ use super::claim::Claim;
 use super::dispatch::Dispatch;
 use super::failure::Failure;
 use super::give_back::{self, ClaimEnd};
+use super::leases::Hold;
 use super::patience::Patience;
 use super::pause;
+use crate::database::pool;
+use crate::database::watchdog::Watchdog;
 use crate::job::error::Obstacle;
 use crate::job::{Backoff, DeadReason};
 use crate::process::telemetry::Chain;
@@ -31,6 +34,8 @@ const RESERVE: Duration = Duration::from_millis(400);
 
 /// A database that gives no connection in this time counts as unavailable.
 const CONNECT_TIME: Duration = Duration::from_secs(3);
+
+const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
 
 /// A statement that ends a claim.
 #[derive(Clone, Copy)]
@@ -73,8 +78,12 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
             match undone {
                 Undone::CutOff(why) if attempt.is_only => self.retry(attempt, "prepare", &why).await,
                 Undone::CutOff(why) | Undone::Blocked(why) => self.release(attempt, &why).await,
-                Undone::Stopped => {
-                    self.release(attempt, "it was stopped, because its worker shut down").await
+                Undone::BackendGone => self.release(attempt, "its transaction has lost its server").await,
+                Undone::Stopped => self.release(attempt, SHUT_DOWN).await,
+                Undone::Failed(_, Failure::Transient(source))
+                    if self.hold.as_ref().is_some_and(Hold::has_asked_to_stop) =>
+                {
+                    self.release(attempt, &format!("{SHUT_DOWN}: {}", with_causes(&*source))).await
                 }
                 Undone::Skipped(why) => self.give_back(attempt, End::Skip, why).await,
                 Undone::Failed(stage, failure) => self.fail(attempt, stage, failure).await,
@@ -171,7 +180,8 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
 
     async fn pause(&self, backoff: Backoff) {
         let destination = self.destination();
-        match pause::pause(&self.engine.db, destination, backoff).await {
+        let pause = async |db: &mut PgConnection| pause::pause(db, destination, backoff).await;
+        match Watchdog::default().run(&self.engine.db, pause).await {
             Ok(pause) => {
                 warn!(
                     destination,
@@ -205,12 +215,12 @@ impl<H: Dispatch, Q: Sync> Batch<'_, H, Q> {
     /// Repeats the statement while the database is unavailable: a claim that nobody ends counts as an attempt.
     async fn persist(&self, claim: &Claim, end: End<'_>, why: &str) -> Result<ClaimEnd, crate::Error> {
         let (db, left) = (&self.engine.db, || self.time_left.remaining().saturating_sub(RESERVE));
-        let mut patience = Patience::lasting(left());
+        let (mut patience, watchdog) = (Patience::lasting(left()), Watchdog::default());
         loop {
             let ended = async {
-                let connection = timeout(left().max(RESERVE), db.acquire()).await;
-                let mut connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
-                end.run(&mut connection, claim, why).await
+                let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
+                let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
+                watchdog.run_on(db, connection, async |db| end.run(db, claim, why).await).await
             };
             match ended.await {
                 Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}

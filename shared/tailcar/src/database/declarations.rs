@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use sqlx::PgPool;
+use sqlx::{PgConnection, PgPool};
 
+use super::limits::Code;
 use super::{job_types, limits};
 use crate::Error;
 
@@ -22,7 +23,27 @@ impl Declarations {
 
     /// For the code that runs, which calls this again within `lasting`.
     pub async fn keep(&self, db: &PgPool, lasting: Duration) -> Result<(), Error> {
-        job_types::keep(db, &self.job_types, lasting).await?;
-        limits::keep(db, &self.limits, lasting).await
+        self.write(&mut *db.acquire().await?, lasting, true).await
+    }
+
+    /// The same, but what a newer version has replaced comes back only if it `may_return`.
+    pub(crate) async fn write(
+        &self,
+        db: &mut PgConnection,
+        lasting: Duration,
+        may_return: bool,
+    ) -> Result<(), Error> {
+        job_types::write(&mut *db, &self.job_types, Some(lasting), may_return).await?;
+        limits::write(db, &self.limits, lasting, Code::Runs { may_return }).await
+    }
+
+    /// The job types that other running code has, and this has not.
+    pub(crate) async fn foreign_types(&self, db: &mut PgConnection) -> Result<Vec<String>, Error> {
+        let running = job_types::all(db)
+            .await?
+            .into_iter()
+            .filter(|known| known.is_running)
+            .map(|known| known.job_type);
+        Ok(running.filter(|name| self.job_types.iter().all(|own| own.job_type != name)).collect())
     }
 }

@@ -14,7 +14,7 @@ use crate::{Error, JobType, sha256_hex};
 /// A job type with its schedules.
 #[derive(Clone, Debug, Serialize)]
 pub struct Declaration {
-    job_type: &'static str,
+    pub(super) job_type: &'static str,
     destination: &'static str,
     max_attempts: i32,
     max_age: Option<String>,
@@ -42,7 +42,7 @@ impl Declaration {
 
 /// For a migrator, whose deploy may still fail and leave the old code running.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
-    write(db, declarations, None).await
+    write(db, declarations, None, false).await
 }
 
 /// For the code that runs, which calls this again within `lasting`. Until it stops, no version that it has replaced
@@ -52,7 +52,7 @@ pub async fn keep(
     declarations: &[Declaration],
     lasting: Duration,
 ) -> Result<(), Error> {
-    write(db, declarations, Some(lasting)).await
+    write(db, declarations, Some(lasting), true).await
 }
 
 /// A job type as the database has it.
@@ -81,10 +81,11 @@ pub(crate) async fn all(db: impl PgExecutor<'_>) -> Result<Vec<Known>, Error> {
     Ok(known.fetch_all(db).fault_point("pipeline::job_types").await?)
 }
 
-async fn write(
+pub(super) async fn write(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
     lasting: Option<Duration>,
+    may_return: bool,
 ) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -102,10 +103,11 @@ async fn write(
                replaced = case when known.digest = excluded.digest then known.replaced
                                else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
                           end
-         where $2 is not null and (excluded.digest <> all(known.replaced) or known.held_until < now())
+         where $2 is not null and (excluded.digest <> all(known.replaced) or $3 and known.held_until < now())
         "#,
         serde_json::json!(declarations),
         lasting.map(interval),
+        may_return,
     )
     .execute(db)
     .fault_point("job_types::write")

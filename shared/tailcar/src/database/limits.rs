@@ -53,11 +53,37 @@ impl Declaration {
         };
         Self { digest: sha256_hex(serde_json::json!(declaration).to_string().as_bytes()), ..declaration }
     }
+
+    fn log(&self) {
+        let Self {
+            destination,
+            concurrency,
+            in_order,
+            quiet,
+            at_most,
+            group_rate,
+            group_period,
+            rate,
+            period,
+            ..
+        } = self;
+        tracing::info!(
+            concurrency,
+            in_order,
+            quiet,
+            at_most,
+            group_rate,
+            group_period,
+            rate,
+            period,
+            "the limits of {destination} have changed"
+        );
+    }
 }
 
 /// For code that is about to run: limits a destination that has no limits yet, so that its first jobs do not run without.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
-    write(db, declarations, DEPLOY_TIME, false).await
+    write(db, declarations, DEPLOY_TIME, Code::Starts).await
 }
 
 /// For the code that runs, which calls this again within `lasting`. Until it stops, no version that it has replaced
@@ -67,46 +93,66 @@ pub async fn keep(
     declarations: &[Declaration],
     lasting: Duration,
 ) -> Result<(), Error> {
-    write(db, declarations, lasting, true).await
+    write(db, declarations, lasting, Code::Runs { may_return: true }).await
 }
 
-async fn write(
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Code {
+    Starts,
+    /// If its limits `may_return`, they replace newer ones that nobody keeps any more.
+    Runs {
+        may_return: bool,
+    },
+}
+
+pub(super) async fn write(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
     lasting: Duration,
-    is_running: bool,
+    code: Code,
 ) -> Result<(), Error> {
-    sqlx::query!(
+    let changed = sqlx::query_scalar!(
         r#"
         -- limits::write
-        insert into tailcar_outbox.tailcar_limit as known
-               (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest,
-                held_until, applied_until)
-        select *, now() + $2::interval,
-               -- Where there was no limit and is none, no job has to be looked at.
-               case when coalesce(concurrency, group_rate, rate) is null then timestamptz 'infinity' else '-infinity' end
-          from jsonb_to_recordset($1) as (destination text, concurrency integer, in_order boolean, quiet interval,
-                                          at_most interval, group_rate integer, group_period interval, rate integer,
-                                          period interval, digest text)
-         order by destination
-            on conflict (destination) do update
-           set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
-                   = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
-                      excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
-               replaced = case when known.digest = excluded.digest then known.replaced
-                               else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
-                          end,
-               applied_until = case when known.digest = excluded.digest then known.applied_until else '-infinity' end
-         where case when $3 then excluded.digest <> all(known.replaced) or known.held_until < now()
-                    else not known.is_limited and known.digest <> excluded.digest
-               end
+        with written as (
+            insert into tailcar_outbox.tailcar_limit as known
+                   (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest,
+                    held_until, applied_until)
+            select *, now() + $2::interval,
+                   -- Where there was no limit and is none, no job has to be looked at.
+                   case when coalesce(concurrency, group_rate, rate) is null then timestamptz 'infinity' else '-infinity' end
+              from jsonb_to_recordset($1) as (destination text, concurrency integer, in_order boolean, quiet interval,
+                                              at_most interval, group_rate integer, group_period interval, rate integer,
+                                              period interval, digest text)
+             order by destination
+                on conflict (destination) do update
+               set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
+                       = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
+                          excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
+                   replaced = case when known.digest = excluded.digest then known.replaced
+                                   else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
+                              end,
+                   applied_until = case when known.digest = excluded.digest then known.applied_until else '-infinity' end
+             where case when $3 then excluded.digest <> all(known.replaced) or $4 and known.held_until < now()
+                        else not known.is_limited and known.digest <> excluded.digest
+                   end
+            returning destination, digest, is_limited
+        )
+        select destination as "destination!"
+          from written
+          left join tailcar_outbox.tailcar_limit as before using (destination)
+         where coalesce(before.digest <> written.digest, written.is_limited)
         "#,
         serde_json::json!(declarations),
         interval(lasting),
-        is_running,
+        code != Code::Starts,
+        code == Code::Runs { may_return: true },
     )
-    .execute(db)
+    .fetch_all(db)
     .fault_point("limits::write")
     .await?;
+    for new in declarations.iter().filter(|new| changed.contains(&new.destination)) {
+        new.log();
+    }
     Ok(())
 }

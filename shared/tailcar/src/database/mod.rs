@@ -1,6 +1,7 @@
 //! The outbox's database: its pools, its migrations, its roles, and who runs its jobs.
 
 mod citus;
+pub(crate) mod contact;
 mod declarations;
 mod index_build;
 pub mod job_types;
@@ -15,6 +16,7 @@ mod script;
 mod session;
 mod shared_layout;
 mod version;
+pub(crate) mod watchdog;
 
 pub use declarations::Declarations;
 pub use layout::Layout;

@@ -24,7 +24,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('consumer', '{update}', '{job}', '{status, attempt_count, blocked_count, deferred_count, next_attempt_at, claimed_by,
         lease_until, dead_reason, last_error, finished_at, keeps_workflow}'),
     ('consumer', '{select, insert}', '{outbox_event}', null),
-    ('consumer', '{insert}', '{job_failure}', null),
+    ('consumer', '{select, insert}', '{job_failure}', null),
     ('consumer', '{select, insert}', '{artifact}', null),
     ('consumer', '{update}', '{artifact}', '{state}'),
     ('consumer', '{select}', '{collection_window}', null),

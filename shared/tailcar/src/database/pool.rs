@@ -13,12 +13,14 @@ use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection, PgConnection, PgPool, Postgres, Row};
 
+use super::watchdog::within;
 use crate::Error;
 use crate::consumer::patience::Patience;
 use crate::job::error::is_turned_away;
 
 /// How long a statement waits for a connection, including the time to open one.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
+const IDLE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Below the 350 s after which network paths silently drop an idle flow.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(4);
 /// A connection that takes longer to answer its check has been dropped on the way.
@@ -74,13 +76,24 @@ pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) 
 }
 
 /// Waits for a full pooler as sqlx does for a full server. Meanwhile a connection of the pool may become free.
+///
+/// An idle connection comes at once, unless its server is silent. Then sqlx would wait its whole time for each.
 pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
     let mut patience = Patience::lasting(db.options().get_acquire_timeout());
     loop {
-        match db.acquire().await {
-            Err(error) if is_turned_away(&error) && patience.wait().await => {}
-            acquired => return acquired,
+        let limit = if db.num_idle() > 0 { IDLE_ACQUIRE_TIMEOUT } else { Duration::MAX };
+        match within(limit, Box::pin(db.acquire())).await {
+            Ok(Err(error)) if is_turned_away(&error) && patience.wait().await => {}
+            Ok(acquired) => return acquired,
+            Err(_) => close_idle(db),
         }
+    }
+}
+
+/// Without a word to their server, which may be gone.
+pub(crate) fn close_idle(db: &PgPool) {
+    for idle in (0..db.num_idle()).map_while(|_| db.try_acquire()) {
+        drop(idle.detach());
     }
 }
 

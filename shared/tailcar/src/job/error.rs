@@ -159,6 +159,11 @@ pub fn is_locked(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "55P03")
 }
 
+/// Whether the server is a reader, as the old writer is after a failover.
+pub(crate) fn is_read_only(error: &sqlx::Error) -> bool {
+    error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "25006")
+}
+
 /// Whether a pooler has refused the connection, as a full one does.
 pub(crate) fn is_turned_away(error: &sqlx::Error) -> bool {
     let refusal = error.as_database_error().and_then(|refusal| refusal.try_downcast_ref());
@@ -181,6 +186,8 @@ pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
 /// What was in the way of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
+    /// Another transaction: a lock, a deadlock or a serialization failure.
+    Contention,
     /// The server is up, but it or its pooler has refused the statement for the moment.
     Refusal,
     /// A connection could not be made, or was lost.
@@ -206,10 +213,10 @@ impl Obstacle {
         }
         // A statement that ran for too long may succeed later, but the work itself caused that.
         let passes = is_passing(refusal.code()) && !matches!(refusal.code(), "57014" | "25P03");
-        passes.then_some(if refusal.severity() == PgSeverity::Error {
-            Self::Refusal
-        } else {
-            Self::Connection
+        passes.then_some(match (refusal.severity(), refusal.code()) {
+            (PgSeverity::Error, "40001" | "40P01" | "55P03") => Self::Contention,
+            (PgSeverity::Error, _) => Self::Refusal,
+            _ => Self::Connection,
         })
     }
 

@@ -20,7 +20,10 @@ pub fn for_aws() -> SharedHttpClient {
 /// The client for everything else.
 pub fn client() -> reqwest::ClientBuilder {
     // Fails only when a provider is already installed, which is fine.
-    #[allow(deprecated, reason = "for its lack of post-quantum algorithms, but the AWS SDK and sqlx use it too")]
+    #[allow(
+        deprecated,
+        reason = "for its lack of post-quantum algorithms, but the AWS SDK and sqlx use it too"
+    )]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
 }

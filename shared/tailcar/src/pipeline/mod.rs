@@ -15,6 +15,7 @@ mod worker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::Location;
+use std::time::Duration;
 
 use chrono::{DateTime, FixedOffset};
 use futures::future::LocalBoxFuture;
@@ -61,6 +62,8 @@ pub struct Pipeline {
     periodic: PeriodicJobs,
     /// By destination, with the place of its first.
     limits: BTreeMap<String, (Limits, String)>,
+    /// By job type.
+    timeouts: BTreeMap<String, Duration>,
     /// Each begins with its place in the source.
     mistakes: Vec<String>,
     /// They run the jobs of a local run, in place of `handlers`.
@@ -177,6 +180,19 @@ impl Pipeline {
         self
     }
 
+    /// Stops the handler of a job of the type `job_type` that has run for `timeout`, which costs the job an attempt.
+    ///
+    /// It counts `prepare` and `apply` together, and no wait before them. By default a worker has no limit, and in Lambda
+    /// the function's own timeout always holds too.
+    #[track_caller]
+    pub fn timeout(mut self, job_type: &str, timeout: Duration) -> Self {
+        if timeout.is_zero() {
+            self.mistakes.push(format!("{}: the timeout of {job_type:?} is zero", Location::caller()));
+        }
+        self.timeouts.insert(job_type.to_owned(), timeout);
+        self
+    }
+
     /// Names a queue that the service [publishes](crate::publish()) to. A local run logs its events in place of
     /// sending them; a stack has a parameter for its ARN. The name of a FIFO queue ends with `.fifo`.
     pub fn event_queue(mut self, name: impl Into<String>) -> Self {
@@ -289,6 +305,11 @@ impl Pipeline {
         {
             return Err(format!("{name:?} is left to workers, but is the destination of no job type").into());
         }
+        if let Some(name) =
+            self.timeouts.keys().find(|name| job_types.iter().all(|known| known.name != *name))
+        {
+            return Err(format!("the job type {name:?} has a timeout but no handler").into());
+        }
         for (position, JobType { name, destination, .. }) in job_types.iter().enumerate() {
             if job_types[..position].iter().any(|earlier| earlier.name == *name) {
                 return Err(format!("the job type {name} has two handlers").into());
@@ -330,7 +351,7 @@ impl Pipeline {
             }
             handlers.push(handler);
         }
-        Ok(Router { destination, handlers })
+        Ok(Router { destination, handlers, timeouts: self.timeouts.clone() })
     }
 }
 

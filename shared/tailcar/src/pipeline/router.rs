@@ -1,5 +1,6 @@
 //! The handlers of one destination, by job type.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::Failure;
@@ -15,11 +16,23 @@ const WAIT_MAX: Duration = Duration::from_mins(5);
 pub(super) struct Router {
     pub destination: &'static str,
     pub handlers: Vec<Box<dyn AnyHandler>>,
+    /// By job type.
+    pub timeouts: BTreeMap<String, Duration>,
+}
+
+impl Router {
+    pub fn has_transactions(&self) -> bool {
+        self.handlers.iter().any(|handler| handler.has_transaction())
+    }
 }
 
 impl Dispatch for Router {
     fn destination(&self) -> &'static str {
         self.destination
+    }
+
+    fn timeout_of(&self, job_type: &str) -> Option<Duration> {
+        self.timeouts.get(job_type).copied()
     }
 
     fn handler_of(&self, job: &ClaimedJob) -> Result<&dyn AnyHandler, Failure> {

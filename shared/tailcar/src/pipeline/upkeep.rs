@@ -12,6 +12,8 @@ use sqlx::PgPool;
 use tokio::time::{sleep, timeout};
 
 use crate::database::Declarations;
+use crate::database::contact::Contact;
+use crate::database::watchdog::Watchdog;
 use crate::monitor::throughput;
 use crate::periodic::PeriodicJobs;
 use crate::process::telemetry::Chain;
@@ -23,6 +25,8 @@ use crate::repair::reconciler::{self, Pace, Position};
 pub(super) const STEP: Duration = Duration::from_mins(1);
 
 const DECLARING: &str = "record of job types and limits";
+const OTHER_PIPELINE: &str = "other workers have job types that this one lacks. Unless that is a deploy, give all workers \
+                              the same pipeline and retention, and divide the work with `Worker::destinations`";
 
 pub(super) struct Upkeep {
     pub db: PgPool,
@@ -30,11 +34,13 @@ pub(super) struct Upkeep {
     pub declarations: Declarations,
     /// The pause of the quickest loop.
     pub tick: Duration,
+    /// How long it must itself have seen a newer version stay silent, before its own limits and types return.
+    pub patience: Duration,
 }
 
 impl Upkeep {
     pub async fn reconcile(&self, pace: &Pace, position: &Mutex<Position>) {
-        step("reconciler", reconciler::run(&self.db, pace, TimeLeft::lasting(STEP), position)).await;
+        step("reconciler", reconciler::run_briefly(&self.db, pace, TimeLeft::lasting(STEP), position)).await;
     }
 
     pub async fn enqueue_periodic(&self) -> Infallible {
@@ -49,7 +55,7 @@ impl Upkeep {
     pub async fn declare(&self) {
         let declare = async || {
             self.declarations.add_missing(&self.db).await?;
-            self.declarations.keep(&self.db, 5 * self.tick).await
+            self.keep(&Watchdog::default(), &Contact::new(Duration::ZERO)).await
         };
         while step(DECLARING, declare()).await.is_none() {
             sleep(self.tick).await;
@@ -57,9 +63,36 @@ impl Upkeep {
     }
 
     pub async fn keep_declared(&self) -> Infallible {
+        let (contact, watchdog) = (Contact::new(3 * self.tick), Watchdog::default());
+        contact.note();
         loop {
             sleep(2 * self.tick).await;
-            step(DECLARING, self.declarations.keep(&self.db, 5 * self.tick)).await;
+            if step(DECLARING, self.keep(&watchdog, &contact)).await.is_some() {
+                contact.note();
+            }
+        }
+    }
+
+    async fn keep(&self, watchdog: &Watchdog, contact: &Contact) -> Result<(), crate::Error> {
+        // Asked only once there is a connection: the wait for one may span a whole outage.
+        let may_return = || contact.length() >= self.patience;
+        watchdog
+            .run(&self.db, async |db| self.declarations.write(db, 5 * self.tick, may_return()).await)
+            .await
+    }
+
+    /// Two pipelines on one outbox remove each other's schedules.
+    pub async fn watch_for_other_pipeline(&self) -> Infallible {
+        let (mut known, watchdog) = (Vec::new(), Watchdog::default());
+        loop {
+            let look = watchdog.run(&self.db, async |db| self.declarations.foreign_types(db).await);
+            if let Some(foreign) = step("look for other pipelines", look).await {
+                if foreign.iter().any(|name| !known.contains(name)) {
+                    tracing::warn!(job_types = ?foreign, "{OTHER_PIPELINE}");
+                }
+                known = foreign;
+            }
+            sleep(5 * self.tick).await;
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use sqlx::{PgExecutor, PgPool};
+use sqlx::PgExecutor;
 
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -100,7 +100,7 @@ pub(super) struct Gate {
 
 impl Gate {
     /// Admits what it can; returns whether events may be read.
-    pub async fn open(&mut self, db: &PgPool, destination: &str) -> Result<bool, Error> {
+    pub async fn open(&mut self, db: impl PgExecutor<'_>, destination: &str) -> Result<bool, Error> {
         let is_fresh = self.asked_at.is_some_and(|at| at.elapsed() < UNUSED_SPACING);
         if is_fresh && !self.is_used() && !self.has_work() {
             return Ok(true);
@@ -117,7 +117,12 @@ impl Gate {
     }
 
     /// Removes from what was read the events that must not be sent.
-    pub async fn sift<E>(&self, db: &PgPool, events: &mut Vec<E>, id: fn(&E) -> &str) -> Result<(), Error> {
+    pub async fn sift<E>(
+        &self,
+        db: impl PgExecutor<'_>,
+        events: &mut Vec<E>,
+        id: fn(&E) -> &str,
+    ) -> Result<(), Error> {
         if self.has_rate && !events.is_empty() {
             let held = hold_back(db, &events.iter().map(id).collect::<Vec<_>>()).await?;
             events.retain(|event| held.iter().all(|held| held != id(event)));

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use sqlx::{PgExecutor, PgPool};
+use sqlx::{PgConnection, PgExecutor, PgPool};
 
 use super::admission::Gate;
 use super::outbox::{self, EventKey};
@@ -15,6 +15,7 @@ use crate::Error;
 use crate::consumer::answer::MessageAction;
 use crate::consumer::delivery::Delivery;
 use crate::consumer::source::Source;
+use crate::database::watchdog::Watchdog;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, unsigned};
 use crate::process::Failed;
@@ -69,11 +70,36 @@ pub(crate) struct Direct {
     db: PgPool,
     destination: &'static str,
     gate: Mutex<Gate>,
+    receiving: Watchdog,
+    settling: Watchdog,
 }
 
 impl Direct {
     pub fn new(db: PgPool, destination: &'static str) -> Self {
-        Self { db, destination, gate: Mutex::default() }
+        Self {
+            db,
+            destination,
+            gate: Mutex::default(),
+            receiving: Watchdog::default(),
+            settling: Watchdog::default(),
+        }
+    }
+
+    async fn take(
+        &self,
+        db: &mut PgConnection,
+        most: usize,
+        hidden_for: Duration,
+    ) -> Result<Vec<(EventKey, String)>, Error> {
+        let mut gate = *self.gate();
+        let is_open = gate.open(&mut *db, self.destination).await?;
+        *self.gate() = gate;
+        if !is_open {
+            return Ok(Vec::new());
+        }
+        let mut events = receive(&mut *db, self.destination, most, hidden_for).await?;
+        gate.sift(db, &mut events, |(key, _)| &key.event_id).await?;
+        Ok(events)
     }
 
     fn gate(&self) -> MutexGuard<'_, Gate> {
@@ -84,14 +110,8 @@ impl Direct {
 impl Source for Direct {
     fn receive(&self, most: usize, hidden_for: Duration) -> BoxFuture<'_, Result<Vec<Delivery>, Failed>> {
         Box::pin(async move {
-            let mut gate = *self.gate();
-            let is_open = gate.open(&self.db, self.destination).await?;
-            *self.gate() = gate;
-            if !is_open {
-                return Ok(Vec::new());
-            }
-            let mut events = receive(&self.db, self.destination, most, hidden_for).await?;
-            gate.sift(&self.db, &mut events, |(key, _)| &key.event_id).await?;
+            let events =
+                self.receiving.run(&self.db, async |db| self.take(db, most, hidden_for).await).await?;
             let delivery = |(key, body): (EventKey, String)| {
                 let receipt = format!("{}:{}", key.send_round, key.event_id);
                 Delivery::new(key.event_id, Some(receipt), 1, &body)
@@ -117,10 +137,10 @@ impl Source for Direct {
                 }
             }
             if !hidden.is_empty() {
-                hide(&self.db, &hidden).await?;
+                self.settling.run(&self.db, async |db| hide(db, &hidden).await).await?;
             }
             if !deleted.is_empty() {
-                outbox::mark_published(&self.db, &deleted).await?;
+                self.settling.run(&self.db, async |db| outbox::mark_published(db, &deleted).await).await?;
             }
             Ok(())
         })

@@ -24,6 +24,7 @@ use crate::process::time_left::TimeLeft;
 
 /// Time that one page may take.
 const PAGE_TIME: Duration = Duration::from_secs(5);
+const BRIEF_PAGES: usize = 3;
 
 /// What one run did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -44,13 +45,36 @@ pub async fn run(
     time: TimeLeft,
     from: &Mutex<Position>,
 ) -> Result<ReconcilerReport, crate::Error> {
+    run_for(usize::MAX, db, pace, time, from).await
+}
+
+/// Like [`run`], but reads only a few pages unless it finds lost jobs. Each of many workers does this often.
+pub(crate) async fn run_briefly(
+    db: &PgPool,
+    pace: &Pace,
+    time: TimeLeft,
+    from: &Mutex<Position>,
+) -> Result<ReconcilerReport, crate::Error> {
+    run_for(BRIEF_PAGES, db, pace, time, from).await
+}
+
+/// Ends after so many full pages without a lost job.
+async fn run_for(
+    mut pages: usize,
+    db: &PgPool,
+    pace: &Pace,
+    time: TimeLeft,
+    from: &Mutex<Position>,
+) -> Result<ReconcilerReport, crate::Error> {
     let mut report = ReconcilerReport::default();
     let mut next = Some(std::mem::take(&mut *from.lock().unwrap_or_else(PoisonError::into_inner)));
     while let Some(position) = &next {
         let reached = requeue(db, pace, position).await?;
         reached.requeued.iter().for_each(|job| report.add(job));
         next = reached.next;
-        if next.is_some() && !time.allows(PAGE_TIME) {
+        let was_full = next.as_ref().is_some_and(|next| !next.job_id.is_empty());
+        pages -= usize::from(was_full && reached.requeued.is_empty());
+        if next.is_some() && (pages == 0 || !time.allows(PAGE_TIME)) {
             report.limit_reached = true;
             break;
         }

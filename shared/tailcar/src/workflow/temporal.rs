@@ -110,7 +110,10 @@ fn client() -> Result<Client<HttpsConnector<HttpConnector>, Body>, Box<dyn Error
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    #[allow(deprecated, reason = "for its lack of post-quantum algorithms, but the AWS SDK and sqlx use it too")]
+    #[allow(
+        deprecated,
+        reason = "for its lack of post-quantum algorithms, but the AWS SDK and sqlx use it too"
+    )]
     let tls = HttpsConnectorBuilder::new().with_provider_and_native_roots(ring::default_provider())?;
     let connector = tls.https_or_http().enable_http2().wrap_connector(connector);
     Ok(Client::builder(TokioExecutor::new()).http2_only(true).build(connector))

@@ -9,6 +9,12 @@ mod refusals;
 mod routes;
 mod sharing;
 mod stopping;
+mod timeouts;
+
+mod long {
+    mod failovers;
+    mod neighbours;
+}
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,6 +41,13 @@ struct Call {}
 
 impl Payload for Call {
     const TYPE: JobType = JobType::new("call").destination("calls");
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Once {}
+
+impl Payload for Once {
+    const TYPE: JobType = JobType::new("once").max_attempts(1);
 }
 
 /// A service that answers as many calls as the test allows.
@@ -161,6 +174,13 @@ async fn until(holds: impl AsyncFn() -> bool) {
 async fn until_true(db: &PgPool, query: &str) {
     println!("waiting for {query}");
     until(async || text(db, query).await == "true").await;
+}
+
+/// The query whether so many statements are in `pg_sleep`.
+fn sleepers(count: u32) -> String {
+    format!(
+        "select count(*) = {count} from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'"
+    )
 }
 
 /// Waits until the only job has been held for more than three leases.

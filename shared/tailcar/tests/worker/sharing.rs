@@ -135,3 +135,18 @@ async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(d
     worker.stop().await;
     assert_eq!(text(&db, "select attempt_count from job").await, "0");
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn worker_runs_only_its_destinations_but_keeps_the_schedules_of_all(db: PgPool) {
+    let service = Service::quick();
+    let calls = service.pipeline();
+    let jobs = || calls().external(|_: Job<Row>| ready(anyhow::Ok(()))).every("* * * * * *", Call {});
+    let worker = Running::spawn(Worker::new(pool(&db, 3), jobs).destinations(["rows"]));
+    until_true(&db, "select count(*) > 1 from job where next_attempt_at < now()").await;
+
+    add(&db, Row {}, 1).await;
+
+    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'row'").await;
+    worker.stop().await;
+    assert_eq!(service.calls(), 0);
+}

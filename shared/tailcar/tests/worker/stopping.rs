@@ -4,13 +4,6 @@ use sqlx::PgConnection;
 
 use super::*;
 
-#[derive(Clone, Serialize, Deserialize)]
-struct Once {}
-
-impl Payload for Once {
-    const TYPE: JobType = JobType::new("once").max_attempts(1);
-}
-
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn running_job_is_finished_and_no_other_is_begun(db: PgPool) {
     add(&db, Call {}, 3).await;
@@ -58,11 +51,6 @@ async fn job_that_outlasts_the_grace_time_is_given_back_without_its_rows_and_kee
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool) {
-    let sleepers = |count| {
-        format!(
-            "select count(*) = {count} from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'"
-        )
-    };
     let apply = async |tx: &mut PgConnection, _: Job<Call>| {
         sqlx::query("select pg_sleep(600)").execute(tx).await.map(drop)
     };

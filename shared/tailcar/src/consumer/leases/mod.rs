@@ -1,27 +1,27 @@
 //! The claims that a worker holds. Lambda claims a job for its whole invocation; a worker claims it briefly, and
 //! renews that for as long as the job runs.
 
+mod backend;
+mod hold;
+mod places;
+
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use sqlx::types::Uuid;
-use sqlx::{PgConnection, PgExecutor, PgPool};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use sqlx::{PgConnection, PgExecutor};
+use tokio::sync::watch;
 
-use super::FinishMode;
-use super::attempt::Undone;
-use super::claim::{Claim, ClaimedJob};
+use self::backend::Backend;
+pub(super) use self::hold::Hold;
+pub(crate) use self::places::Places;
+use super::claim::Claim;
 use super::finish::confirm;
 use crate::Error;
+use crate::database::contact::Contact;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
-
-/// The time for a transaction above read committed, in leases. A renewal would fail it, so it gets them beforehand.
-const ISOLATED_LEASES: u32 = 10;
-/// As in a stack.
-const IDLE_MIN: Duration = Duration::from_secs(30);
 
 /// Extends each claim to `lease` from now, if it ends within `if_less_than`. Returns the `claimed_by` of those that
 /// still hold their job, also if their lease had ended.
@@ -60,13 +60,14 @@ pub(crate) struct Server {
 
 pub(crate) struct Leases {
     pub length: Duration,
+    pub places: Places,
+    /// While this worker could renew leases, so could the others.
+    pub contact: Contact,
     server: Server,
-    /// Keeps the jobs' transactions from taking all of the service's connections.
-    transactions: Semaphore,
     held: Mutex<HashMap<Uuid, Held>>,
     /// The job types whose own transactions a renewal has failed. Their handlers declare no isolation level.
     isolating: Mutex<HashSet<String>>,
-    is_closing: AtomicBool,
+    is_closing: watch::Sender<bool>,
     is_over: watch::Sender<bool>,
 }
 
@@ -75,20 +76,29 @@ struct Held {
     since: Instant,
     /// Its handler has completed the job, and may run to its end.
     is_completed: bool,
+    /// That of its transaction.
+    backend: Option<Backend>,
     /// Dropped when the claim is lost.
-    _is_held: watch::Sender<()>,
+    is_backend_gone: watch::Sender<bool>,
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.claim.stop().set();
+    }
 }
 
 impl Leases {
-    pub fn new(length: Duration, server: Server, transactions: usize) -> Self {
-        let transactions = Semaphore::new(transactions);
+    pub fn new(length: Duration, server: Server, places: Places) -> Self {
         Self {
             length,
             server,
-            transactions,
+            places,
+            // A shorter outage ends no lease, since each is renewed after a third.
+            contact: Contact::new(length / 2),
             held: Mutex::default(),
             isolating: Mutex::default(),
-            is_closing: AtomicBool::new(false),
+            is_closing: watch::Sender::new(false),
             is_over: watch::Sender::new(false),
         }
     }
@@ -110,40 +120,52 @@ impl Leases {
     /// Renews those of `claims` that have used a third of their lease, and stops the handlers of those that are lost.
     pub async fn renew(&self, db: &mut PgConnection, claims: &[Claim]) -> Result<(), Error> {
         let kept = renew(&mut *db, claims, self.length, self.length * 2 / 3).await?;
+        self.contact.note();
         let ended = || claims.iter().filter(|claim| !kept.contains(&claim.claimed_by()));
         let delegated: Vec<_> = ended().filter(|claim| claim.delegation().is_taken()).collect();
-        let done = if delegated.is_empty() { Vec::new() } else { confirm(db, &delegated).await? };
-        let mut held = self.held();
+        let done = if delegated.is_empty() { Vec::new() } else { confirm(&mut *db, &delegated).await? };
         for holder in ended().map(Claim::claimed_by) {
+            let mut held = self.held();
             if done.contains(&holder) {
                 held.entry(holder).and_modify(|held| held.is_completed = true);
             } else {
                 held.remove(&holder);
             }
         }
+        self.check_backends(db, &kept).await
+    }
+
+    async fn check_backends(&self, db: &mut PgConnection, holders: &[Uuid]) -> Result<(), Error> {
+        let backends: Vec<_> = holders.iter().filter_map(|holder| self.held().get(holder)?.backend).collect();
+        if backends.is_empty() {
+            return Ok(());
+        }
+        let gone = Backend::gone(db, backends).await?;
+        for held in
+            self.held().values().filter(|held| held.backend.is_some_and(|backend| gone.contains(&backend)))
+        {
+            held.is_backend_gone.send_replace(true);
+        }
         Ok(())
     }
 
-    /// From now on no job is to be claimed.
+    /// From now on no job is to be claimed, and the handlers are asked to stop.
     pub fn close(&self) {
-        self.is_closing.store(true, Ordering::Relaxed);
+        self.is_closing.send_replace(true);
+        self.held().values().for_each(|held| held.claim.stop().set());
     }
 
     pub fn is_closing(&self) -> bool {
-        self.is_closing.load(Ordering::Relaxed)
+        *self.is_closing.borrow()
+    }
+
+    pub async fn until_closing(&self) {
+        drop(self.is_closing.subscribe().wait_for(|is_closing| *is_closing).await);
     }
 
     /// Stops every handler, and has its job given back.
     pub fn end(&self) {
         self.is_over.send_replace(true);
-    }
-
-    pub(super) fn hold(&self, job: &ClaimedJob) -> Hold<'_> {
-        let (is_held, loss) = watch::channel(());
-        let (claim, since) = (job.claim.clone(), Instant::now());
-        let held = Held { claim: claim.clone(), since, is_completed: false, _is_held: is_held };
-        self.held().insert(claim.claimed_by(), held);
-        Hold { leases: self, claim, job_type: job.job_type.clone(), since, loss }
     }
 
     fn isolating(&self) -> MutexGuard<'_, HashSet<String>> {
@@ -152,89 +174,5 @@ impl Leases {
 
     fn held(&self) -> MutexGuard<'_, HashMap<Uuid, Held>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A claim that is renewed until this is dropped.
-pub(super) struct Hold<'a> {
-    leases: &'a Leases,
-    claim: Claim,
-    job_type: String,
-    since: Instant,
-    loss: watch::Receiver<()>,
-}
-
-impl Hold<'_> {
-    /// Runs `work`, unless there is a `hold` and its claim is lost or its worker ends first.
-    pub async fn guard<T>(hold: Option<&Self>, work: impl Future<Output = T>) -> Result<T, Undone> {
-        let Some(hold) = hold else { return Ok(work.await) };
-        let (mut loss, mut is_over) = (hold.loss.clone(), hold.leases.is_over.subscribe());
-        tokio::select! {
-            biased;
-            value = work => Ok(value),
-            _ = loss.changed() => Err(Undone::Lost),
-            _ = is_over.wait_for(|is_over| *is_over) => Err(Undone::Stopped),
-        }
-    }
-
-    pub async fn turn_for_transaction(&self) -> Result<SemaphorePermit<'_>, Undone> {
-        Self::guard(Some(self), self.leases.transactions.acquire()).await?.map_err(Undone::blocked)
-    }
-
-    /// Returns how long the transaction may take.
-    pub async fn before_transaction(
-        &self,
-        db: &mut PgConnection,
-        mode: FinishMode,
-    ) -> Result<Duration, Undone> {
-        if !mode.isolates().unwrap_or(self.leases.server.isolates) {
-            return Ok(Duration::MAX);
-        }
-        self.extend(db).await
-    }
-
-    /// Does the same for a handler that is known to need it for a transaction of its own.
-    pub async fn before_handler(&self, db: &PgPool) -> Result<(), Undone> {
-        if self.leases.isolating().contains(&self.job_type) {
-            self.extend(db).await?;
-        }
-        Ok(())
-    }
-
-    /// For a handler whose own transaction has met a concurrent update. If that can have been a renewal, the jobs of its type
-    /// get their leases beforehand from now on. Returns `false` if it took too long even for those.
-    pub fn spare_next_attempt(&self) -> bool {
-        let (lasted, length) = (self.since.elapsed(), self.leases.length);
-        // The first renewal comes after a third, but the lease began before this hold.
-        if lasted >= length / 4 {
-            self.leases.isolating().insert(self.job_type.clone());
-        }
-        lasted < length * ISOLATED_LEASES
-    }
-
-    /// Returns for how long no renewal is needed.
-    async fn extend(&self, db: impl PgExecutor<'_>) -> Result<Duration, Undone> {
-        let limit = self.leases.length * ISOLATED_LEASES;
-        let lease = limit + self.leases.length;
-        let kept =
-            renew(db, std::slice::from_ref(&self.claim), lease, lease).await.map_err(Undone::blocked)?;
-        if kept.is_empty() { Err(Undone::Lost) } else { Ok(limit) }
-    }
-
-    /// Has the server end the transaction, and so free its locks, if this worker freezes, dies or stops the handler.
-    pub fn preamble(&self) -> String {
-        let idle_max = self.leases.length.max(IDLE_MIN).as_millis();
-        let check = if self.leases.server.checks_clients {
-            "set local client_connection_check_interval = '1s';"
-        } else {
-            ""
-        };
-        format!("set local idle_in_transaction_session_timeout = {idle_max}; {check}")
-    }
-}
-
-impl Drop for Hold<'_> {
-    fn drop(&mut self) {
-        self.leases.held().remove(&self.claim.claimed_by());
     }
 }

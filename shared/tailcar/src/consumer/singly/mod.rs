@@ -1,105 +1,169 @@
 //! Runs each job by itself, as a worker does: a job of hours must not keep its neighbours from being replaced.
 
-use std::pin::pin;
-use std::time::Duration;
+mod history;
+mod suspects;
 
-use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout};
+use std::pin::pin;
+use std::slice;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use sqlx::PgConnection;
+use tokio::time::timeout;
 use tracing::{debug, warn};
 
+use self::history::History;
+pub(crate) use self::suspects::Exclusion;
 use super::answer::MessageAction;
 use super::batch::{Batch, Next};
 use super::claim::{self, Answered, ClaimedJob, JobRef};
 use super::delivery::Delivery;
-use super::leases::Leases;
+use super::leases::{Hold, Leases};
 use super::{Answer, Dispatch, Engine, Limits};
+use crate::Error;
 use crate::database::pool::Pools;
+use crate::database::watchdog::Watchdog;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
-use crate::{Error, JobState, job_state};
 
 /// In effect, no limit.
 pub(crate) const JOB_TIME_MAX: Duration = Duration::from_hours(365 * 24);
+/// Long, since a claim that succeeds after it was given up costs its jobs an attempt.
+const CLAIM_TIME: Duration = Duration::from_secs(40);
 
 /// The engine of one destination of a worker.
 pub(crate) struct Singly<H> {
     engine: Engine<H, ()>,
-    /// Held for the first moments of a job that is taken over. If that job is what killed its last worker, those that
-    /// died with it are not running when it does so again.
-    takeover: Mutex<()>,
-    takeover_time: Duration,
+    leases: Arc<Leases>,
+    exclusion: Arc<Exclusion>,
+    watchdog: Watchdog,
+}
+
+/// What is to be done about a message.
+pub(crate) enum Taken {
+    Answered(MessageAction),
+    Claimed(Box<ClaimedJob>, Box<Hold>),
+    /// Its job may have to wait for its last holder, or for others to end.
+    Unclaimed(JobRef),
 }
 
 /// What happens to a message, and how the claim of its job has ended, if there was one.
 pub(crate) type Ended = (MessageAction, Option<&'static str>);
 
 impl<H: Dispatch> Singly<H> {
-    pub fn new(pools: Pools, handler: H, takeover_time: Duration) -> Self {
-        Self {
-            engine: Engine::with_pools(pools, (), handler, Limits::default()),
-            takeover: Mutex::new(()),
-            takeover_time,
-        }
+    pub fn new(pools: Pools, handler: H, leases: Arc<Leases>, exclusion: Arc<Exclusion>) -> Self {
+        let engine = Engine::with_pools(pools, (), handler, Limits::default());
+        Self { engine, leases, exclusion, watchdog: Watchdog::after(CLAIM_TIME) }
     }
 
     pub fn destination(&self) -> &'static str {
         self.engine.handler.destination()
     }
 
-    /// The database's answer to each message.
-    pub async fn claim(&self, deliveries: &[Delivery], leases: &Leases) -> Result<Vec<Answered>, Error> {
+    /// Claims the jobs that may start at once. Their leases are renewed from now on, whenever their tasks first run.
+    pub async fn claim(&self, deliveries: &[Delivery]) -> Result<Vec<Taken>, Error> {
         let asked: Vec<JobRef> = deliveries.iter().flat_map(|delivery| &delivery.asked).cloned().collect();
-        let answers =
-            claim::claim_new_first(&self.engine.db, self.destination(), &asked, leases.length).await?;
-        Ok(Delivery::answers(deliveries, answers))
+        let since = Instant::now();
+        let answers = self.watchdog.run(&self.engine.db, async |db| self.answer(db, &asked).await).await?;
+        let answered = deliveries.iter().zip(Delivery::answers(deliveries, answers));
+        Ok(answered.map(|(delivery, answered)| self.taken(delivery, answered, since)).collect())
     }
 
-    /// Does what the answer says.
-    pub async fn follow(&self, delivery: &Delivery, answered: Answered, leases: &Leases) -> Ended {
-        let next = self.batch().next(delivery, answered);
-        match (next, &delivery.asked) {
-            (Next::Respond(action), _) => (action, None),
-            (Next::Run(job), _) => self.run(delivery, *job, leases).await,
-            (Next::RunAlone, Ok(asked)) => {
-                self.run_suspect(delivery, asked, leases).await.unwrap_or_else(|error| {
-                    warn!(job.id = %asked.job_id, error = %Chain(&error), "the job was not claimed");
-                    (MessageAction::after_outage(delivery.receives), None)
-                })
-            }
-            (Next::RunAlone, Err(_)) => (MessageAction::Keep, None),
+    pub async fn follow(&self, delivery: &Delivery, taken: Taken) -> Ended {
+        match taken {
+            Taken::Unclaimed(asked) => self.claim_and_run(delivery, &asked).await.unwrap_or_else(|error| {
+                warn!(job.id = %asked.job_id, error = %Chain(&error), "the job was not claimed");
+                (MessageAction::after_outage(delivery.receives), None)
+            }),
+            taken => self.run(delivery, taken).await,
         }
     }
 
-    async fn run_suspect(
-        &self,
-        delivery: &Delivery,
-        asked: &JobRef,
-        leases: &Leases,
-    ) -> Result<Ended, Error> {
-        let (db, mut turn) = (&self.engine.db, None);
-        if job_state(db, &asked.job_id).await? == Some(JobState::Running) {
-            // If its lease ended because the database was away, its holder lives and is about to renew it.
-            sleep(3 * leases.interval()).await;
-            turn = Some(self.takeover.lock().await);
-        }
-        if leases.is_closing() {
-            return Ok((MessageAction::keep_for(Duration::ZERO), None));
-        }
-        let answered = claim::claim_suspect(db, self.destination(), asked, leases.length).await?;
-        let (Answer::Won, Some(job)) = (answered.answer, answered.job) else {
-            return Ok((answered.answer.action(answered.wait, delivery.receives), None));
+    async fn answer(&self, db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<Answered>, Error> {
+        let won = claim::claim_new(&mut *db, self.destination(), asked, self.leases.length).await?;
+        let left = claim::unanswered(asked, &won);
+        let others = if left.is_empty() { Ok(Vec::new()) } else { self.answer_others(db, &left).await };
+        claim::fill_in(won, others)
+    }
+
+    /// The general claim would end a job as soon as its lease has, so it gets none that is claimed.
+    async fn answer_others(&self, db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<Answered>, Error> {
+        let set_aside = |history: History| {
+            let is_aside = history.lease.is_some() || suspects::is_suspect(history);
+            is_aside.then_some(Answered { answer: Answer::Suspect, wait: None, job: None })
         };
-        let mut run = pin!(self.run(delivery, job, leases));
-        if let Ok(ended) = timeout(self.takeover_time, &mut run).await {
+        let aside: Vec<_> = history::read(db, asked).await?.into_iter().map(set_aside).collect();
+        let left = claim::unanswered(asked, &aside);
+        claim::fill_in(aside, claim::claim_batch(db, self.destination(), &left, self.leases.length).await)
+    }
+
+    fn taken(&self, delivery: &Delivery, answered: Answered, since: Instant) -> Taken {
+        match (self.batch().next(delivery, answered), &delivery.asked) {
+            (Next::Respond(action), _) => Taken::Answered(action),
+            (Next::Run(job), _) => {
+                let hold = Hold::new(&self.leases, self.destination(), &job, since);
+                Taken::Claimed(job, Box::new(hold))
+            }
+            (Next::RunAlone, Ok(asked)) => Taken::Unclaimed(asked.clone()),
+            (Next::RunAlone, Err(_)) => Taken::Answered(MessageAction::Keep),
+        }
+    }
+
+    async fn claim_and_run(&self, delivery: &Delivery, asked: &JobRef) -> Result<Ended, Error> {
+        let (leases, later) = (&self.leases, |wait| Ok((MessageAction::keep_for(wait), None)));
+        let (read_at, history) = (Instant::now(), self.history(asked).await?);
+        let wait = suspects::wait(history, leases);
+        if !wait.is_zero() {
+            return later(wait);
+        }
+        let exclusion = tokio::select! {
+            biased;
+            () = leases.until_closing() => return later(Duration::ZERO),
+            exclusion = self.exclusion.enter(history) => exclusion,
+        };
+        // Meanwhile there may have been an outage, or another holder.
+        if read_at.elapsed() > leases.interval()
+            && !suspects::wait(self.history(asked).await?, leases).is_zero()
+        {
+            return later(Duration::ZERO);
+        }
+        let since = Instant::now();
+        let claim = async |db: &mut PgConnection| self.claim_alone(db, asked, history).await;
+        let answered = self.watchdog.run(&self.engine.db, claim).await?;
+        let mut run = pin!(self.run(delivery, self.taken(delivery, answered, since)));
+        if let Ok(ended) = timeout(leases.length * suspects::EXCLUSION_LEASES, &mut run).await {
             return Ok(ended);
         }
-        drop(turn);
+        drop(exclusion);
         Ok(run.await)
     }
 
-    async fn run(&self, delivery: &Delivery, job: ClaimedJob, leases: &Leases) -> Ended {
+    async fn history(&self, asked: &JobRef) -> Result<History, Error> {
+        let read = async |db: &mut PgConnection| history::read(db, slice::from_ref(asked)).await;
+        Ok(self.watchdog.run(&self.engine.db, read).await?.pop().unwrap_or_default())
+    }
+
+    async fn claim_alone(
+        &self,
+        db: &mut PgConnection,
+        asked: &JobRef,
+        history: History,
+    ) -> Result<Answered, Error> {
+        let answered = claim::claim_suspect(&mut *db, self.destination(), asked, self.leases.length).await?;
+        if matches!(answered.answer, Answer::Exhausted | Answer::Expired) && suspects::is_culprit(history) {
+            history::blame(db, asked).await?;
+        }
+        Ok(answered)
+    }
+
+    async fn run(&self, delivery: &Delivery, taken: Taken) -> Ended {
+        let (job, hold) = match taken {
+            Taken::Claimed(job, hold) => (*job, *hold),
+            Taken::Answered(action) => return (action, None),
+            Taken::Unclaimed(_) => return (MessageAction::Keep, None),
+        };
         let (id, mut batch) = (job.claim.job_id().clone(), self.batch());
-        batch.hold = Some(leases.hold(&job));
+        batch.hold = Some(hold);
         let decided = Box::pin(batch.work(vec![(delivery, job)])).await.pop();
         debug!(job.id = %id, end = batch.tally.end(), "the attempt has ended");
         (decided.map_or(MessageAction::Keep, |(_, action)| action), batch.tally.end())

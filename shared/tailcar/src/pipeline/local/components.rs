@@ -66,7 +66,13 @@ impl Components {
         own.set_connect_options((*own.connect_options()).clone().application_name(runner::LOCAL_RELAY));
         let relay = Relay::new(own, sender, settings);
         let consumer_timeout = start.settings.function_timeout;
-        let upkeep = Upkeep { db: db.clone(), periodic: pipeline.periodic, declarations, tick: TICK };
+        let upkeep = Upkeep {
+            db: db.clone(),
+            periodic: pipeline.periodic,
+            declarations,
+            tick: TICK,
+            patience: Duration::ZERO,
+        };
         if !takes_over {
             upkeep.declare().await;
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -13,12 +13,10 @@ use tracing::warn;
 
 use super::status::{Phase, Status};
 use crate::consumer::answer::MessageAction;
-use crate::consumer::claim::Answered;
 use crate::consumer::delivery::Delivery;
 use crate::consumer::leases::Leases;
-use crate::consumer::singly::Singly;
+use crate::consumer::singly::{Singly, Taken};
 use crate::consumer::source::Source;
-use crate::database::pool::Pools;
 use crate::job::Backoff;
 use crate::pipeline::router::Router;
 use crate::process::Failed;
@@ -27,8 +25,6 @@ use crate::process::telemetry::Chain;
 /// Between two looks at an empty queue, and between two errors.
 const IDLE: Backoff = Backoff { base: Duration::from_millis(20), cap: Duration::from_millis(500) };
 const TROUBLE: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
-/// A server that has died may never say so. Longer than a poll of SQS, and than sqlx waits for a connection.
-const CALL_TIME: Duration = Duration::from_secs(40);
 /// How long a stop waits for messages that are on their way, which would otherwise stay hidden for a lease.
 const LAST_CALL_TIME: Duration = Duration::from_secs(1);
 const SETTLED_AT_ONCE: usize = 500;
@@ -46,17 +42,13 @@ pub(super) struct Destination {
 
 impl Destination {
     pub fn new(
-        pools: &Pools,
-        router: Router,
+        engine: Singly<Router>,
         source: Box<dyn Source>,
         concurrency: usize,
         leases: &Arc<Leases>,
         status: &Arc<Status>,
     ) -> Self {
-        status.note(router.destination, |_| {});
-        // So that all jobs of a dead worker have started after a third of a lease.
-        let takeover_time = leases.length / 3 / u32::try_from(concurrency).unwrap_or(u32::MAX);
-        let engine = Singly::new(pools.clone(), router, takeover_time);
+        status.note(engine.destination(), |_| {});
         Self { engine, source, concurrency, leases: Arc::clone(leases), status: Arc::clone(status) }
     }
 
@@ -70,10 +62,8 @@ impl Destination {
         let (mut running, mut empty_looks, mut errors) = (JoinSet::new(), 0_u32, 0_u32);
         while self.status.until(|phase| *phase == Phase::Running || phase.is_ending()).await == Phase::Running
         {
-            while running.try_join_next().is_some() {}
-            let room = self.concurrency - running.len();
-            if room == 0 {
-                running.join_next().await;
+            let room = self.room(&mut running).await;
+            if !self.status.is_running() {
                 continue;
             }
             let taken = self.take(room, &settler).await.map_err(|error| Chain(&*error).to_string());
@@ -85,13 +75,13 @@ impl Destination {
                     let (idle, turn) = (IDLE.delay(empty_looks, fastrand::f64()), self.source.next_turn());
                     tokio::select! {
                         () = self.pause(turn.map_or(idle, |turn| turn.min(idle))) => {}
-                        Some(_) = running.join_next(), if turn.is_some() => {}
+                        Some(_) = running.join_next() => {}
                     }
                 }
                 Ok(taken) => {
                     (empty_looks, errors) = (0, 0);
-                    for (delivery, answered) in taken {
-                        running.spawn(Arc::clone(&self).follow(delivery, answered, settler.clone()));
+                    for (delivery, taken) in taken {
+                        running.spawn(Arc::clone(&self).follow(delivery, taken, settler.clone()));
                     }
                 }
                 Err(error) => {
@@ -104,14 +94,32 @@ impl Destination {
         while running.join_next().await.is_some() {}
     }
 
+    /// Waits until more jobs could start, and returns how many. Meanwhile other workers can take them.
+    async fn room(&self, running: &mut JoinSet<()>) -> usize {
+        let name = self.engine.destination();
+        loop {
+            while running.try_join_next().is_some() {}
+            let room = self.concurrency - running.len();
+            self.status.note(name, |activity| activity.full_since = Some(Instant::now()));
+            tokio::select! {
+                biased;
+                () = self.leases.places.until_none_waits(name), if room > 0 => {
+                    self.status.note(name, |activity| activity.full_since = None);
+                    return room;
+                }
+                Some(_) = running.join_next() => {}
+            }
+        }
+    }
+
     /// Receives messages and claims their jobs.
-    async fn take(&self, most: usize, settler: &Settler) -> Result<Vec<(Delivery, Answered)>, Failed> {
+    async fn take(&self, most: usize, settler: &Settler) -> Result<Vec<(Delivery, Taken)>, Failed> {
         let stopped = async {
             self.status.until(Phase::is_ending).await;
             sleep(LAST_CALL_TIME).await;
         };
         let deliveries = tokio::select! {
-            received = timeout(CALL_TIME, self.source.receive(most, self.leases.length)) => received??,
+            received = self.source.receive(most, self.leases.length) => received?,
             () = stopped => Vec::new(),
         };
         let give_back = |wait| {
@@ -123,16 +131,15 @@ impl Destination {
             give_back(Duration::ZERO);
             return Ok(Vec::new());
         }
-        let claim = async { Ok(timeout(CALL_TIME, self.engine.claim(&deliveries, &self.leases)).await??) };
-        let answers = claim.await.inspect_err(|_: &Failed| give_back(TROUBLE.cap))?;
-        Ok(deliveries.into_iter().zip(answers).collect())
+        let taken = self.engine.claim(&deliveries).await.inspect_err(|_| give_back(TROUBLE.cap))?;
+        Ok(deliveries.into_iter().zip(taken).collect())
     }
 
-    async fn follow(self: Arc<Self>, delivery: Delivery, answered: Answered, settler: Settler) {
+    async fn follow(self: Arc<Self>, delivery: Delivery, taken: Taken, settler: Settler) {
         let name = self.engine.destination();
         self.status.note(name, |activity| activity.running += 1);
         let (action, end) = tokio::select! {
-            ended = self.engine.follow(&delivery, answered, &self.leases) => ended,
+            ended = self.engine.follow(&delivery, taken) => ended,
             never = self.keep_hidden(&delivery, &settler) => match never {},
         };
         tell(&settler, &delivery, action);
@@ -157,8 +164,7 @@ impl Destination {
         let mut ready = actions.ready_chunks(SETTLED_AT_ONCE);
         while let Some(actions) = ready.next().await {
             let latest: Vec<_> = BTreeMap::from_iter(actions).into_iter().collect();
-            let settled = timeout(CALL_TIME, self.source.settle(&latest)).await;
-            if let Err(error) = settled.unwrap_or_else(|late| Err(late.into())) {
+            if let Err(error) = self.source.settle(&latest).await {
                 let destination = self.engine.destination();
                 warn!(destination, error = %Chain(&*error), "some messages will be delivered again");
             }

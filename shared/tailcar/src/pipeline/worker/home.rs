@@ -28,6 +28,8 @@ use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 
 const TICK: Duration = Duration::from_secs(3);
+/// Time for a newer version to come back after an outage.
+const ROLLBACK_TIME: Duration = Duration::from_secs(30);
 /// A relay starts each minute.
 const STAND_BY: Duration = Duration::from_mins(5);
 /// A stack that is only out of order must not lose its history to a shorter retention.
@@ -86,7 +88,13 @@ async fn live(
         let declarations = pipeline.declarations();
         let started = start(&mut pipeline, &pools, options, status).await?;
         let since_relay = patiently(db, status, async || runner::since_relay(db).await).await?;
-        let upkeep = Upkeep { db: db.clone(), periodic: pipeline.periodic, declarations, tick: TICK };
+        let upkeep = Upkeep {
+            db: db.clone(),
+            periodic: pipeline.periodic,
+            declarations,
+            tick: TICK,
+            patience: ROLLBACK_TIME,
+        };
         Ok::<_, Failed>((started, upkeep, since_relay))
     };
     let started = AssertUnwindSafe(starting).catch_unwind().await;
@@ -157,6 +165,7 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
             never = reconcile(), if runs => match never {},
             never = upkeep.enqueue_periodic(), if runs => match never {},
             never = upkeep.keep_declared(), if runs => match never {},
+            never = upkeep.watch_for_other_pipeline(), if runs => match never {},
             never = upkeep.record_throughput(), if runs => match never {},
             never = upkeep.clean_up(retention), if stack == Stack::None => match never {},
         };

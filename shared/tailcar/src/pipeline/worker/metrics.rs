@@ -23,6 +23,14 @@ impl Display for Metrics {
         writeln!(f, "tailcar_worker_up {}", u8::from(is_up))?;
         let running = self.activities.iter().map(|(name, activity)| (*name, activity.running));
         gauge(f, "tailcar_worker_running_jobs", "Jobs that this worker runs now.", running)?;
+        let stuck = |activity: &Activity| activity.full_since.map_or(0, |since| since.elapsed().as_secs());
+        let stuck = self.activities.iter().map(|(name, activity)| (*name, stuck(activity)));
+        gauge(
+            f,
+            "tailcar_worker_stuck_seconds",
+            "For how long it has been full, and no job has ended.",
+            stuck,
+        )?;
         header(f, "tailcar_worker_attempts_total", "counter", "Attempts of this worker, by how they ended.")?;
         for (name, activity) in &self.activities {
             for end in ENDS {

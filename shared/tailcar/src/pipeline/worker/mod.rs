@@ -96,6 +96,14 @@ impl Worker {
         }
     }
 
+    /// Runs only the jobs of these destinations, and makes only their handlers. By default it runs all.
+    ///
+    /// Give every worker the whole pipeline all the same: each keeps all its schedules and limits.
+    pub fn destinations(mut self, destinations: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.options.chosen = Some(destinations.into_iter().map(Into::into).collect());
+        self
+    }
+
     /// How many jobs of `destination` this worker runs at the same time. By default 10.
     pub fn concurrency(mut self, destination: &str, jobs: usize) -> Self {
         self.options.concurrency.insert(destination.to_owned(), jobs);

@@ -15,6 +15,8 @@ const CONNECTIONS_MIN: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct Options {
+    /// `None` for all.
+    pub chosen: Option<Vec<String>>,
     pub concurrency: BTreeMap<String, usize>,
     /// The URL of each destination's queue, if it works beside a stack.
     pub queues: BTreeMap<String, String>,
@@ -26,6 +28,7 @@ pub(super) struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
+            chosen: None,
             concurrency: BTreeMap::new(),
             queues: BTreeMap::new(),
             // Kubernetes and ECS kill a process 30 s after they have asked it to stop.
@@ -49,6 +52,7 @@ impl Options {
     pub fn destinations(&self, pipeline: &Pipeline) -> Vec<&'static str> {
         let mut names = destinations(&pipeline.job_types());
         names.retain(|name| !self.is_beside_stack() || self.queues.contains_key(*name));
+        names.retain(|name| self.chosen.as_ref().is_none_or(|chosen| chosen.iter().any(|each| each == name)));
         names
     }
 
@@ -60,8 +64,19 @@ impl Options {
                 "its pool has {connections} of the {CONNECTIONS_MIN} connections that it needs: raise max_connections"
             ));
         }
-        for name in
-            self.concurrency.keys().chain(self.queues.keys()).filter(|name| !known.contains(&name.as_str()))
+        let chosen = || self.chosen.iter().flatten();
+        if self.chosen.as_ref().is_some_and(Vec::is_empty) {
+            mistakes.push(format!("its destinations are empty: choose some of {}", known.join(", ")));
+        }
+        for name in chosen().filter(|name| self.is_beside_stack() && !self.queues.contains_key(*name)) {
+            mistakes.push(format!("it works beside a stack, and so needs a .queue({name:?}, …)"));
+        }
+        for name in self
+            .concurrency
+            .keys()
+            .chain(self.queues.keys())
+            .chain(chosen())
+            .filter(|name| !known.contains(&name.as_str()))
         {
             mistakes.push(format!("the pipeline has no destination {name:?}, only {}", known.join(", ")));
         }

@@ -4,7 +4,7 @@
 //! connection, costs no job its lease.
 
 use std::convert::Infallible;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,10 +14,9 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::Error;
-use crate::consumer::claim::Claim;
 use crate::consumer::leases::Leases;
 use crate::database::pool::Pools;
+use crate::database::watchdog::Watchdog;
 use crate::process::telemetry::Chain;
 
 /// The time to connect, and again for the statement.
@@ -54,23 +53,17 @@ fn reserve(pool: &PgPool) -> PgPool {
 }
 
 async fn keep(own: &PgPool, pools: &Pools, leases: &Leases) -> Infallible {
+    let watchdog = Watchdog::after(TRY_TIME);
     loop {
         sleep(leases.interval()).await;
         // The service may have given its pool a new password.
         own.set_connect_options(pools.share_login());
         let claims = leases.lasting();
-        if !claims.is_empty()
-            && let Err(error) = renew(own, leases, &claims).await
+        if (!claims.is_empty() || leases.contact.is_due())
+            && let Err(error) = watchdog.run(own, async |db| leases.renew(db, &claims).await).await
+            && !claims.is_empty()
         {
             warn!(error = %Chain(&error), jobs = claims.len(), "leases were not renewed");
         }
     }
-}
-
-async fn renew(own: &PgPool, leases: &Leases, claims: &[Claim]) -> Result<(), Error> {
-    let mut connection = own.acquire().await?;
-    timeout(TRY_TIME, leases.renew(&mut connection, claims)).await.unwrap_or_else(|_| {
-        drop(connection.detach());
-        Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into())
-    })
 }

@@ -11,8 +11,8 @@ use super::destination::Destination;
 use super::options::{Options, artifact_bucket};
 use super::renewer::Renewer;
 use super::status::{Phase, Status};
-use crate::consumer::leases::{Leases, Server};
-use crate::consumer::singly::JOB_TIME_MAX;
+use crate::consumer::leases::{Leases, Places, Server};
+use crate::consumer::singly::{JOB_TIME_MAX, Singly};
 use crate::consumer::source::Source;
 use crate::consumer::{ConsumerSettings, Limits, Start, start_failure};
 use crate::database::pool::Pools;
@@ -51,7 +51,6 @@ pub(super) async fn start(
     }
     require_database(db, options, status).await?;
     let server = patiently(db, status, async || ask_server(db).await).await?;
-    let leases = Arc::new(Leases::new(options.lease, server, usize::try_from(connections / 2)?));
 
     let settings = ConsumerSettings {
         artifact_bucket: artifact_bucket(),
@@ -60,7 +59,7 @@ pub(super) async fn start(
         limits: Limits::default(),
     };
     let mut start = Start::outside_lambda(settings, pools.clone()).await;
-    let mut destinations = Vec::new();
+    let mut routed = Vec::new();
     for &name in &names {
         start.settings.queue_url = options.queues.get(name).cloned().unwrap_or_default();
         let source = source(name, &start, options)?;
@@ -70,14 +69,16 @@ pub(super) async fn start(
             Ok(_) => start_failure::clear(db, name).await,
             Err(error) => start_failure::record(db, name, &Chain(&**error).to_string()).await,
         };
-        destinations.push(Destination::new(
-            &start.pools,
-            router?,
-            source,
-            options.concurrency_of(name),
-            &leases,
-            status,
-        ));
+        routed.push((router?, source));
+    }
+    let writers = routed.iter().filter(|(router, _)| router.has_transactions()).count();
+    let places = Places::new(usize::try_from(connections / 2)?, &names, writers);
+    let (leases, exclusion) = (Arc::new(Leases::new(options.lease, server, places)), Arc::default());
+    let mut destinations = Vec::new();
+    for (router, source) in routed {
+        let concurrency = options.concurrency_of(router.destination);
+        let engine = Singly::new(start.pools.clone(), router, Arc::clone(&leases), Arc::clone(&exclusion));
+        destinations.push(Destination::new(engine, source, concurrency, &leases, status));
     }
     if !options.is_beside_stack() {
         let lanes: Vec<String> = names.into_iter().map(str::to_owned).collect();

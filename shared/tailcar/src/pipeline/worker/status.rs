@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use tokio::sync::watch;
 
@@ -26,6 +27,8 @@ impl Phase {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
     pub running: u64,
+    /// Since when it has had no room for a job, and none has ended.
+    pub full_since: Option<Instant>,
     /// Attempts by how they ended.
     pub ends: BTreeMap<&'static str, u64>,
     /// Why it could not take jobs when it last tried.
@@ -53,6 +56,10 @@ impl Status {
             }
             may_change
         });
+    }
+
+    pub fn is_running(&self) -> bool {
+        *self.phase.borrow() == Phase::Running
     }
 
     pub fn end_on_drop(&self) -> impl Drop {

@@ -1,0 +1,50 @@
+//! The server's process that has a job's transaction.
+//!
+//! A statement may take hours, and one whose server has died never ends. Only another connection can tell them apart.
+
+use chrono::{DateTime, Utc};
+use sqlx::PgConnection;
+
+use crate::Error;
+use crate::fault::FaultPoint;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Backend {
+    pid: i32,
+    /// Another server may have the same pid.
+    server_started_at: DateTime<Utc>,
+}
+
+impl Backend {
+    pub(super) async fn of(connection: &mut PgConnection) -> Result<Self, Error> {
+        let backend = sqlx::query_as!(
+            Self,
+            r#"
+            -- backend::of
+            select pg_backend_pid() as "pid!", pg_postmaster_start_time() as "server_started_at!"
+            "#
+        );
+        Ok(backend.fetch_one(connection).fault_point("backend::of").await?)
+    }
+
+    /// Those of `backends` that the server of `connection` does not have.
+    pub(super) async fn gone(
+        connection: &mut PgConnection,
+        mut backends: Vec<Self>,
+    ) -> Result<Vec<Self>, Error> {
+        let pids: Vec<_> = backends.iter().map(|backend| backend.pid).collect();
+        let alive = sqlx::query_as!(
+            Self,
+            r#"
+            -- backend::gone
+            select pid as "pid!", pg_postmaster_start_time() as "server_started_at!"
+              from pg_stat_get_activity(null)
+             where pid = any($1)
+            "#,
+            &pids
+        );
+        let alive = alive.fetch_all(connection).fault_point("backend::gone").await?;
+        backends.retain(|backend| !alive.contains(backend));
+        Ok(backends)
+    }
+}

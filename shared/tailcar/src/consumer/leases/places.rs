@@ -1,0 +1,123 @@
+//! The places for jobs' transactions, which keep them from taking all of the service's connections.
+//!
+//! A free place goes to the destination that has the fewest. If several use transactions, the last one is only for a
+//! destination that has none, so that a slow one does not stop the others.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::{Mutex, watch};
+
+pub(crate) struct Places {
+    /// Only the first job of each destination's line competes with the other destinations.
+    lines: BTreeMap<&'static str, Mutex<()>>,
+    state: watch::Sender<State>,
+}
+
+struct State {
+    free: usize,
+    /// 1 if the last place is kept back.
+    spare: usize,
+    shares: BTreeMap<&'static str, Share>,
+    /// How many places were ever taken.
+    turns: u64,
+}
+
+#[derive(Default)]
+struct Share {
+    held: usize,
+    waiting: usize,
+    last_turn: u64,
+}
+
+impl Places {
+    /// `writers` says how many of the `destinations` have handlers with a transaction.
+    pub fn new(count: usize, destinations: &[&'static str], writers: usize) -> Self {
+        let state = State { free: count, spare: (writers > 1).into(), shares: BTreeMap::new(), turns: 0 };
+        let lines = destinations.iter().map(|name| (*name, Mutex::new(()))).collect();
+        Self { lines, state: watch::Sender::new(state) }
+    }
+
+    pub(super) async fn take(&self, destination: &'static str) -> Place<'_> {
+        self.state.send_modify(|state| state.share(destination).waiting += 1);
+        let mut place = Place { places: self, destination, is_held: false };
+        let _first = self.lines[destination].lock().await;
+        let mut changes = self.state.subscribe();
+        while !self.state.send_if_modified(|state| state.give(destination)) {
+            let _ = changes.changed().await;
+        }
+        place.is_held = true;
+        place
+    }
+
+    /// Returns once no job of `destination` waits for a place.
+    pub async fn until_none_waits(&self, destination: &str) {
+        let none_waits = |state: &State| state.shares.get(destination).is_none_or(|share| share.waiting == 0);
+        drop(self.state.subscribe().wait_for(none_waits).await);
+    }
+}
+
+impl State {
+    fn share(&mut self, destination: &'static str) -> &mut Share {
+        self.shares.entry(destination).or_default()
+    }
+
+    fn next(&self) -> Option<&'static str> {
+        let waiting = self.shares.iter().filter(|(_, share)| share.waiting > 0);
+        let (name, share) = waiting.min_by_key(|(_, share)| (share.held, share.last_turn))?;
+        (self.free > self.spare.min(share.held)).then_some(name)
+    }
+
+    fn give(&mut self, destination: &'static str) -> bool {
+        if self.next() != Some(destination) {
+            return false;
+        }
+        self.free -= 1;
+        self.turns += 1;
+        let (last_turn, share) = (self.turns, self.share(destination));
+        *share = Share { held: share.held + 1, waiting: share.waiting - 1, last_turn };
+        true
+    }
+}
+
+pub(crate) struct Place<'a> {
+    places: &'a Places,
+    destination: &'static str,
+    is_held: bool,
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.places.state.send_modify(|state| {
+            if self.is_held {
+                state.free += 1;
+                state.share(self.destination).held -= 1;
+            } else {
+                state.share(self.destination).waiting -= 1;
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn last_place_is_for_a_destination_without_one_and_a_free_one_for_that_with_the_fewest() {
+        let places = Places::new(4, &["a", "b"], 2);
+        let mut of_a: Vec<_> = std::iter::from_fn(|| places.take("a").now_or_never()).collect();
+        assert_eq!(of_a.len(), 3);
+        let mut a = places.take("a").boxed();
+        assert!(a.as_mut().now_or_never().is_none() && places.until_none_waits("a").now_or_never().is_none());
+        let of_b = places.take("b").now_or_never().unwrap();
+        let mut b = places.take("b").boxed();
+        assert!(b.as_mut().now_or_never().is_none());
+
+        drop((of_a.pop(), of_b));
+
+        assert!(a.as_mut().now_or_never().is_none() && b.now_or_never().is_some());
+        assert!(a.now_or_never().is_some() && places.until_none_waits("a").now_or_never().is_some());
+    }
+}

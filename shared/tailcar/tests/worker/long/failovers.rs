@@ -1,0 +1,120 @@
+//! The server goes silent, becomes a reader, or is away for longer than a lease. No worker dies.
+
+use sqlx::PgConnection;
+use tailcar::Limit;
+use testkit::network::Network;
+use tokio::time::sleep;
+
+use crate::*;
+
+async fn behind_network(db: &PgPool) -> (Network, PgPool) {
+    let network = Network::before(&db.connect_options()).await;
+    let pool = PgPoolOptions::new().connect_lazy_with(network.options.clone());
+    (network, pool)
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn transactions_whose_server_goes_silent_run_again_and_keep_their_attempts(db: PgPool) {
+    execute(&db, "create table pause as select 600 as seconds; create table effect ()").await;
+    add(&db, Call {}, 5).await;
+    let apply = async |tx: &mut PgConnection, _: Job<Call>| {
+        sqlx::query("insert into effect select from pause, pg_sleep(seconds)").execute(tx).await.map(drop)
+    };
+    let (network, pool) = behind_network(&db).await;
+    let worker = Running::spawn(Worker::new(pool, move || Pipeline::new().transaction(apply)));
+    until_true(&db, &sleepers(5)).await;
+    execute(&db, "update pause set seconds = 0").await;
+
+    network.swallow();
+
+    until_true(&db, ALL_DONE).await;
+    worker.stop().await;
+    assert_eq!(
+        text(&db, "select (max(attempt_count), (select count(*) from effect)) from job").await,
+        "(1,5)"
+    );
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attempt(db: PgPool) {
+    add(&db, Once {}, 1).await;
+    let apply = async |tx: &mut PgConnection, _: Job<Once>| {
+        sqlx::query("set local idle_in_transaction_session_timeout = 10").execute(tx).await?;
+        std::future::pending::<anyhow::Result<()>>().await
+    };
+    let worker = Running::spawn(Worker::new(pool(&db, 3), move || Pipeline::new().transaction(apply)));
+
+    until_true(&db, "select last_error is not null from job").await;
+
+    worker.stop().await;
+    assert_eq!(text(&db, "select (status, last_error ~ 'idle-in-transaction') from job").await, "(DEAD,t)");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn worker_leaves_a_server_that_has_become_a_reader(db: PgPool) {
+    let (service, shared) = (Service::quick(), pool(&db, 10));
+    let worker = Running::spawn(Worker::new(shared.clone(), service.pipeline()));
+    worker.until_health("200").await;
+    for mut connection in futures::future::try_join_all((0..10).map(|_| shared.acquire())).await.unwrap() {
+        sqlx::query("set default_transaction_read_only = on").execute(&mut *connection).await.unwrap();
+    }
+
+    add(&db, Call {}, 20).await;
+
+    until_true(&db, ALL_DONE).await;
+    worker.stop().await;
+    assert_eq!(service.calls(), 20);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_rival_is_back_first(
+    db: PgPool,
+) {
+    let (service, lease) = (Service::silent(), 12 * LEASE);
+    let worker = async || {
+        let ((network, pool), service) = (behind_network(&db).await, Arc::clone(&service));
+        let jobs = || Pipeline::new().external(async move |_: Job<Once>| service.call().await);
+        let worker = Running::spawn(Worker::new(pool, jobs).lease(lease));
+        worker.until_health("200").await;
+        (network, worker)
+    };
+    add(&db, Once {}, 3).await;
+    let (of_holder, holder) = worker().await;
+    service.until_called(3).await;
+    let (of_rival, rival) = worker().await;
+    sleep(lease / 2).await;
+    of_holder.go_down();
+    of_rival.go_down();
+    service.answer();
+    until_true(&db, "select bool_and(lease_until < now() - interval '4 s') from job").await;
+
+    of_rival.come_up();
+    until_true(&db, "select bool_and(send_round > 1) from outbox_event").await;
+    of_holder.come_up();
+
+    until_true(&db, "select bool_and(finished_at is not null) from job").await;
+    tokio::join!(holder.stop(), rival.stop());
+    assert_eq!((text(&db, ALL_DONE).await.as_str(), service.calls()), ("true", 3));
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn outage_during_a_deploy_keeps_the_new_limit_and_a_rollback_removes_it(db: PgPool) {
+    const IN_ORDER: &str = "select in_order from tailcar_limit";
+    let (service, (network, behind)) = (Service::quick(), behind_network(&db).await);
+    let old = Running::spawn(Worker::new(behind, service.pipeline()));
+    old.until_health("200").await;
+    let calls = service.pipeline();
+    let new = Running::spawn(Worker::new(pool(&db, 3), || calls().limit("calls", Limit::in_order())));
+    new.until_health("200").await;
+    network.go_down();
+    new.stop().await;
+    until_true(&db, "select held_until < now() from tailcar_limit").await;
+
+    network.come_up();
+    until_true(&db, "select held_until > now() from tailcar_job_type").await;
+    sleep(LEASE).await;
+
+    assert_eq!(text(&db, IN_ORDER).await, "true");
+    until_true(&db, &format!("select not ({IN_ORDER})")).await;
+    old.stop().await;
+}

@@ -1,0 +1,160 @@
+//! A job that is slow, blocks its thread or kills its process, and what that costs the others.
+
+use std::future::pending;
+
+use sqlx::PgConnection;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use crate::*;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Poison {}
+
+impl Payload for Poison {
+    const TYPE: JobType = JobType::new("poison").max_attempts(4);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn stuck_transactions_leave_a_place_to_another_destination_and_their_backlog_to_other_workers(
+    db: PgPool,
+) {
+    add(&db, Call {}, 4).await;
+    let service = Service::silent();
+    let slow = Arc::clone(&service);
+    let jobs = || {
+        Pipeline::new()
+            .transaction(async move |_: &mut PgConnection, _: Job<Call>| slow.call().await)
+            .transaction(async |_: &mut PgConnection, _: Job<Once>| anyhow::Ok(()))
+    };
+    let worker = Running::spawn(Worker::new(pool(&db, 6), jobs).lease(Duration::from_hours(1)));
+    let not_stuck = r#"tailcar_worker_stuck_seconds{destination="calls"} 0"#;
+    service.until_called(2).await;
+    until(async || !get(&worker.router, "/pipeline/metrics").await.contains(not_stuck)).await;
+
+    add(&db, Call {}, 5).await;
+    add(&db, Once {}, 1).await;
+
+    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'once'").await;
+    sleep(LEASE).await;
+    assert_eq!(text(&db, "select count(*) from job where status = 'PENDING'").await, "5");
+    service.answer();
+    until_true(&db, ALL_DONE).await;
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_named(db: PgPool) {
+    add(&db, Call {}, 3).await;
+    add(&db, Poison {}, 1).await;
+    let restart_after_each_crash = async {
+        loop {
+            let crashed = Arc::new(Notify::new());
+            let crash = Arc::clone(&crashed);
+            let poison = async move |_: Job<Poison>| {
+                sleep(LEASE).await;
+                crash.notify_one();
+                pending::<anyhow::Result<()>>().await
+            };
+            let good = async |_: Job<Call>| {
+                sleep(3 * LEASE).await;
+                anyhow::Ok(())
+            };
+            let worker = Worker::new(pool(&db, 4), move || Pipeline::new().external(good).external(poison));
+            tokio::select! {
+                ended = worker.lease(LEASE).run_until(pending::<()>()) => ended.unwrap(),
+                () = crashed.notified() => {}
+            }
+        }
+    };
+    let all_ended =
+        "select bool_and(finished_at is not null) and bool_or(last_error ~ '^it kills its process') from job";
+
+    tokio::select! {
+        () = restart_after_each_crash => {}
+        () = until_true(&db, all_ended) => {}
+    }
+
+    let spared =
+        "select count(*) from job where job_type = 'call' and status = 'SUCCEEDED' and attempt_count <= 3";
+    assert_eq!(text(&db, spared).await, "3");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn last_attempt_waits_beside_a_suspect_but_not_for_ever(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    let crash = "update job set status = 'CLAIMED', attempt_count = attempt_count + 1, claimed_by = gen_random_uuid(),
+                                lease_until = now();";
+    execute(&db, &crash.repeat(2)).await;
+    let service = Service::silent();
+    let calls = service.pipeline();
+    let jobs = || calls().external(async |_: Job<Once>| anyhow::Ok(()));
+    let worker = Running::spawn(Worker::new(pool(&db, 4), jobs).lease(LEASE).grace(Duration::ZERO));
+    service.until_called(1).await;
+
+    add(&db, Once {}, 1).await;
+
+    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'once'").await;
+    worker.stop().await;
+    let has_waited = "select max(finished_at) >= max(failed_at) + interval '10 s' from job, job_failure";
+    assert_eq!(text(&db, has_waited).await, "true");
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_that_waits_behind_a_blocking_handler_is_not_taken_over(db: PgPool) {
+    add(&db, Call {}, 2).await;
+    let (other, (blocks, has_begun)) = (Service::quick(), std::sync::mpsc::channel());
+    let ((stop, stopping), options, jobs) =
+        (oneshot::channel::<()>(), db.connect_options(), other.pipeline());
+    let rival = std::thread::spawn(move || {
+        has_begun.recv().unwrap();
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            Worker::new(PgPool::connect_lazy_with((*options).clone()), jobs)
+                .lease(2 * LEASE)
+                .run_until(stopping)
+                .await
+        })
+    });
+    let block = async move |_: Job<Call>| {
+        blocks.send(())?;
+        std::thread::sleep(5 * LEASE);
+        anyhow::Ok(())
+    };
+    let worker =
+        Running::spawn(Worker::new(pool(&db, 3), || Pipeline::new().external(block)).lease(2 * LEASE));
+
+    until_true(&db, ALL_DONE).await;
+
+    worker.stop().await;
+    drop(stop);
+    rival.join().unwrap().unwrap();
+    assert_eq!(other.calls(), 0);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn apply_that_never_gets_its_lock_is_given_back(db: PgPool) {
+    struct Locked;
+    impl tailcar::Handler for Locked {
+        type Payload = Call;
+        type Prepared = ();
+
+        fn job_type(&self) -> JobType {
+            Call::TYPE
+        }
+
+        async fn prepare(&self, _: &Job<Call>) -> Result<(), Failure> {
+            Ok(())
+        }
+
+        async fn apply(&self, tx: &mut PgConnection, _: &Job<Call>, (): ()) -> Result<(), Failure> {
+            Ok(sqlx::query("do 'begin raise lock_not_available; end'").execute(tx).await.map(drop)?)
+        }
+    }
+    add(&db, Call {}, 1).await;
+    let worker = Running::spawn(Worker::new(pool(&db, 3), || Pipeline::new().handler(Locked)).lease(LEASE));
+
+    until_true(&db, "select blocked_count > 0 from job").await;
+
+    worker.stop().await;
+    assert_eq!(text(&db, "select attempt_count from job").await, "0");
+}

@@ -1,0 +1,92 @@
+//! A type's timeout, and the signal that stops a handler's thread.
+
+use sqlx::PgConnection;
+
+use super::*;
+
+const BRIEF: Duration = Duration::from_millis(200);
+const ERROR: &str = "it was stopped at its type's timeout of 200ms";
+
+/// Computes on a thread until it is told to stop.
+fn computing(service: &Arc<Service>) -> impl FnOnce() -> Pipeline + Send + use<> {
+    let service = Arc::clone(service);
+    let compute = async move |job: Job<Call>| -> anyhow::Result<()> {
+        let (stop, (done, thread)) = (job.stop_signal(), oneshot::channel());
+        std::thread::spawn(move || {
+            service.begun.fetch_add(1, Ordering::SeqCst);
+            while !stop.is_set() {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            service.over.fetch_add(1, Ordering::SeqCst);
+            done.send(())
+        });
+        thread.await?;
+        anyhow::bail!("stopped")
+    };
+    || Pipeline::new().external(compute)
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn timeout_costs_an_attempt_stops_a_thread_and_keeps_no_rows_in_a_worker_or_a_batch(db: PgPool) {
+    execute(&db, "create table effect ()").await;
+    let hang = async |tx: &mut PgConnection, _: Job<Once>| {
+        sqlx::query("insert into effect default values").execute(tx).await?;
+        std::future::pending::<anyhow::Result<()>>().await
+    };
+    for is_worker in [false, true] {
+        execute(&db, "delete from job; delete from job_failure").await;
+        add(&db, Call {}, 1).await;
+        add(&db, Once {}, 1).await;
+        let service = Service::silent();
+        let calls = computing(&service);
+        let jobs = move || calls().transaction(hang).timeout("call", BRIEF).timeout("once", BRIEF);
+        let failed = until_true(&db, "select count(distinct job_id) = 2 from job_failure");
+
+        if is_worker {
+            Worker::new(pool(&db, 4), jobs).run_until(failed).await.unwrap();
+        } else {
+            Box::pin(jobs().run_until(&pool(&db, 4), failed)).await.unwrap();
+        }
+
+        service.until_over(1).await;
+        assert_eq!(text(&db, "select distinct error from job_failure").await, ERROR);
+        assert_eq!(text(&db, "select count(*) from effect").await, "0");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_attempt(db: PgPool) {
+    add(&db, Call {}, 2).await;
+    let service = Service::silent();
+    let worker = Running::spawn(Worker::new(pool(&db, 3), computing(&service)).grace(2 * PATIENCE));
+    service.until_called(2).await;
+
+    execute(&db, "select tailcar_cancel_job(min(job_id)) from job").await;
+    service.until_over(1).await;
+    worker.stop().await;
+
+    assert_eq!(
+        text(&db, "select status || attempt_count from job where finished_at is null").await,
+        "RETRY0"
+    );
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn signal_wakes_a_task_that_has_outlived_its_attempt(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    let service = Service::quick();
+    let woken = Arc::clone(&service);
+    let detach = async move |job: Job<Call>| {
+        let stop = job.stop_signal();
+        anyhow::ensure!(!stop.is_set());
+        tokio::spawn(async move { (stop.wait().await, woken.call().await) });
+        Ok(())
+    };
+
+    Worker::new(pool(&db, 3), || Pipeline::new().external(detach))
+        .run_until(service.until_called(1))
+        .await
+        .unwrap();
+
+    assert_eq!(text(&db, ALL_DONE).await, "true");
+}
