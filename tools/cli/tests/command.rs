@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
-#[path = "command/bulk.rs"]
-mod bulk;
-#[path = "command/hints.rs"]
-mod hints;
-#[path = "command/manual.rs"]
-mod manual;
-#[path = "command/target.rs"]
-mod target;
+#[path = "command"]
+mod long {
+    mod bulk;
+    mod hints;
+    mod manual;
+    mod target;
+}
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -7,7 +7,6 @@ mod choice;
 mod events;
 mod explain;
 mod layout;
-mod local;
 mod model;
 mod news;
 mod notify;
@@ -18,9 +17,10 @@ mod probe;
 mod removed_symbols;
 mod s3_source;
 mod samples;
-mod warnings;
 
 mod long {
     mod jobs_cost;
+    mod local;
     mod pages_cost;
+    mod warnings;
 }

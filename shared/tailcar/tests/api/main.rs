@@ -201,44 +201,51 @@ async fn request_that_cannot_be_answered_says_why_in_the_form_that_was_asked_for
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn no_page_reads_finished_history(db: PgPool) {
-    fill(&db, "news", "history", 30_000, "{}").await.unwrap();
-    for statement in [
-        "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()",
-        "update outbox_event set status = 'PUBLISHED', published_at = now()",
-        "insert into job_failure select job_id, 0, 1, 'x', now() - interval '5 min' from job",
-        "insert into operator_action (action, who, why, selection, dry_run, result)
+mod long {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn no_page_reads_finished_history(db: PgPool) {
+        fill(&db, "news", "history", 30_000, "{}").await.unwrap();
+        for statement in [
+            "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()",
+            "update outbox_event set status = 'PUBLISHED', published_at = now()",
+            "insert into job_failure select job_id, 0, 1, 'x', now() - interval '5 min' from job",
+            "insert into operator_action (action, who, why, selection, dry_run, result)
          select 'REDRIVE', 'ada', 'old', '{}', false, jsonb_build_object('redriven', jsonb_build_array(
                     jsonb_build_object('job_id', job_id))) from job",
-    ] {
-        sqlx::query(statement).execute(&db).await.unwrap();
-    }
-    vacuum(&db, &["job", "outbox_event", "job_failure", "operator_action"]).await;
-    let id = dead(&db, "away").await;
-    let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
-    // One connection, so that its own counts include everything.
-    let one =
-        PgPoolOptions::new().max_connections(1).connect_with((*db.connect_options()).clone()).await.unwrap();
-    // The counts hold only within a transaction. sqlx knows of this one, so a page's own becomes a savepoint.
-    std::mem::forget(sqlx::Connection::begin(&mut *one.acquire().await.unwrap()).await.unwrap());
+        ] {
+            sqlx::query(statement).execute(&db).await.unwrap();
+        }
+        vacuum(&db, &["job", "outbox_event", "job_failure", "operator_action"]).await;
+        let id = dead(&db, "away").await;
+        let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
+        // One connection, so that its own counts include everything.
+        let one = PgPoolOptions::new()
+            .max_connections(1)
+            .connect_with((*db.connect_options()).clone())
+            .await
+            .unwrap();
+        // The counts hold only within a transaction. sqlx knows of this one, so a page's own becomes a savepoint.
+        std::mem::forget(sqlx::Connection::begin(&mut *one.acquire().await.unwrap()).await.unwrap());
 
-    for path in [
-        "/pipeline",
-        "/pipeline/actions",
-        "/pipeline/jobs?state=succeeded&limit=10",
-        "/pipeline/jobs?state=cancelled",
-        "/pipeline/jobs?search=abcd",
-        &format!("/pipeline/causes/{cause}"),
-        &format!("/pipeline/jobs/{id}"),
-    ] {
-        let tables = ["job", "outbox_event", "job_failure", "operator_action"];
-        let before = buffers(&one, &tables).await.unwrap();
-        let (status, _) = get(&one, path).await;
-        let buffers = buffers(&one, &tables).await.unwrap() - before;
-        sqlx::query("commit and chain").execute(&one).await.unwrap();
-        assert_eq!(status, StatusCode::OK, "{path}");
-        assert!((1..=BUFFERS_MAX).contains(&buffers), "{buffers} buffers for {path}");
+        for path in [
+            "/pipeline",
+            "/pipeline/actions",
+            "/pipeline/jobs?state=succeeded&limit=10",
+            "/pipeline/jobs?state=cancelled",
+            "/pipeline/jobs?search=abcd",
+            &format!("/pipeline/causes/{cause}"),
+            &format!("/pipeline/jobs/{id}"),
+        ] {
+            let tables = ["job", "outbox_event", "job_failure", "operator_action"];
+            let before = buffers(&one, &tables).await.unwrap();
+            let (status, _) = get(&one, path).await;
+            let buffers = buffers(&one, &tables).await.unwrap() - before;
+            sqlx::query("commit and chain").execute(&one).await.unwrap();
+            assert_eq!(status, StatusCode::OK, "{path}");
+            assert!((1..=BUFFERS_MAX).contains(&buffers), "{buffers} buffers for {path}");
+        }
+        one.close().await;
     }
-    one.close().await;
 }

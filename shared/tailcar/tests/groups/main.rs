@@ -1,10 +1,9 @@
-//! Jobs in groups, and the limits of destinations. Time is moved by hand, except for whole pipelines in `hosts.rs`.
+//! Jobs in groups, and the limits of destinations. Time is moved by hand, except for whole pipelines in `long/hosts.rs`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod changes;
 mod enqueuing;
-mod hosts;
 mod model;
 mod outbox;
 mod pages;
@@ -14,4 +13,5 @@ mod steering;
 
 mod long {
     mod cost;
+    mod hosts;
 }

@@ -3,8 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod beside_stack;
-mod leases;
-mod like_lambda;
 mod refusals;
 mod routes;
 mod sharing;
@@ -13,6 +11,8 @@ mod timeouts;
 
 mod long {
     mod failovers;
+    mod leases;
+    mod like_lambda;
     mod neighbours;
 }
 

@@ -2,7 +2,7 @@
 
 use sqlx::PgPool;
 
-use crate::manual::on_a_terminal;
+use super::manual::on_a_terminal;
 use crate::{assert_says, installed, tailcar, tailcar_in};
 
 async fn two_dead_mails(db: &PgPool) -> String {

@@ -17,7 +17,7 @@ in_each_host!(
 
 static CASES: LazyLock<BTreeMap<String, Case>> = LazyLock::new(|| {
     let cases: BTreeMap<String, toml::Table> =
-        toml::from_str(include_str!("../../../../../tests/failures.toml")).unwrap();
+        toml::from_str(include_str!("../../../../../../tests/failures.toml")).unwrap();
     let in_rust = |(name, mut case): (String, toml::Table)| {
         if let Some(toml::Value::Table(differences)) = case.remove("rust") {
             case.extend(differences);

@@ -5,7 +5,7 @@ use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, JobId, JobRequest};
 use testkit::{Inbox, inbox};
 
-use super::*;
+use crate::*;
 
 /// Makes two tests of each `async fn(PgPool, Host)`.
 macro_rules! in_each_host {

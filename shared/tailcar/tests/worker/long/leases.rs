@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 use tailcar::{FinishMode, Handler, Isolation};
 
-use super::*;
+use crate::*;
 
 const ATTEMPTS: &str = "select attempt_count from job";
 
