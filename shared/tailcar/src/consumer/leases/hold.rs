@@ -34,12 +34,19 @@ impl Hold {
     /// `since` is from before the claim was asked for, and so no later than the start of its lease.
     pub fn new(leases: &Arc<Leases>, destination: &'static str, job: &ClaimedJob, since: Instant) -> Self {
         let (claim, (sender, is_backend_gone)) = (job.claim.clone(), watch::channel(false));
-        let held =
-            Held { claim: claim.clone(), since, is_completed: false, backend: None, is_backend_gone: sender };
-        leases.held().insert(claim.claimed_by(), held);
+        let held = Held {
+            claim: claim.clone(),
+            since,
+            is_completed: false,
+            is_only: job.max_attempts == 1,
+            backend: None,
+            is_backend_gone: sender,
+        };
+        let mut all = leases.held();
         if leases.is_closing() {
-            claim.stop().set();
+            held.ask_to_stop();
         }
+        all.insert(claim.claimed_by(), held);
         Self {
             leases: Arc::clone(leases),
             claim,

@@ -76,10 +76,21 @@ struct Held {
     since: Instant,
     /// Its handler has completed the job, and may run to its end.
     is_completed: bool,
+    /// Its job has no other attempt.
+    is_only: bool,
     /// That of its transaction.
     backend: Option<Backend>,
     /// Dropped when the claim is lost.
     is_backend_gone: watch::Sender<bool>,
+}
+
+impl Held {
+    /// A job that would die of it gets the whole grace time.
+    fn ask_to_stop(&self) {
+        if !self.is_only {
+            self.claim.stop().set();
+        }
+    }
 }
 
 impl Drop for Held {
@@ -152,7 +163,7 @@ impl Leases {
     /// From now on no job is to be claimed, and the handlers are asked to stop.
     pub fn close(&self) {
         self.is_closing.send_replace(true);
-        self.held().values().for_each(|held| held.claim.stop().set());
+        self.held().values().for_each(Held::ask_to_stop);
     }
 
     pub fn is_closing(&self) -> bool {

@@ -3,13 +3,11 @@
 mod history;
 mod suspects;
 
-use std::pin::pin;
 use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sqlx::PgConnection;
-use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use self::history::History;
@@ -116,10 +114,15 @@ impl<H: Dispatch> Singly<H> {
         if !wait.is_zero() {
             return later(wait);
         }
-        let exclusion = tokio::select! {
+        let entered = tokio::select! {
             biased;
             () = leases.until_closing() => return later(Duration::ZERO),
-            exclusion = self.exclusion.enter(history) => exclusion,
+            entered = self.exclusion.enter(history, leases.length / 3) => entered,
+        };
+        let Some(entered) = entered else {
+            return later(
+                MessageAction::next_turn(delivery.receives).wait().unwrap_or_default().max(leases.length / 3),
+            );
         };
         // Meanwhile there may have been an outage, or another holder.
         if read_at.elapsed() > leases.interval()
@@ -130,12 +133,10 @@ impl<H: Dispatch> Singly<H> {
         let since = Instant::now();
         let claim = async |db: &mut PgConnection| self.claim_alone(db, asked, history).await;
         let answered = self.watchdog.run(&self.engine.db, claim).await?;
-        let mut run = pin!(self.run(delivery, self.taken(delivery, answered, since)));
-        if let Ok(ended) = timeout(leases.length * suspects::EXCLUSION_LEASES, &mut run).await {
-            return Ok(ended);
+        tokio::select! {
+            ended = self.run(delivery, self.taken(delivery, answered, since)) => Ok(ended),
+            never = entered.expire(leases.length) => match never {},
         }
-        drop(exclusion);
-        Ok(run.await)
     }
 
     async fn history(&self, asked: &JobRef) -> Result<History, Error> {
@@ -150,8 +151,16 @@ impl<H: Dispatch> Singly<H> {
         history: History,
     ) -> Result<Answered, Error> {
         let answered = claim::claim_suspect(&mut *db, self.destination(), asked, self.leases.length).await?;
-        if matches!(answered.answer, Answer::Exhausted | Answer::Expired) && suspects::is_culprit(history) {
-            history::blame(db, asked).await?;
+        match answered.answer {
+            Answer::Won if suspects::is_suspect(history) => warn!(
+                job.id = %asked.job_id,
+                crashes = history.crashes,
+                "the job may kill its process; others like it and last attempts wait for it"
+            ),
+            Answer::Exhausted | Answer::Expired if suspects::is_culprit(history) => {
+                history::blame(db, asked).await?
+            }
+            _ => {}
         }
         Ok(answered)
     }

@@ -3,10 +3,11 @@
 //! All jobs of a process die with the one that kills it. Those that have died twice in a row are *suspects*, and a worker
 //! runs one of them at a time. So the others end, and only the culprit dies again.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use futures::future::Either;
-use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::sync::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::time::{sleep, timeout};
 
 use super::history::{History, Lease};
 use crate::consumer::leases::Leases;
@@ -14,24 +15,54 @@ use crate::job::Backoff;
 
 /// One crash is usually a machine's or a deploy's.
 const SUSPECT_CRASHES: u32 = 2;
-/// After so many leases a job keeps no other from starting, since it may run for hours.
-pub(super) const EXCLUSION_LEASES: u32 = 10;
+/// A job may run for ever. After so many leases it no longer keeps suspects and last attempts apart,
+const LAST_ATTEMPTS_LEASES: u32 = 10;
+/// and after so many a suspect no longer holds the next one back.
+const SUSPECTS_LEASES: u32 = 120;
 /// The longest wait of a culprit, in leases.
 const WAIT_LEASES: u32 = 120;
 
-/// Of one worker. A suspect has it alone, and last attempts share it.
+/// Of one worker.
 #[derive(Default)]
-pub(crate) struct Exclusion(RwLock<()>);
-
-type Guard<'a> = Either<RwLockWriteGuard<'a, ()>, RwLockReadGuard<'a, ()>>;
+pub(crate) struct Exclusion {
+    suspect: Mutex<()>,
+    /// Last attempts share it, and a suspect has it alone.
+    last_attempts: RwLock<()>,
+}
 
 impl Exclusion {
-    pub(super) async fn enter(&self, history: History) -> Option<Guard<'_>> {
-        match history.attempts_left {
-            1.. if is_suspect(history) => Some(Either::Left(self.0.write().await)),
-            1 => Some(Either::Right(self.0.read().await)),
-            _ => None,
+    /// `None` if that takes longer than `patience`: the job should not keep its place meanwhile.
+    pub(super) async fn enter(&self, history: History, patience: Duration) -> Option<Entered<'_>> {
+        Some(match history.attempts_left {
+            1.. if is_suspect(history) => Entered::Suspect(
+                timeout(patience, self.suspect.lock()).await.ok()?,
+                self.last_attempts.write().await,
+            ),
+            1 => Entered::LastAttempt(timeout(patience, self.last_attempts.read()).await.ok()?),
+            _ => Entered::Other,
+        })
+    }
+}
+
+pub(super) enum Entered<'a> {
+    Suspect(MutexGuard<'a, ()>, RwLockWriteGuard<'a, ()>),
+    LastAttempt(RwLockReadGuard<'a, ()>),
+    Other,
+}
+
+impl Entered<'_> {
+    /// Lets the others in when their times have come.
+    pub(super) async fn expire(self, lease: Duration) -> Infallible {
+        sleep(lease * LAST_ATTEMPTS_LEASES).await;
+        match self {
+            Self::Suspect(_suspect, last_attempts) => {
+                drop(last_attempts);
+                sleep(lease * (SUSPECTS_LEASES - LAST_ATTEMPTS_LEASES)).await;
+            }
+            Self::LastAttempt(shared) => drop(shared),
+            Self::Other => {}
         }
+        std::future::pending().await
     }
 }
 

@@ -81,8 +81,10 @@ async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn last_attempt_waits_beside_a_suspect_but_not_for_ever(db: PgPool) {
-    add(&db, Call {}, 1).await;
+async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_longer_and_no_other_job(
+    db: PgPool,
+) {
+    add(&db, Call {}, 2).await;
     let crash = "update job set status = 'CLAIMED', attempt_count = attempt_count + 1, claimed_by = gen_random_uuid(),
                                 lease_until = now();";
     execute(&db, &crash.repeat(2)).await;
@@ -92,12 +94,13 @@ async fn last_attempt_waits_beside_a_suspect_but_not_for_ever(db: PgPool) {
     let worker = Running::spawn(Worker::new(pool(&db, 4), jobs).lease(LEASE).grace(Duration::ZERO));
     service.until_called(1).await;
 
-    add(&db, Once {}, 1).await;
+    add(&db, Once {}, 10).await;
+    execute(&db, "select tailcar_enqueue_job('once', key => 'ordinary', max_attempts => 8)").await;
 
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'once'").await;
+    until_true(&db, "select bool_and(status = 'SUCCEEDED') from job where job_type = 'once'").await;
     worker.stop().await;
-    let has_waited = "select max(finished_at) >= max(failed_at) + interval '10 s' from job, job_failure";
-    assert_eq!(text(&db, has_waited).await, "true");
+    let unhindered = "select job_key from job where finished_at < (select max(failed_at) + interval '10 s' from job_failure)";
+    assert_eq!((text(&db, unhindered).await.as_str(), service.calls()), ("ordinary", 1));
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
