@@ -6,12 +6,15 @@ import re
 import ssl
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import botocore.session
 import pytest
 from tailcar import Error, _roots
-from tailcar._login import Login
+from tailcar._database import Database
+from tailcar._driver import Psycopg
+from tailcar._login import Login, of_url
 
 INVOKE = """
 import json, sys, types
@@ -115,3 +118,14 @@ def test_wrong_login_is_named_without_its_password():
     with pytest.raises(Error) as raised:
         Login({"DATABASE_URL": "postgres://a:hunter2%zz@host"}).parameters()
     assert "hunter2" not in str(raised.value)
+
+
+def test_database_without_room_for_another_connection_explains_a_handlers_failure_to_connect(outbox):
+    parameters = of_url(outbox.url)
+    with closing(Database(Psycopg(), lambda: parameters)) as database:
+        database.connection()
+        assert not database.is_lost()
+
+        parameters["port"] = "1"
+
+        assert database.is_lost()
