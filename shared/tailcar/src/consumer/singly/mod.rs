@@ -158,7 +158,7 @@ impl<H: Dispatch> Singly<H> {
                 "the job may kill its process; others like it and last attempts wait for it"
             ),
             Answer::Exhausted | Answer::Expired if suspects::is_culprit(history) => {
-                history::blame(db, asked).await?
+                history::blame(db, asked).await?;
             }
             _ => {}
         }
