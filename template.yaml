@@ -1568,6 +1568,7 @@ Resources:
 
   InboxFunction:
     Type: AWS::Serverless::Function
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     DependsOn: Schema
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: inbox } }
     Properties:

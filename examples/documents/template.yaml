@@ -1194,6 +1194,7 @@ Resources:
 
   StepsFunction:
     Type: AWS::Serverless::Function
+    IgnoreGlobals: [EventInvokeConfig] # no schedule invokes it
     DependsOn: Schema
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: documents-steps } }
     Properties:
