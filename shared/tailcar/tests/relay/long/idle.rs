@@ -104,6 +104,12 @@ async fn relay_goes_on_when_the_connection_that_watches_is_closed_or_falls_silen
         network.go_down();
         network.come_up();
         sent(&db, "closed").await;
+    })
+    .await;
+    beside_relay(&db, 4, async |network| {
+        sent(&db, "b").await;
+        // A lane that is within a statement would wait for the end of its invocation.
+        quiet(network, 6).await;
         network.swallow();
         sent(&db, "silent").await;
     })
