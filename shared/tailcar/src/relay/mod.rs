@@ -97,9 +97,9 @@ impl<S: Sender> Relay<S> {
         let (time, destinations, is_woken) =
             (self.run_time(time_left), self.destinations(), !wake_ups.is_empty());
         let duty = Duty::new(on_demand, &destinations, wake_ups);
-        // A scheduled run sends even if the duty is out of order.
+        // Only a woken run waits to learn whether it is on duty. A scheduled one sends even if that statement fails.
         let mut step = Step::Arrive;
-        while is_woken && step == Step::Arrive {
+        while is_woken && step == Step::Arrive && !time.left().is_zero() {
             step = duty.advance(&mut *self.db.acquire().await?, step, on_demand::LEASE).await?;
         }
         if step == Step::Exit {

@@ -62,7 +62,7 @@ impl OnDemand {
         loop {
             // The lease ends where the handover begins, so that any wake-up from then on takes over.
             let (began, lease) = (Instant::now(), LEASE.min(until_handover()));
-            if let Ok(Err(error)) = timeout(time.left(), decide(db, duty, &mut step, lease)).await {
+            if let Err(error) = decide(db, duty, &mut step, lease, time).await {
                 warn!(error = %Chain(&error), "the relay stays, since it cannot tell whether it is needed");
                 failures += 1;
             }
@@ -99,14 +99,26 @@ impl OnDemand {
     }
 }
 
-/// Advances `step` until the relay stays or exits. Checks that have failed begin again, so that the lease is renewed.
-async fn decide(db: &PgPool, duty: &Duty<'_>, step: &mut Step, lease: Duration) -> Result<(), Error> {
+/// Advances `step` until the relay stays or exits, or `time` ends. It always begins by taking or renewing the lease.
+async fn decide(
+    db: &PgPool,
+    duty: &Duty<'_>,
+    step: &mut Step,
+    lease: Duration,
+    time: &RunTime,
+) -> Result<(), Error> {
     if *step != Step::Arrive {
         *step = Step::Renew;
     }
-    let mut db = db.acquire().await?;
+    let Ok(connection) = timeout(time.left(), db.acquire()).await else { return Ok(()) };
+    let mut connection = connection?;
     while !matches!(step, Step::Stay | Step::Exit) {
-        *step = duty.advance(&mut db, *step, lease).await?;
+        let Ok(next) = timeout(time.left(), duty.advance(&mut connection, *step, lease)).await else {
+            // Until the server answered, it would keep its place in the pool from the next invocation.
+            drop(connection.detach());
+            break;
+        };
+        *step = next?;
     }
     Ok(())
 }

@@ -112,3 +112,13 @@ async fn wake_up_that_meets_a_leaving_relay_takes_over_also_where_the_default_is
 
     assert!(report.destinations.contains_key(NEWS));
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn statement_that_outlasts_its_run_leaves_the_whole_pool_to_the_next(db: PgPool) {
+    let (relays, mut tx) = (pool::lazy((*db.connect_options()).clone(), 2), db.begin().await.unwrap());
+    sqlx::query("lock tailcar_wake_up").execute(&mut *tx).await.unwrap();
+
+    run(&relay(&relays, Duration::from_secs(1)), None).await;
+
+    assert!(tokio::try_join!(relays.acquire(), relays.acquire()).is_ok());
+}
