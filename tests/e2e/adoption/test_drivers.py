@@ -157,6 +157,6 @@ class TestDrivers:
     @pytest.mark.parametrize("tool", MIGRATORS)
     def test_migration_tools_apply_the_printed_sql_as_documented(self, service, printed, python, tool):
         service.write("tailcar.sql", printed)
-        documented = re.search(rf"\| {tool} \| `(.*)` \|", (PROJECT / "docs/database.md").read_text())[1]
+        documented = re.search(rf"\| {tool} \| `(.*?)`", (PROJECT / "docs/database.md").read_text())[1]
         service.run(python, "-c", "sql = open('tailcar.sql').read()" + MIGRATORS[tool].replace("DOCUMENTED", documented))
         assert service.value("select outcome from tailcar_outbox.tailcar_enqueue_job('welcome')") == "CREATED"
