@@ -179,40 +179,44 @@ async fn worker_that_cannot_record_its_calls_stops_making_more(db: PgPool) {
     assert_eq!(service.calls(), 100);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn retry_comes_on_time_after_a_failed_exchange_which_is_read_committed_whatever_the_default(
-    db: PgPool,
-) {
-    add(&db, Call {}, 1).await;
-    execute(
-        &db,
-        "create sequence public.writes;
-         create function fail_second() returns trigger language plpgsql as $$ begin
-             assert current_setting('transaction_isolation') = 'read committed';
-             if nextval('public.writes') = 2 then raise deadlock_detected; end if;
-             return null;
-         end $$;
-         create trigger fail_second after update on outbox_event for each row execute function fail_second();
-         do $$ begin execute format('alter database %I set default_transaction_isolation = serializable', current_database()); end $$",
-    )
-    .await;
-    let calls = Arc::new(AtomicU32::new(0));
-    let at_second_call = async move |_: Job<Call>| match calls.fetch_add(1, Ordering::SeqCst) {
-        0 => Err(Failure::later(Some(LEASE), "not yet")),
-        _ => Ok(()),
-    };
-    let worker = Worker::new(pool(&db, 4), || Pipeline::new().external(at_second_call));
-    let worker = Running::spawn(worker.lease(HOUR));
-
-    until_true(&db, ALL_DONE).await;
-
-    worker.stop().await;
-}
-
 /// Has each completion run `statement`.
 fn on_success(statement: &str) -> String {
     format!(
         "create function on_success() returns trigger language plpgsql as $$ begin {statement}; return null; end $$;
          create trigger on_success after update on job for each row when (new.status = 'SUCCEEDED') execute function on_success()"
     )
+}
+
+mod needs_session {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn retry_comes_on_time_after_a_failed_exchange_which_is_read_committed_whatever_the_default(
+        db: PgPool,
+    ) {
+        add(&db, Call {}, 1).await;
+        execute(
+            &db,
+            "create sequence public.writes;
+             create function fail_second() returns trigger language plpgsql as $$ begin
+                 assert current_setting('transaction_isolation') = 'read committed';
+                 if nextval('public.writes') = 2 then raise deadlock_detected; end if;
+                 return null;
+             end $$;
+             create trigger fail_second after update on outbox_event for each row execute function fail_second();
+             do $$ begin execute format('alter database %I set default_transaction_isolation = serializable', current_database()); end $$",
+        )
+        .await;
+        let calls = Arc::new(AtomicU32::new(0));
+        let at_second_call = async move |_: Job<Call>| match calls.fetch_add(1, Ordering::SeqCst) {
+            0 => Err(Failure::later(Some(LEASE), "not yet")),
+            _ => Ok(()),
+        };
+        let worker = Worker::new(pool(&db, 4), || Pipeline::new().external(at_second_call));
+        let worker = Running::spawn(worker.lease(HOUR));
+
+        until_true(&db, ALL_DONE).await;
+
+        worker.stop().await;
+    }
 }

@@ -44,22 +44,6 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn worker_leaves_a_server_that_has_become_a_reader(db: PgPool) {
-    let (service, shared) = (Service::quick(), pool(&db, 10));
-    let worker = Running::spawn(Worker::new(shared.clone(), service.pipeline()));
-    worker.until_health("200").await;
-    for mut connection in futures::future::try_join_all((0..10).map(|_| shared.acquire())).await.unwrap() {
-        sqlx::query("set default_transaction_read_only = on").execute(&mut *connection).await.unwrap();
-    }
-
-    add(&db, Call {}, 20).await;
-
-    until_true(&db, ALL_DONE).await;
-    worker.stop().await;
-    assert_eq!(service.calls(), 20);
-}
-
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_rival_is_back_first(
     db: PgPool,
 ) {
@@ -110,4 +94,25 @@ async fn outage_during_a_deploy_keeps_the_new_limit_and_a_rollback_removes_it(db
     assert_eq!(text(&db, IN_ORDER).await, "true");
     until_true(&db, &format!("select not ({IN_ORDER})")).await;
     old.stop().await;
+}
+
+mod needs_session {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn worker_leaves_a_server_that_has_become_a_reader(db: PgPool) {
+        let (service, shared) = (Service::quick(), pool(&db, 10));
+        let worker = Running::spawn(Worker::new(shared.clone(), service.pipeline()));
+        worker.until_health("200").await;
+        for mut connection in futures::future::try_join_all((0..10).map(|_| shared.acquire())).await.unwrap()
+        {
+            sqlx::query("set default_transaction_read_only = on").execute(&mut *connection).await.unwrap();
+        }
+
+        add(&db, Call {}, 20).await;
+
+        until_true(&db, ALL_DONE).await;
+        worker.stop().await;
+        assert_eq!(service.calls(), 20);
+    }
 }
