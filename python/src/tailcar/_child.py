@@ -126,6 +126,7 @@ class Child(Runner):
         super().__init__(pipeline, lambda: login)
         self._parent, self._clock = parent, clock
         self._connection: Connection | None = None
+        self._default_isolation: Isolation | None = None
         self._idle_since = 0.0
 
     def serve(self) -> None:
@@ -151,6 +152,9 @@ class Child(Runner):
         if time.monotonic() - self._idle_since > FRESH_SECONDS:
             self.database.call("select", (), patience=RECONNECT_SECONDS)
         if (connection := self.database.connection_to_lend()) is not self._connection:
+            # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
+            with connection.transaction(None):
+                [self._default_isolation] = connection.execute("show transaction_isolation")
             self._connection = connection
             # A server on Windows cannot.
             with suppress(libpq().DataError):
@@ -188,7 +192,7 @@ class Child(Runner):
         }
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        if isolation not in (None, "read committed"):
+        if (isolation or self._default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self._clock.lease
             connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
 
