@@ -505,7 +505,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e29d4276faa8dd5e
+      SchemaHash: a7d5ca59abcb45cc
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here

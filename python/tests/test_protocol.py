@@ -65,6 +65,25 @@ def test_grant_on_the_claim_is_enough_to_read_group_and_trace_of_each_job(outbox
     assert outbox.value("select current_setting('tailcar.job')") == ""
 
 
+@pytest.mark.parametrize("isolation", ["read committed", "repeatable read", "serializable"])
+@pytest.mark.parametrize("lane", ["locked", "changed"])
+def test_finish_after_a_pause_does_not_depend_on_the_lane_and_a_later_job_shortens_the_next_pause(outbox, isolation, lane):
+    first, later, busy = (claim(outbox, outbox.message(outbox.add())) for _ in range(3))
+    fail(outbox, busy, "busy")
+    outbox.db.execute(f"update tailcar_outbox.lane set paused_until = now(); set default_transaction_isolation = '{isolation}'")
+
+    with psycopg.connect(outbox.url, autocommit=lane == "changed") as relay, outbox.db.transaction():
+        outbox.db.execute(OPEN, [first.token])
+        assert relay.execute("update tailcar_outbox.lane set failure_count = 0 where pause_count = 1").rowcount == 1
+        outbox.db.execute(FINISH, [first.job_id, first.token])
+    with outbox.db.transaction():
+        outbox.db.execute(OPEN, [later.token])
+        outbox.db.execute(FINISH, [later.job_id, later.token])
+
+    assert [outbox.job(each.job_id).status for each in (first, later)] == ["SUCCEEDED"] * 2
+    assert outbox.value("select pause_count from tailcar_outbox.lane") == 0
+
+
 def test_claim_that_makes_a_job_dead_says_why_once(outbox):
     crashed = outbox.message(outbox.add(job_type=tailcar.JobType("work", Work, max_attempts=1)))
     unknown = outbox.message(outbox.add(job_type=tailcar.JobType("fax", Work, destination="work")))

@@ -10,15 +10,10 @@ CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts intege
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    done uuid[];
+    done      uuid[];
+    recovered text;
 begin
-    with recovered as (
-        update lane
-           set pause_count  = (paused_until > now())::integer,
-               paused_until = case when paused_until > now() then paused_until end
-         where destination = (select destination from job where job_id = job_ids[1])
-           and (paused_until <= now() or pause_count > 1)
-    ), completed as (
+    with completed as (
         update job
            set status      = 'SUCCEEDED',
                claimed_by  = null,
@@ -32,7 +27,27 @@ begin
            and redrive_generation = held.generation
         returning held.holder
     )
-    select array(table completed) into done;
+    select array(table completed),
+           (select destination
+              from lane
+             where destination = (select destination from job where job_id = job_ids[1])
+               and (paused_until <= now() or pause_count > 1))
+      into done, recovered;
+
+    -- If the lane is locked, or has changed since the transaction's snapshot, this is left to a later job.
+    if recovered is not null then
+        begin
+            update lane
+               set pause_count  = (paused_until > now())::integer,
+                   paused_until = case when paused_until > now() then paused_until end
+             where destination = (select destination
+                                    from lane
+                                   where destination = recovered and (paused_until <= now() or pause_count > 1)
+                                     for no key update skip locked);
+        exception when serialization_failure then
+            null;
+        end;
+    end if;
     return done;
 end
 $function$;

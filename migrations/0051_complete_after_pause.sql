@@ -1,0 +1,55 @@
+-- All jobs of a destination share its lane, and the relay writes it too. So a completion must not depend on that row.
+
+create or replace function tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[]) returns uuid[]
+    language plpgsql volatile
+    set plan_cache_mode = force_generic_plan
+    set enable_seqscan = off
+as $$
+declare
+    done      uuid[];
+    recovered text;
+begin
+    with completed as (
+        update job
+           set status      = 'SUCCEEDED',
+               claimed_by  = null,
+               lease_until = null,
+               finished_at = clock_timestamp()
+          from unnest(job_ids, holders, attempts, generations) as held (id, holder, attempt, generation)
+         where job_id = any(array[held.id])
+           and claimed_by = held.holder
+           and status = 'CLAIMED'
+           and attempt_count = held.attempt
+           and redrive_generation = held.generation
+        returning held.holder
+    )
+    select array(table completed),
+           (select destination
+              from lane
+             where destination = (select destination from job where job_id = job_ids[1])
+               and (paused_until <= now() or pause_count > 1))
+      into done, recovered;
+
+    -- If the lane is locked, or has changed since the transaction's snapshot, this is left to a later job.
+    if recovered is not null then
+        begin
+            update lane
+               set pause_count  = (paused_until > now())::integer,
+                   paused_until = case when paused_until > now() then paused_until end
+             where destination = (select destination
+                                    from lane
+                                   where destination = recovered and (paused_until <= now() or pause_count > 1)
+                                     for no key update skip locked);
+        exception when serialization_failure then
+            null;
+        end;
+    end if;
+    return done;
+end
+$$;
+
+do $$
+begin
+    execute format('alter function tailcar_complete set search_path = pg_catalog, %I, pg_temp', current_schema());
+end
+$$;
