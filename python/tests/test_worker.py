@@ -135,6 +135,22 @@ def test_only_attempt_outlasts_its_lease_at_an_isolation_that_its_handler_does_n
     assert site.succeeded(job_id) == (1, 1)
 
 
+def test_lease_is_extended_at_read_committed_where_no_other_write_can_fail_that(site, outbox):
+    outbox.db.execute(f"""
+        alter database {outbox.db.info.dbname} set default_transaction_isolation = 'serializable';
+        create table public.extension (isolation text default current_setting('transaction_isolation'));
+        create function public.note() returns trigger language plpgsql
+            as 'begin insert into public.extension default values; return null; end';
+        create trigger note after update on tailcar_outbox.job
+            for each row when (new.lease_until > old.lease_until) execute function public.note()""")
+    job_id = site.add()
+
+    site.start()
+
+    assert site.succeeded(job_id) == (1, 1)
+    assert outbox.value("select array_agg(isolation) from public.extension") == ["read committed"]
+
+
 @pytest.mark.parametrize("why", ["timeout", "cancelled"])
 def test_stopped_handler_cleans_up_and_its_programs_end_with_its_process(site, outbox, why):
     job_id = site.add(f"{SPAWN}\ntry: wait_at('gate')\nfinally: note('finally')", TIMED if why == "timeout" else WRITES, key="k")

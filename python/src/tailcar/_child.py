@@ -194,7 +194,9 @@ class Child(Runner):
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
         if (isolation or self._default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self._clock.lease
-            connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
+            # At the database's default level a conflict could fail this, before the handler has started.
+            with connection.transaction("read committed"):
+                connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
 
 
 def _start_logging() -> None:
