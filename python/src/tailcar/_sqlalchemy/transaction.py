@@ -37,7 +37,7 @@ class Transaction:
         self.wanted_isolation = strictest(self.wanted_isolation, level)
         if strictest(self.wanted_isolation, self._isolation) != self._isolation:
             raise Blocked(
-                f"the session asked for {self.wanted_isolation} after the transaction had begun, so the job starts again: "
+                f"the session asked for {self.wanted_isolation} after the transaction had begun: "
                 f"pass isolation={self.wanted_isolation!r} to pipeline.transaction"
             )
 
