@@ -43,6 +43,23 @@ pub fn parse(
     }
 }
 
+/// How many rows `bytes` have, usable or not; `None` if they are no document of bars.
+pub fn count(bytes: &[u8], shape: &Shape) -> Option<u64> {
+    struct HeaderCheck;
+
+    impl Rows for HeaderCheck {
+        fn names(&mut self, names: &[&str]) -> Result<(), String> {
+            Header::find(names, || Ok(String::new())).map(drop)
+        }
+        fn row(&mut self, _: Row<'_>) {}
+        fn needs(&self, _: &str) -> bool {
+            false
+        }
+    }
+
+    records::count(bytes, shape, &mut HeaderCheck)
+}
+
 struct BarsFile<'f, W> {
     origin: &'f Origin,
     wanted: W,

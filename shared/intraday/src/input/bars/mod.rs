@@ -16,6 +16,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use tailcar::sha256_hex;
 
+pub(super) use file::count;
 pub use file::parse;
 
 use crate::input::error::{InputErrors, Origin};

@@ -77,6 +77,15 @@ pub fn parse(bytes: &[u8], origin: &Origin, zone: Tz) -> ParsedFeed {
     FeedReader::new(origin, &Shape::default(), zone).read(bytes)
 }
 
+/// How many items `bytes` have, usable or not; `None` if they are no document of news.
+pub(super) fn count(bytes: &[u8], shape: &Shape) -> Option<u64> {
+    if shape.is_declared() {
+        return rows::count(bytes, shape);
+    }
+    let (entries, read) = entries(bytes, shape);
+    (read.is_ok() || entries.total > 0).then_some(entries.total as u64)
+}
+
 /// The error says why there are not more entries.
 fn entries(bytes: &[u8], shape: &Shape) -> (FeedEntries, Result<(), String>) {
     if shape.is_declared() {

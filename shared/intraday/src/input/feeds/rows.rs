@@ -15,6 +15,10 @@ pub(super) fn entries(bytes: &[u8], shape: &Shape) -> (FeedEntries, Result<(), S
     (items.entries, read.map(drop))
 }
 
+pub(super) fn count(bytes: &[u8], shape: &Shape) -> Option<u64> {
+    records::count(bytes, shape, &mut Items::default())
+}
+
 #[derive(Default)]
 struct Items {
     names: Vec<String>,

@@ -21,6 +21,8 @@ const LINES_SEARCHED: usize = 50;
 /// The search for closing quotes may read the document this many times.
 const READS_MAX: usize = 20;
 
+pub(super) const ONLY_HEADER: &str = "the file has a header but no rows";
+
 pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
     let mut lines = Lines { rest: text, number: 0 };
     let mut table = if shape.columns.is_empty() {
@@ -44,7 +46,7 @@ pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u6
         rows.row(Row { at: Position::Line(line.number), fields, is_cut: length == line.onwards.len() });
         count += 1;
     }
-    if count == 0 { Err("the file has a header but no rows".to_owned()) } else { Ok(count) }
+    if count == 0 { Err(ONLY_HEADER.to_owned()) } else { Ok(count) }
 }
 
 struct Table<'t> {

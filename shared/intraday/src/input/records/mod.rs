@@ -89,14 +89,6 @@ pub trait Rows {
     }
 }
 
-/// Only counts the rows.
-impl Rows for () {
-    fn names(&mut self, _: &[&str]) -> Result<(), String> {
-        Ok(())
-    }
-    fn row(&mut self, _: Row<'_>) {}
-}
-
 /// Returns how many rows `bytes` have. 0 is no error: perhaps nothing was traded.
 pub fn read(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
     let text = text::decode(bytes, shape.encoding);
@@ -113,6 +105,11 @@ pub fn read(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Result<u64, St
         Some(doubt) => format!("{error}; the file {doubt}"),
         None => error,
     })
+}
+
+/// How many rows a page has, or `None` if it cannot be read. Unlike a file, it may have only a header.
+pub(super) fn count(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Option<u64> {
+    read(bytes, shape, rows).map_or_else(|error| error.starts_with(csv::ONLY_HEADER).then_some(0), Some)
 }
 
 /// A JSON document as a whole, for what stands beside its rows; `None` if `bytes` are none.

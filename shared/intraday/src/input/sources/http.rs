@@ -4,7 +4,7 @@
 //! key. Sends no Referer, since a source's address may hold a key. Counts the bytes as they arrive, because a
 //! server's Content-Length may be wrong. A throttled source gets a pause.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -22,16 +22,16 @@ use url::form_urlencoded::byte_serialize;
 
 use super::ask::Ask;
 use super::batches::{Sent, send_all};
-use super::intake::{Document, FetchError, Fetched};
+use super::intake::{Document, FetchError, Fetched, FileKind};
 use super::kept::{Kept, Versions};
 use super::key::{self, KeyTexts};
+use super::paging::Paging;
 use super::pauses::{Pauses, retry_after};
 use super::public::{PrivateAddress, PublicOnly, is_private};
 use super::request::{self, Question, Request};
 use crate::config::request::filled;
 use crate::config::{Dataset, InputSource};
-use crate::input::error::{Severity, quoted};
-use crate::input::records;
+use crate::input::error::{InputError, Severity, quoted};
 use crate::input::text::{end_last_line, from_response, unpacked};
 
 /// For a server that does not even accept the connection.
@@ -47,6 +47,8 @@ const USER_AGENT: &str = concat!("tailcar/", env!("CARGO_PKG_VERSION"));
 /// Yahoo judges a client by its address and its TLS handshake, so fewer requests would not help.
 const REFUSED: &str = ". It has never answered since Tailcar started, so it may refuse this client at any rate. \
                        If that lasts, change the provider: shared/intraday/src/local/alpaca.toml is a watch list for Alpaca";
+const REPEATED: &str = "page 2 repeats page 1, so no further page was asked for; \
+                        if there are more, check the name of the parameter with {page}";
 
 pub(super) struct Http {
     /// For configured hosts, which may be in a private network.
@@ -80,12 +82,14 @@ impl Http {
         request: &Request,
         source: &InputSource,
         dataset: &Dataset,
+        kind: FileKind,
         asks: Vec<Ask>,
         timeout: Duration,
     ) -> Fetched {
         let end = Instant::now() + timeout;
         let late = |_| Err(FetchError::Late(timeout));
-        let run = match timeout_at(end, self.begin(request, source, timeout)).await.unwrap_or_else(late) {
+        let run = match timeout_at(end, self.begin(request, source, kind, timeout)).await.unwrap_or_else(late)
+        {
             Ok(run) => run,
             Err(error) => return Fetched::failed(source, &error),
         };
@@ -98,6 +102,9 @@ impl Http {
         {
             failure.message.push_str(REFUSED);
         }
+        if run.repeats_first_page.into_inner() {
+            fetched.errors.push(InputError::of_source(Severity::Noted, &source.name, REPEATED.to_owned()));
+        }
         self.kept.put(&source.name, run.current.into_inner().unwrap_or_else(PoisonError::into_inner));
         fetched
     }
@@ -106,6 +113,7 @@ impl Http {
         &'r self,
         request: &'r Request,
         source: &'r InputSource,
+        kind: FileKind,
         timeout: Duration,
     ) -> Result<Run<'r>, FetchError> {
         let key = match &request.key {
@@ -117,6 +125,8 @@ impl Http {
             request,
             source,
             key,
+            paging: Paging { request, shape: &source.shape, kind },
+            repeats_first_page: AtomicBool::new(false),
             bytes_left: AtomicU64::new(source.max_bytes),
             requests: AtomicUsize::new(0),
             waits_until: Utc::now() + timeout / 2,
@@ -132,6 +142,9 @@ struct Run<'r> {
     request: &'r Request,
     source: &'r InputSource,
     key: KeyTexts,
+    paging: Paging<'r>,
+    /// Either there is only one, or the provider ignores the number.
+    repeats_first_page: AtomicBool,
     bytes_left: AtomicU64,
     requests: AtomicUsize,
     /// A pause that ends by then is waited for. One of a minute ends just after the next run has begun.
@@ -159,11 +172,20 @@ impl Run<'_> {
         let first = Url::parse(&address(None)?).map_err(FetchError::unreadable)?;
         let mut url = first.clone();
         for number in 1..=PAGES_MAX {
-            let bytes = self.get(&url).await?;
-            let next = request::page_after(self.request, &bytes, number, &self.source.shape);
-            // Numbered pages end with an empty one, which does not mean that nothing was traded.
+            let previous = documents.last().filter(|_| self.paging.is_numbered());
+            // Beyond the last number, providers send status 404, the last page again, or an empty one.
+            let bytes = match (self.get(&url).await, previous) {
+                (Err(FetchError::Status(404, _)), Some(_)) => return Ok(()),
+                (Ok(bytes), Some(previous)) if bytes == previous.bytes => {
+                    self.repeats_first_page.fetch_or(number == 2, Ordering::Relaxed);
+                    return Ok(());
+                }
+                (page, _) => page?,
+            };
+            let next = self.paging.after(&bytes, number);
+            // An empty page after others does not mean that nothing was traded.
             let is_end = number > 1 && next.is_none();
-            if !is_end || records::read(&bytes, &self.source.shape, &mut ()) != Ok(0) {
+            if !is_end || !self.paging.is_empty(&bytes) {
                 documents.push(Document { name: question.name.clone(), bytes });
             }
             let Some(next) = next else { return Ok(()) };

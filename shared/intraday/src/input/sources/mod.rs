@@ -1,7 +1,7 @@
 //! Fetches sources in parallel: folders, S3 prefixes and web addresses.
 //!
 //! A source that fails or is late affects no other. Its configuration limits the time and size of a fetch; if
-//! something may be missing, the source is marked as incomplete. Nothing here knows a data format.
+//! something may be missing, the source is marked as incomplete. Data formats are left to the readers.
 
 mod ask;
 mod batches;
@@ -10,6 +10,7 @@ mod http;
 mod intake;
 mod kept;
 mod key;
+mod paging;
 mod pauses;
 mod public;
 pub mod request;
@@ -78,7 +79,7 @@ impl Fetcher {
             Location::Http(request) => {
                 let asks =
                     asks.iter().flat_map(|ask| request::spans(request, ask, dataset, files.kind)).collect();
-                return self.http.fetch(request, source, dataset, asks, timeout).await;
+                return self.http.fetch(request, source, dataset, files.kind, asks, timeout).await;
             }
             Location::Folder(path) => tokio::time::timeout(timeout, folder::fetch(path, source, files)).await,
             Location::S3 { bucket, prefix } => {

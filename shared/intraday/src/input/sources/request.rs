@@ -3,7 +3,6 @@
 use std::iter::successors;
 
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
-use serde_json::Value;
 use url::form_urlencoded::byte_serialize;
 
 use super::ask::Ask;
@@ -91,23 +90,6 @@ pub(super) fn address(
         };
         Some(byte_serialize(value.as_bytes()).collect())
     })
-}
-
-/// The number, token or address of the page after `answer`, which is page `number`; `None` after the last.
-pub(super) fn page_after(request: &Request, answer: &[u8], number: usize, shape: &Shape) -> Option<String> {
-    if request.next_page.is_none() && !request.url.contains("{page}") {
-        return None;
-    }
-    let document = records::document(answer, shape)?;
-    let Some(path) = &request.next_page else {
-        let rows = shape.rows.as_ref()?.query(&document);
-        return (!rows.is_empty()).then(|| (number + 1).to_string());
-    };
-    match path.query(&document).first()? {
-        Value::String(text) if !text.is_empty() => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        _ => None,
-    }
 }
 
 /// One part of `ask` for each calendar month in which it has windows.

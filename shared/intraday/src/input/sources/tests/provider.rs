@@ -77,15 +77,89 @@ async fn provider_is_asked_for_every_symbol_page_and_span_with_the_key() {
     assert_eq!(lines[7], "GET /v1?s=NVDA%2CSNAP%2CTSLA&f=10%3A10&t=10%3A30&token=a%2Fb HTTP/1.1");
 }
 
-#[tokio::test]
-async fn numbered_pages_end_with_the_first_that_is_empty() {
-    let (address, said) = provider(|request| {
-        answer("200 OK", "", if request.contains("p=3") { "{\"rows\": []}" } else { "{\"rows\": [{}]}" })
+/// The kind, its entries in the configuration, a page with `#` for its number, and an empty page.
+const PAGED: [(FileKind, &str, &str, &str); 10] = [
+    (FileKind::Bars, "", "t,o,h,l,c\n#,1,1,1,1\n", "t,o,h,l,c\n"),
+    (FileKind::Bars, "", "Export\r\nt;o;h;l;c\r\n#;1;1;1;1", "Export\r\nt;o;h;l;c"),
+    (FileKind::Bars, "columns = ['t', 'o', 'h', 'l', 'c']", "#,1,1,1,1\n", "\n"),
+    (FileKind::Bars, "", r#"[{"t": #, "o": 1, "h": 1, "l": 1, "c": 1}]"#, "[]"),
+    (FileKind::Bars, "", "{\"t\": #, \"o\": 1, \"h\": 1, \"l\": 1, \"c\": 1}\n{\"t\": 0}\n", ""),
+    (FileKind::Bars, "rows = '$.rows[*]'", r#"{"rows": [{"unusable": #}]}"#, r#"{"rows": []}"#),
+    (
+        FileKind::News,
+        "",
+        "<rss><channel><item><title>#</title></item></channel></rss>",
+        "<rss><channel/></rss>",
+    ),
+    (FileKind::News, "", "<feed><entry><title>#</title></entry></feed>", "<feed></feed>"),
+    (
+        FileKind::News,
+        "",
+        r#"{"version": "https://jsonfeed.org/version/1", "items": [{"title": "No. #"}]}"#,
+        r#"{"version": "https://jsonfeed.org/version/1", "items": []}"#,
+    ),
+    (FileKind::News, "fields = { title = 'head' }", "head,link\n#,\n", "head,link\n"),
+];
+
+/// What is fetched from a provider that has `count` of `page` and then sends `end`, and with how many requests.
+async fn paged(
+    kind: FileKind,
+    entries: &str,
+    page: &'static str,
+    count: usize,
+    end: String,
+) -> (Fetched, usize) {
+    let (address, said) = provider(move |request| {
+        let number = (1..=count).find(|number| request.contains(&format!("p={number} ")));
+        number.map_or_else(
+            || end.clone(),
+            |number| answer("200 OK", "", &page.replace('#', &number.to_string())),
+        )
     });
-    let source = declared(&format!("url = '{address}/v1?p={{page}}'\nrows = '$.rows[*]'"));
-    let fetched = fetcher().fetch(&source, wanted(FileKind::Bars), MOST).await;
-    assert_eq!(fetched.documents.len(), 2, "the empty page does not say that nothing was traded");
-    assert_eq!(asked(&said), ["GET /v1?p=1 HTTP/1.1", "GET /v1?p=2 HTTP/1.1", "GET /v1?p=3 HTTP/1.1"]);
+    let declaration = format!("url = '{address}/v1?p={{page}}'\n{entries}");
+    let source = match kind {
+        FileKind::Bars => declared(&declaration),
+        FileKind::News => {
+            let text = BUNDLED.replace("folder = \"input/news\"", &declaration);
+            Config::load(&text).unwrap().datasets.remove(0).news.remove(0)
+        }
+    };
+    (fetcher().fetch(&source, wanted(kind), MOST).await, asked(&said).len())
+}
+
+#[tokio::test]
+async fn numbered_pages_of_each_format_are_read_to_their_end() {
+    for (kind, entries, page, empty) in PAGED {
+        let last = page.replace('#', "2");
+        for (status, body) in [("200 OK", empty), ("204 Empty", ""), ("404 None", "none"), ("200 OK", &last)]
+        {
+            let (fetched, requests) = paged(kind, entries, page, 2, answer(status, "", body)).await;
+            let found = (fetched.documents.len(), requests, messages(&fetched).len());
+            assert_eq!(found, (2, 3, 0), "{page}, then {status} {body}: {fetched:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn error_in_place_of_a_numbered_page_is_not_taken_for_the_end() {
+    for (kind, entries, page, _) in PAGED {
+        for body in ["Try later", "<html>\n<p>Try later</p>\n</html>", r#"{"error": "Try later"}"#] {
+            let (fetched, _) = paged(kind, entries, page, 1, answer("200 OK", "", body)).await;
+            assert_eq!(fetched.documents.len(), 2, "its reader reports it: {page}, then {body}");
+        }
+        for (count, status) in [(1, "500 Failed"), (0, "404 None")] {
+            let (fetched, _) = paged(kind, entries, page, count, answer(status, "", "")).await;
+            assert_eq!((fetched.documents.len(), fetched.incomplete), (count, true), "{page}, then {status}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn provider_that_ignores_the_number_of_the_page_is_reported() {
+    let (kind, entries, page, _) = PAGED[0];
+    let (fetched, requests) = paged(kind, entries, page, 0, answer("200 OK", "", page)).await;
+    assert_eq!((fetched.documents.len(), requests), (1, 2));
+    assert!(messages(&fetched)[0].starts_with("bars: page 2 repeats page 1"), "{fetched:?}");
 }
 
 #[tokio::test]
