@@ -61,6 +61,11 @@ impl Position {
     }
 }
 
+/// The parameters that a list has beside its [`Span`].
+pub trait Filter: DeserializeOwned + IntoParams {
+    fn symbol(&mut self) -> Option<&mut String>;
+}
+
 /// Which entries of a list to read. `F` holds the filters that this list has.
 #[derive(Clone, Debug)]
 pub struct Wanted<F> {
@@ -99,7 +104,7 @@ fn position(cursor: &str, query: &str) -> Option<Position> {
     Some(Position { at: DateTime::from_timestamp_micros(at.parse().ok()?)?, key: key.to_owned() })
 }
 
-impl<F: DeserializeOwned + IntoParams> FromRequestParts<PgPool> for Asked<F> {
+impl<F: Filter> FromRequestParts<PgPool> for Asked<F> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, db: &PgPool) -> Result<Self, Problem> {
@@ -125,10 +130,17 @@ impl<F: DeserializeOwned + IntoParams> FromRequestParts<PgPool> for Asked<F> {
                 Problem::bad_request("the cursor belongs to another query; begin without it")
             })?,
         };
-        let (filter, count) = (read(&parts.uri)?, i64::from(span.limit) + 1);
+        let config: Arc<Config> = parts.extensions.get().cloned().expect("the routes have a configuration");
+        let (mut filter, count) = (read::<F>(&parts.uri)?, i64::from(span.limit) + 1);
+        // Rows have the configured spelling.
+        if let Some(symbol) = filter.symbol()
+            && let Some(configured) = config.dataset(&span.dataset).and_then(|dataset| dataset.symbol(symbol))
+        {
+            configured.clone_into(symbol);
+        }
         Ok(Self {
             db: db.clone(),
-            config: parts.extensions.get().cloned().expect("the routes have a configuration"),
+            config,
             wanted: Wanted { dataset: span.dataset, filter, after, to: span.to, count },
             from: span.from,
             known: parts.headers.get(IF_NONE_MATCH).and_then(|tag| tag.to_str().ok()).map(str::to_owned),

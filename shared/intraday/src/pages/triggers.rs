@@ -12,7 +12,7 @@ use tailcar::api::Problem;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, BYTES_MAX, Entry, Needs};
-use super::asked::{Asked, Position, Span, Wanted};
+use super::asked::{Asked, Filter, Position, Span, Wanted};
 use crate::explain::compose::ExplanationVerdict;
 
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -22,6 +22,12 @@ pub struct TriggerFilter {
     /// Only those with this explanation.
     #[param(inline)]
     pub verdict: Option<ExplanationVerdict>,
+}
+
+impl Filter for TriggerFilter {
+    fn symbol(&mut self) -> Option<&mut String> {
+        self.symbol.as_mut()
+    }
 }
 
 /// A sharp move of a price.

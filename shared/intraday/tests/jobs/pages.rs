@@ -111,6 +111,19 @@ async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn each_list_finds_a_symbol_in_small_letters(db: PgPool) {
+    let pipeline = morning(db).await;
+    work(&pipeline).await;
+    for list in ["bars", "triggers", "news", "mentions"] {
+        let data = async |symbol| {
+            json(&pipeline, &format!("/v1/{list}?{SPAN}&symbol={symbol}")).await["data"].take()
+        };
+        assert_ne!(data("AAPL").await, Value::Array(Vec::new()), "{list}");
+        assert_eq!(data("aapl").await, data("AAPL").await, "{list}");
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn bucket_sums_up_its_minutes(db: PgPool) {
     let pipeline = morning(db).await;
     let answer = json(&pipeline, &format!("/v1/bars?{SPAN}&symbol=AAPL&bucket=1d")).await;
