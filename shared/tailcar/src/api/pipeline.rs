@@ -273,7 +273,9 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
 /// What helps against each reason.
 pub fn advice(reason: &str) -> &'static str {
     match reason {
-        "ATTEMPTS_EXHAUSTED" => "Every attempt failed. Remove the cause, then redrive.",
+        "ATTEMPTS_EXHAUSTED" => {
+            "Every attempt failed. Remove the cause, then redrive if its calls are safe to repeat."
+        }
         "UNSENDABLE" => "Its message can never be sent. Correct what the error names, then redrive.",
         "ARTIFACT_MISSING" => "The object that it reads is gone. Dismiss it, or collect the window again.",
         "EXPIRED" => "It waited too long. Redrive if the result is still wanted, else dismiss.",

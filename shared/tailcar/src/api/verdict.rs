@@ -97,15 +97,16 @@ pub fn findings(pipeline: &Pipeline, evidence: &Evidence) -> Vec<Finding> {
     let of_destinations = pipeline.destinations.iter().flat_map(|each| {
         let commonest = pipeline.retrying.iter().find(|cause| cause.destination == each.destination);
         let error = commonest.and_then(|cause| cause.error.as_deref());
-        // Each of these would cause those after it.
-        let flow = paused(each, now, pause_reasons.get(&each.destination), error)
-            .or_else(|| removed(each, removed_destinations))
-            .or_else(|| blocked(each))
+        let removed = removed(each, removed_destinations);
+        let paused = paused(each, now, pause_reasons.get(&each.destination), error);
+        // Either of those would cause these, and each of these those after it.
+        let flow = blocked(each)
             .or_else(|| cannot_start(each, now, failed_starts))
             .or_else(|| failing(each, now, attempts, error))
             .or_else(|| stuck(each))
-            .or_else(|| late(each, has_overdue_retries(each, pipeline), *may_have_stack));
-        [flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
+            .or_else(|| late(each, has_overdue_retries(each, pipeline), *may_have_stack))
+            .filter(|_| removed.is_none() && paused.is_none());
+        [removed, paused, flow, blocked_group(each, blocked_groups), dead(each, &pipeline.causes)]
     });
     let of_stack = [
         last_reconciled.and_then(|last| reconciler(now - last)),

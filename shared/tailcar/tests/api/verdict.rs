@@ -108,6 +108,15 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn pause_and_removal_do_not_hide_each_other(db: PgPool) {
+    let problems = problems_after(&db, &[OLD, PAUSED, DECLARED, OTHER_CODE]).await;
+    assert!(
+        matches!(&problems[..], [first, second] if first.contains("was removed") && second.contains("is paused")),
+        "{problems:?}"
+    );
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     for (statements, words) in [
         (&[NO_STACK, OLD][..], "that a worker runs"),
