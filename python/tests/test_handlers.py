@@ -66,6 +66,16 @@ def test_log_of_a_failure_has_its_attempt_and_only_the_handlers_frames(outbox, d
     assert re.findall(r"line \d+, in (\w+)", caplog.text) == ["handle", "misbehave"]
 
 
+def test_log_calls_a_snooze_by_that_name_and_keeps_its_released_field(outbox, caplog):
+    caplog.set_level("INFO", "tailcar")
+
+    outbox.deliver(handling(DRIVERS["psycopg"], raising(tailcar.Later(after=HOUR))), outbox.add("odd"))
+
+    job, batch = caplog.records
+    assert "(snoozed)" in job.message
+    assert (batch.message, getattr(batch, "jobs.deferred")) == ("batch of work: 1 snoozed", 1)
+
+
 def test_log_of_a_permanent_failure_has_its_reason_and_promises_no_attempt(outbox, driver, caplog):
     outbox.deliver(handling(driver, raising(tailcar.Permanent("GONE", "410"))), outbox.add("odd"))
 

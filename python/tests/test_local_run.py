@@ -6,6 +6,7 @@ import signal
 import time
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 
 import psutil
 import pytest
@@ -31,6 +32,20 @@ def test_ctrl_c_lets_the_running_job_finish(outbox, start, tmp_path):
     assert run.wait(60) == 0
     assert (outbox.job(job_id).status, outbox.job(job_id).attempt_count) == ("SUCCEEDED", 1)
     until(lambda: has_ended(handler))
+
+
+def test_lines_of_the_command_and_of_python_have_times_in_one_zone(outbox, start, tmp_path):
+    WORK.enqueue(outbox.db, Work("first"))
+    run = start(TZ="KST-9", FUNCTION_TIMEOUT_SECONDS="45")
+    until(lambda: "1 done" in (tmp_path / "log").read_text())
+
+    os.killpg(run.pid, signal.SIGINT)
+
+    assert run.wait(60) == 0
+    lines = (tmp_path / "log").read_text().splitlines()
+    times = [datetime.strptime(line.split()[0], "%Y-%m-%dT%H:%M:%S.%f%z") for line in lines]
+    done, stopping = (next(at for at, line in enumerate(lines) if words in line) for words in ("1 done", "stopping"))
+    assert times[done] <= times[stopping]
 
 
 def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, start, tmp_path):

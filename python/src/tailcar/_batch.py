@@ -50,7 +50,8 @@ def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline
         if delivered.end == "done":
             report.durations.append(time.monotonic() - began)
         slowest = max(slowest, time.monotonic() - began)
-    counts = ", ".join(f"{count} {end}" for end, count in report.ends.items())
+    # The field keeps its released name.
+    counts = ", ".join(f"{count} {'snoozed' if end == 'deferred' else end}" for end, count in report.ends.items())
     fields = {"destination": destination, **{f"jobs.{end}": count for end, count in report.ends.items()}}
     log.info("batch of %s: %s", destination, counts or "empty", extra=fields)
     return report

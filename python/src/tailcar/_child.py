@@ -3,9 +3,7 @@
 The protocol is private, and described in the command's `worker/protocol.rs`.
 """
 
-import io
 import json
-import logging
 import os
 import resource
 import signal
@@ -17,7 +15,7 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from datetime import timedelta
 from typing import Any
 
-from . import _app, _lifeline, _log
+from . import _app, _lifeline, _log, _output
 from ._claim import Claim
 from ._consumer import CLAIM_LOST
 from ._deadline import Stopped, limited_to
@@ -56,7 +54,7 @@ def main(app: str) -> None:
         clock = Clock(timedelta(seconds=start["lease"]))
         pipeline = _app.load(app)
         # After the import, in which the user may have set logging and signals up.
-        _start_logging()
+        _output.start()
         clock.listen()
         child = Child(pipeline, parent, clock)
         child.connect()
@@ -197,25 +195,6 @@ class Child(Runner):
             # At the database's default level a conflict could fail this, before the handler has started.
             with connection.transaction("read committed"):
                 connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
-
-
-def _start_logging() -> None:
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        # A kill would lose what is buffered.
-        sys.stdout.reconfigure(line_buffering=True)
-    handler = logging.StreamHandler()
-    handler.addFilter(_has_no_other_handler)
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)5s %(message)s", handlers=[handler])
-
-
-def _has_no_other_handler(record: logging.LogRecord) -> bool:
-    """The lines of a logger with its own handler, such as Django's, would otherwise appear twice."""
-    logger = logging.getLogger(record.name)
-    while logger.parent:
-        if any(not isinstance(handler, logging.NullHandler) for handler in logger.handlers):
-            return False
-        logger = logger.parent
-    return True
 
 
 def _peak_megabytes() -> int:

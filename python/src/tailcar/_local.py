@@ -1,7 +1,6 @@
 """The Python half of the command `tailcar`: describes a pipeline, or is a consumer of its local run."""
 
 import json
-import logging
 import multiprocessing
 import os
 import signal
@@ -10,7 +9,7 @@ import threading
 from queue import SimpleQueue
 from typing import Any, TextIO
 
-from . import _app, _batch
+from . import _app, _batch, _output
 from ._consumer import Consumer
 from ._deadline import Deadline
 from ._errors import Error
@@ -53,7 +52,7 @@ def _consume(app: str, responses: TextIO) -> None:
 
     pipeline = _app.load(app)
     # After the import, in which the user may have set logging up.
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)5s %(message)s")
+    _output.start()
     consumer = Consumer(pipeline, Login(os.environ).parameters)
     print("ready", file=responses)
     while True:

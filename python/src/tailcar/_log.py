@@ -23,7 +23,7 @@ def failed(claim: Claim, failure: Failure, error: BaseException) -> None:
     elif failure.kind == "permanent":
         _log(logging.WARNING, claim, " (permanent: %s): %s", failure.reason, failure.text)
     else:
-        _log(logging.INFO, claim, " (%s): %s", failure.kind, failure.text)
+        _log(logging.INFO, claim, " (%s): %s", "snoozed" if failure.kind == "later" else failure.kind, failure.text)
 
 
 def dead(claim: Claim, error: BaseException) -> None:
@@ -36,7 +36,7 @@ def found_dead(claim: Claim) -> None:
 
 
 def lost(claim: Claim) -> None:
-    _log(logging.WARNING, claim, ": the claim was lost; nothing was written")
+    _log(logging.WARNING, claim, ": the claim was lost; nothing was written. The job was cancelled, or its lease has ended")
 
 
 def callback_failed(claim: Claim, error: BaseException) -> None:

@@ -260,7 +260,10 @@ impl Ending<'_> {
         } else {
             ""
         };
-        warn!(job.claimed_by = %self.attempt.claim.claimed_by(), "the claim was lost; nothing was written{unless}");
+        warn!(
+            job.claimed_by = %self.attempt.claim.claimed_by(),
+            "the claim was lost; nothing was written{unless}. The job was cancelled, or its lease has ended"
+        );
         Outcome::Lost
     }
 }

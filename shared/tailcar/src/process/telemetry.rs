@@ -21,25 +21,35 @@ use std::fmt;
 /// subscriber that the program has installed before stays.
 #[cfg(feature = "lambda")]
 pub fn init() {
-    start_logging();
+    // Lambda records the time of each line.
+    start_logging(Times::Omitted);
     crate::process::metrics::init();
+}
+
+#[cfg(feature = "lambda")]
+#[derive(Clone, Copy)]
+pub(crate) enum Times {
+    #[cfg_attr(not(feature = "pipeline"), expect(dead_code, reason = "only a local run shows them"))]
+    Shown,
+    Omitted,
 }
 
 /// Uses the log format and level of the function's settings in Lambda; elsewhere `RUST_LOG` sets the level.
 #[cfg(feature = "lambda")]
-pub(crate) fn start_logging() {
+pub(crate) fn start_logging(times: Times) {
     use tracing_subscriber::filter::LevelFilter;
 
     use super::settings::environment;
 
     let level = environment("AWS_LAMBDA_LOG_LEVEL").or_else(|| environment("RUST_LOG"));
     let level = level.and_then(|level| level.parse().ok()).unwrap_or(LevelFilter::INFO);
-    let lines =
-        tracing_subscriber::fmt().with_ansi(false).with_target(false).without_time().with_max_level(level);
+    let lines = tracing_subscriber::fmt().with_ansi(false).with_target(false).with_max_level(level);
     // Fails only if the program has a subscriber of its own, which then gets our lines.
-    let _ = match environment("AWS_LAMBDA_LOG_FORMAT").as_deref() {
-        Some("JSON") => lines.json().try_init(),
-        _ => lines.try_init(),
+    let _ = match (environment("AWS_LAMBDA_LOG_FORMAT").as_deref(), times) {
+        (Some("JSON"), Times::Shown) => lines.json().try_init(),
+        (Some("JSON"), Times::Omitted) => lines.without_time().json().try_init(),
+        (_, Times::Shown) => lines.try_init(),
+        (_, Times::Omitted) => lines.without_time().try_init(),
     };
 }
 

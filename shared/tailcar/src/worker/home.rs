@@ -139,7 +139,7 @@ impl Stack {
         loop {
             sleep(TICK).await;
             let look = watchdog.run(db, async |db| runner::since_relay(db).await);
-            match step("look for a stack", look).await.map(Self::after) {
+            match step("check for a deployed stack", look).await.map(Self::after) {
                 Some(now) if now != self => return now,
                 _ => {}
             }

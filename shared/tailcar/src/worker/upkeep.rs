@@ -87,7 +87,7 @@ impl Upkeep {
         let (mut known, watchdog) = (Vec::new(), Watchdog::default());
         loop {
             let look = watchdog.run(&self.db, async |db| self.declarations.foreign_types(db).await);
-            if let Some(foreign) = step("look for other pipelines", look).await {
+            if let Some(foreign) = step("check for other pipelines", look).await {
                 if foreign.iter().any(|name| !known.contains(name)) {
                     tracing::warn!(job_types = ?foreign, "{OTHER_PIPELINE}");
                 }

@@ -20,12 +20,12 @@ use crate::database::runner::{self, Runner};
 use crate::database::{Layout, migrate};
 use crate::process::Failed;
 use crate::process::function::is_watched;
-use crate::process::telemetry::{self, Chain, failed};
+use crate::process::telemetry::{self, Chain, Times, failed};
 use crate::repair::operator;
 
 /// Runs with the settings of the environment, and with the pages, until a signal.
 pub(super) async fn run(pipeline: Pipeline) -> Result<(), Failed> {
-    telemetry::start_logging();
+    telemetry::start_logging(Times::Shown);
     let settings = Settings::from_environment()?;
     let components = Box::pin(start(pipeline, &settings)).await?;
     let interrupted = signals::interrupted()?;
