@@ -10,7 +10,9 @@ from pathlib import Path
 import psutil
 import psycopg
 import pytest
+from django.db import connection
 from subject import DRIVERS, Outbox
+from task_hosts import Tasks
 
 HERE = Path(__file__).parent
 SERVER = os.environ["DATABASE_URL"]
@@ -54,6 +56,12 @@ def driver(request):
 
 
 @pytest.fixture
+def persistent(monkeypatch):
+    """Django keeps its connection from job to job, so that what one leaves behind can reach the next."""
+    monkeypatch.setitem(connection.settings_dict, "CONN_MAX_AGE", None)
+
+
+@pytest.fixture
 def start(outbox, tmp_path):
     started = []
 
@@ -73,3 +81,8 @@ def start(outbox, tmp_path):
             os.killpg(run.pid, signal.SIGKILL)
         run.wait()
     print((tmp_path / "log").read_text(errors="replace")[-5000:])
+
+
+@pytest.fixture(params=["worker", "lambda"])
+def tasks(request, outbox, start, tmp_path):
+    return Tasks(request.param, outbox, start, tmp_path)

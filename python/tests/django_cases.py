@@ -6,16 +6,21 @@ import sys
 from datetime import datetime, timedelta
 from pathlib import Path
 
+import django
 import tailcar
 from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections, transaction
-from django.tasks import signals, task
 from django.test import TestCase, override_settings
 from django.utils import timezone
 from shop.models import Order
 from tailcar.django import Django
 from tailcar.django.tasks import Backend, add_tasks, options
 from tailcar.django.testing import queued, run_queued
+
+if django.VERSION >= (6, 0):
+    from django.tasks import signals, task
+else:
+    from django_tasks import signals, task
 
 TWINS = (lambda: 1, lambda: 2)
 
@@ -41,7 +46,7 @@ async def second_try(context):
 @task
 @options(every="* * * * * *")
 def tick():
-    Order.objects.get_or_create(email="tick")
+    Order.objects.create(email="tick")
 
 
 @task

@@ -210,6 +210,7 @@ def kept_steps(steps, name):
 
 
 @pytest.mark.parametrize(("name", "is_async"), [*((name, False) for name in DRIVERS), ("sqlalchemy", True), ("django", True)])
+@pytest.mark.usefixtures("persistent")
 def test_succeeded_job_has_the_rows_of_one_attempt_and_any_other_has_none(outbox, name, is_async):
     ids = [outbox.add(str(number), tailcar.JobType("work", Work, max_attempts=ATTEMPTS)) for number in range(HANDLERS)]
 

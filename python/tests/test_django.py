@@ -94,7 +94,7 @@ def test_callback_can_write_and_its_failure_leaves_the_job_done(outbox, caplog):
 
 @pytest.mark.parametrize("following", ["transaction", "external"])
 @pytest.mark.parametrize("setter", ["external", "failing", "callback"])
-def test_path_that_was_set_outside_a_transaction_ends_with_its_job(outbox, setter, following):
+def test_path_that_was_set_outside_a_transaction_ends_with_its_job(outbox, persistent, setter, following):
     pipeline = DJANGO.pipeline()
     if setter == "callback":
         pipeline.transaction(BEFORE)(lambda *_: transaction.on_commit(enter_tenant))
@@ -140,7 +140,7 @@ def test_tenant_that_a_backend_keeps_reaches_the_async_orm_and_ends_with_its_job
     assert seen == ["acme", "public"]
 
 
-def test_path_that_is_set_at_connect_stays(outbox):
+def test_path_that_is_set_at_connect_stays(outbox, persistent):
     def receiver(**_):
         enter_tenant()
 

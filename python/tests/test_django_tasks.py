@@ -37,7 +37,9 @@ def manage(tmp_path, outbox):
     (_, settings), *files = manual.blocks("django.md")
     with open(tmp_path / "shop/settings.py", "a") as file:
         file.write(f"INSTALLED_APPS = ['shop']\n{settings}TASKS['default']['QUEUES'].append('spare')\n")
-    for name, code in [*files, ("shop/test_cases.py", (HERE / "django_cases.py").read_text())]:
+    shutil.copy(HERE / "django_cases.py", tmp_path / "shop/test_cases.py")
+    for name, code in files:
+        # The manual tells readers of Django 5 to change this import.
         (tmp_path / name).write_text(code if django.VERSION >= (6, 0) else code.replace("from django.tasks", "from django_tasks"))
 
     def manage(*arguments, status=0, **variables):
@@ -84,6 +86,6 @@ def test_declared_tasks_run_in_any_queue_and_nothing_else_is_imported(manage, ou
     until(lambda: set(outbox.value("select array(select email from shop_order)")) == expected)
     until(lambda: "To: buyer@example.com" in (tmp_path / "log").read_text())
     assert outbox.value("select count(*) from shop_receipt") == 1
-    assert "no handler" in outbox.value("select last_error from tailcar_outbox.job where job_type = 'this.s'")
+    until(lambda: outbox.value("select last_error like '%no handler%' from tailcar_outbox.job where job_type = 'this.s'"))
     assert "The Zen of Python" not in (tmp_path / "log").read_text()
     assert re.search(r"\d\d:\d\d:\d\d\S* WARNING \S+second_try job", (tmp_path / "log").read_text())

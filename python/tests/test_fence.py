@@ -10,6 +10,8 @@ import pytest
 import tailcar
 from subject import DRIVERS, LIBPQ, WORK, Work, fail_once, until
 
+pytestmark = pytest.mark.usefixtures("persistent")
+
 LATE = "insert into effect (job_id) values ('late')"
 COUNT_LATE = "select count(*) from effect where job_id = 'late'"
 IS_SLEEPING = "select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep')"

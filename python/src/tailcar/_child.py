@@ -23,7 +23,7 @@ from ._driver import CallbackFailed, Connection
 from ._errors import causes, sqlstate
 from ._failure import Failure, explain, is_obstacle
 from ._handler import Isolation
-from ._hook import Seen, around
+from ._hook import Seen
 from ._libpq import libpq
 from ._login import DEFAULTS, of_url
 from ._pipeline import WORKER_PROTOCOL, Pipeline
@@ -124,7 +124,6 @@ class Child(Runner):
         super().__init__(pipeline, lambda: login)
         self._parent, self._clock = parent, clock
         self._connection: Connection | None = None
-        self._default_isolation: Isolation | None = None
         self._idle_since = 0.0
 
     def serve(self) -> None:
@@ -139,20 +138,18 @@ class Child(Runner):
             except Exception as error:
                 self._parent.send({"refused": {"error": explain(error), "is_passing": True}})
                 return
-            with around(self._pipeline._hook, claim) as seen:
+            with self._around(claim) as seen:
                 # If it arrives with `ready`, one statement completes this job and claims the next.
                 self._parent.send(self._attempt(claim, seen), flush=self._pipeline._hook is not None)
-            if self._connection and not self._connection.is_ready():
-                # A transaction that was left open would keep its locks until the next job.
-                self.database.close()
 
     def connect(self) -> None:
-        if time.monotonic() - self._idle_since > FRESH_SECONDS:
+        if not self.database.is_open() or time.monotonic() - self._idle_since > FRESH_SECONDS:
             self.database.call("select", (), patience=RECONNECT_SECONDS)
         if (connection := self.database.connection_to_lend()) is not self._connection:
-            # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
-            with connection.transaction(None):
-                [self._default_isolation] = connection.execute("show transaction_isolation")
+            if connection.default_isolation is None:
+                # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
+                with connection.transaction(None):
+                    [connection.default_isolation] = connection.execute("show transaction_isolation")
             self._connection = connection
             # A server on Windows cannot.
             with suppress(libpq().DataError):
@@ -190,7 +187,8 @@ class Child(Runner):
         }
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        if (isolation or self._default_isolation) in ("repeatable read", "serializable"):
+        # A hook may have replaced the connection that `connect` has asked.
+        if (isolation or (self._connection or connection).default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self._clock.lease
             # At the database's default level a conflict could fail this, before the handler has started.
             with connection.transaction("read committed"):

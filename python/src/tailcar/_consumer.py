@@ -1,17 +1,16 @@
 """One message: claims its job, runs the handler, and finishes or fails the job, with the three functions of the protocol."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 from . import _log
 from ._claim import CLAIM, Claim
 from ._deadline import Deadline, Stopped
 from ._driver import CallbackFailed
 from ._errors import sqlstate
-from ._failure import Failure
+from ._failure import Failure, is_obstacle
 from ._handler import Handler
-from ._hook import around
 from ._runner import Runner
 
 FAIL = "select action, state from tailcar_outbox.tailcar_fail(%s, %s::uuid, %s, %s, %s::interval, %s)"
@@ -46,7 +45,7 @@ class Consumer(Runner):
             _log.found_dead(claim)
         if claim.action != "RUN":
             return Delivered(claim.action == "KEEP", "unclaimed")
-        with around(self._pipeline._hook, claim) as seen:
+        with self._around(claim) as seen:
             try:
                 self._complete(self._pipeline._handlers[claim.job_type], claim, deadline)
             except CallbackFailed as failed:
@@ -63,8 +62,17 @@ class Consumer(Runner):
         with self._loop.cancelling_on_failure():
             self._run(handler, claim, deadline)
             if not handler.has_transaction:
-                # Work that is done is not done again because the database is away for a moment.
-                self.database.call(FINISH_ALONE, [claim.job_id, claim.token], patience=deadline.remaining())
+                self._record(FINISH_ALONE, [claim.job_id, claim.token], deadline)
+
+    def _record(self, sql: str, arguments: Sequence[object], deadline: Deadline) -> Sequence[Any]:
+        """Stores an outcome. Work that is done is not done again because the database is unavailable for a moment."""
+        try:
+            return self.database.call(sql, arguments, patience=deadline.remaining())
+        except Exception as error:
+            if is_obstacle(error) or sqlstate(error) == CLAIM_LOST:
+                raise
+        # A setting of the handler, such as a short timeout, may have failed the statement. This try has a new session.
+        return self.database.call(sql, arguments, patience=deadline.remaining())
 
     def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> Delivered:
         if sqlstate(error) == CLAIM_LOST:
@@ -74,7 +82,7 @@ class Consumer(Runner):
         # Logged before it is stored, since the database may be unavailable.
         _log.failed(claim, failure, error)
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
-        action, state = self.database.call(FAIL, arguments, patience=deadline.remaining())
+        action, state = self._record(FAIL, arguments, deadline)
         if state == "dead":
             _log.dead(claim, error)
         end: End = "lost" if state is None else "dead" if state == "dead" else ENDS[failure.kind]

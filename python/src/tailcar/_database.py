@@ -1,7 +1,9 @@
 """A consumer's one connection, which is opened when it is needed and replaced when it is broken or old."""
 
 import json
+import os
 import random
+import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -18,16 +20,24 @@ LIFETIME_SECONDS = 240
 # Between two tries. Short at first, since a deadlock is over by then.
 FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
+# How long a session that was closed gets to release its locks, before the next job begins.
+EXIT_SECONDS = 1.0
 # Supabase's pooler drops startup options in silence.
 SET_DROPPED = """select set_config(name, value, false) from json_each_text(%s::json) join pg_settings on name = key
                   where source not in ('client', 'session')"""
 
 
 class Database:
-    def __init__(self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
-        self._driver, self._parameters = driver, parameters
+    def __init__(self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]], *, lends: bool = False) -> None:
+        self._driver, self._parameters, self._lends = driver, parameters, lends
         self._connection: Connection | None = None
-        self._opened_at = 0.0
+        self._previous: Connection | None = None
+        """The connection that was closed in good order after the latest job."""
+        self._login: Mapping[str, str] = {}
+        self._opened_at = self._login_read_at = 0.0
+
+    def is_open(self) -> bool:
+        return self._connection is not None
 
     def connection(self) -> Connection:
         # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
@@ -37,11 +47,18 @@ class Database:
         return self._connection
 
     def _connect(self) -> Connection:
-        parameters = self._parameters()
-        connection = self._driver._connect(parameters)
+        previous, self._previous = self._previous, None
+        # Reading the login may call Secrets Manager, which must not happen for each job.
+        if previous is None or time.time() - self._login_read_at > LIFETIME_SECONDS:
+            previous, self._login, self._login_read_at = None, self._parameters(), time.time()
+        connection = self._driver._connect(self._login)
         with ExitStack() as on_error:
             on_error.callback(connection.close)
-            if limits := session_limits(parameters):
+            if previous:
+                connection.follow(previous)
+            elif self._lends:
+                connection.check_fence()
+            if limits := session_limits(self._login):
                 connection.execute(SET_DROPPED, [json.dumps(limits)])
             on_error.pop_all()
         return connection
@@ -77,6 +94,26 @@ class Database:
         except Exception:
             return True
         return False
+
+    def end_job(self) -> None:
+        """Ends each session that the service would not keep after a request. It never raises, and its waits are short."""
+        if (connection := self._connection) and not connection.is_ready():
+            # A transaction that was left open would keep its locks until the next job.
+            self.close()
+        elif connection and connection.is_obsolete():
+            self._close_and_wait(connection)
+            self._previous = connection
+        with suppress(Exception):
+            self._driver._end_job()
+
+    def _close_and_wait(self, connection: Connection) -> None:
+        """libpq does not wait for the server, which closes its end of the socket only after it has released all locks."""
+        with suppress(OSError), socket.socket(fileno=os.dup(connection.link.raw.fileno())) as shared:
+            self.close()
+            shared.settimeout(EXIT_SECONDS)
+            while connection.link.raw.closed and shared.recv(4096):
+                pass
+        self.close()
 
     def close(self) -> None:
         connection, self._connection = self._connection, None

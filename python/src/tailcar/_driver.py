@@ -27,6 +27,8 @@ class Connection(ABC):
 
     def __init__(self, link: Link) -> None:
         self.link = link
+        self.default_isolation: Isolation | None = None
+        """The level of a transaction that names none, once a worker has asked for it."""
 
     @abstractmethod
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
@@ -63,6 +65,18 @@ class Connection(ABC):
         raw = self.link.raw
         return bool(not raw.closed and raw.autocommit and raw.info.transaction_status == IDLE)
 
+    def is_obsolete(self) -> bool:
+        """Whether the service's own settings would end this session after a request."""
+        return False
+
+    def follow(self, previous: Connection) -> None:
+        """Takes over what the previous session of the same login has found out, so that not every job pays for that."""
+        self.default_isolation = previous.default_isolation
+
+    def check_fence(self) -> None:
+        """Raises if the installed packages would let a handler write past the fence."""
+        self.link.check_fence()
+
     def close(self) -> None:
         self.link.raw.close()
 
@@ -85,6 +99,10 @@ class Driver(ABC, Generic[Db]):
     def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         if inspect.isawaitable(returned := handler(job)):
             loop.run(returned)
+
+    def _end_job(self) -> None:
+        """Closes those of the service's own connections that it would close after a request."""
+        return
 
     def _test_parameters(self) -> Mapping[str, str]:
         raise Error("give the fixture the URL of a test database")

@@ -57,6 +57,11 @@ class Blocked(Exception):
     """Tailcar cannot go on with an attempt, and that is not the job's fault."""
 
 
+def unsupported(package: str, version: str, why: str) -> Error:
+    """For a package whose private parts are not as the library needs them."""
+    return Error(f"{package} {version} is not supported, since {why}: upgrade tailcar, or install another version of {package}")
+
+
 def causes(error: BaseException) -> Iterator[BaseException]:
     """`error`, those that it was raised from, and the members of each exception group among them. The outermost come first."""
     found, seen = [error], {id(error)}

@@ -85,6 +85,10 @@ class Handler:
             "timeout": timeout,
         }
 
+    def has_returned(self, job: Job[Any]) -> bool:
+        """Whether the service's function has done this attempt's work, although the call around it has raised."""
+        return False
+
     def serves(self, destination: str) -> bool:
         return self.is_movable or self.job_type.destination == destination
 

@@ -43,6 +43,10 @@ def callback_failed(claim: Claim, error: BaseException) -> None:
     _log(logging.ERROR, claim, " is done, but an on_commit callback failed and is not retried: %s", explain(error), error=error)
 
 
+def failed_after_return(claim: Claim, error: BaseException) -> None:
+    _log(logging.WARNING, claim, " had returned, so this changes nothing: %s", explain(error), error=error)
+
+
 def hook_failed(claim: Claim, error: BaseException) -> None:
     _log(logging.ERROR, claim, ": the hook around it failed, which changes nothing: %s", explain(error), error=error)
 

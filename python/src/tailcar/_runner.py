@@ -1,7 +1,7 @@
 """Runs the handler of a claimed job, in any host."""
 
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
 from datetime import timedelta
 from typing import Any, Protocol
 
@@ -10,6 +10,7 @@ from ._claim import Claim
 from ._database import Database
 from ._driver import Connection
 from ._handler import Handler, Isolation
+from ._hook import Seen, around
 from ._loop import Loop
 from ._pipeline import Pipeline
 from ._transaction import completing
@@ -27,7 +28,8 @@ class Clock(Protocol):
 
 class Runner:
     def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
-        self.database = Database(pipeline._driver, parameters)
+        lends = any(handler.has_transaction for handler in pipeline._handlers.values())
+        self.database = Database(pipeline._driver, parameters, lends=lends)
         self._pipeline = pipeline
         self._loop = Loop({handler.package() for handler in pipeline._handlers.values()})
         _log.enable()
@@ -36,6 +38,15 @@ class Runner:
     def close(self) -> None:
         self._loop.close()
         self.database.close()
+
+    @contextmanager
+    def _around(self, claim: Claim) -> Iterator[Seen]:
+        """The job's sessions end after its hook, which may use them too."""
+        try:
+            with around(self._pipeline._hook, claim) as seen:
+                yield seen
+        finally:
+            self.database.end_job()
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock) -> None:
         """A handler's transaction completes its job. After an external handler that is left to the host."""
@@ -49,8 +60,13 @@ class Runner:
                     connection.lend(handler, job, self._loop)
                 self._before_completion()
         else:
-            with clock.enforced(handler.timeout):
-                self._pipeline._driver._run_external(handler, job, self._loop)
+            try:
+                with clock.enforced(handler.timeout):
+                    self._pipeline._driver._run_external(handler, job, self._loop)
+            except BaseException as error:
+                if not handler.has_returned(job):
+                    raise
+                _log.failed_after_return(claim, error)
             self._before_completion()
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:

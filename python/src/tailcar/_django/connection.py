@@ -3,20 +3,25 @@
 import inspect
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import Any
+from typing import Any, NoReturn
 
+import django
 from django.db import DatabaseError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .. import _strays
 from .._driver import CallbackFailed, Connection
-from .._errors import Error
+from .._errors import Error, unsupported
 from .._fence import Fence, fenced
 from .._handler import Handler, Isolation, Job
 from .._libpq import link
 from .._loop import Loop
 from .orm_thread import OrmThread
+from .sessions import is_obsolete
 from .tenant import Tenant, forget_search_path
+
+# The undocumented attributes of a connection that lending it depends on.
+PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
 
 
 class DjangoConnection(Connection):
@@ -31,6 +36,7 @@ class DjangoConnection(Connection):
 
     @contextmanager
     def transaction(self, isolation: Isolation | None) -> Iterator[None]:
+        self._make_current()
         self.close_old_others()
         committed = has_callbacks = False
 
@@ -71,6 +77,7 @@ class DjangoConnection(Connection):
                     finally:
                         self._is_spent |= thread.is_busy
         finally:
+            self._make_current()
             is_unbalanced = len(self.database.atomic_blocks) != depth
             self._is_spent |= is_unbalanced
         if is_unbalanced:
@@ -84,12 +91,34 @@ class DjangoConnection(Connection):
             if other.alias != self.database.alias:
                 other.close_if_unusable_or_obsolete()
 
+    def is_ready(self) -> bool:
+        return super().is_ready() and connections[self.database.alias].connection is self.link.raw
+
+    def is_obsolete(self) -> bool:
+        return is_obsolete(self.database)
+
+    def check_fence(self) -> None:
+        super().check_fence()
+        if missing := [name for name in PRIVATE if not hasattr(self.database, name)]:
+            raise unsupported("Django", django.get_version(), f"its connections lack {', '.join(missing)}")
+
     def close(self) -> None:
+        if self.database.connection not in (None, self.link.raw):
+            # A handler has called `connect`, which does not close the session that it replaces.
+            super().close()
         with suppress(DatabaseError):
             self.database.close()
         # One that was closed within `atomic` would never connect again.
         if (self._is_spent or self.database.in_atomic_block) and connections[self.database.alias] is self.database:
             del connections[self.database.alias]
+
+    def _make_current(self) -> None:
+        """`atomic` looks its connection up by the alias. Django answers with another one while an event loop counts as
+        running in this thread, as it does after the start of Playwright's synchronous API.
+        """
+        if (other := connections[self.database.alias]) is not self.database:
+            connections[self.database.alias] = self.database
+            other.close()
 
     @contextmanager
     def _lent(self) -> Iterator[None]:
@@ -103,12 +132,17 @@ class DjangoConnection(Connection):
 
         # `close_old_connections`, which tasks call by habit, takes any connection in a transaction for obsolete.
         database.close_if_unusable_or_obsolete, database.inc_thread_sharing = lambda: None, share
+        database.connect = _refuse_to_connect
         try:
             with fenced(self.link) as self._fence:
                 database.connection = self.link.lend(self._fence)
                 yield
         finally:
-            del database.close_if_unusable_or_obsolete, database.inc_thread_sharing
+            del database.close_if_unusable_or_obsolete, database.inc_thread_sharing, database.connect
             database._thread_ident, database._thread_sharing_count = owner, sharers
             database.connection = self.link.raw
             self.link.reclaim()
+
+
+def _refuse_to_connect() -> NoReturn:
+    raise Error("a handler must not reconnect within its job's transaction, since its rows would commit without the job")

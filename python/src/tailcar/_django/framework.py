@@ -1,16 +1,100 @@
-"""Django's framework for tasks, or before Django 6.0 the package django-tasks."""
+"""Django's framework for tasks and the package django-tasks, and what differs between their versions.
 
-from typing import TYPE_CHECKING
+Before Django 6.0 there is only the package. From then on a service may use both, since libraries such as Wagtail still import it.
+"""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from dataclasses import fields, replace
+from functools import cache
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
 
 import django
+from django.core.exceptions import ImproperlyConfigured
 
-if TYPE_CHECKING or django.VERSION < (6, 0):
-    from django_tasks import signals, task_backends
+__all__ = ["MAIN", "BackendOfAnyVersion", "Framework", "Task", "TaskResult", "frameworks_of"]
+
+PACKAGE = "django_tasks"
+SIGNALS = ("task_enqueued", "task_started", "task_finished")
+
+
+class Framework:
+    def __init__(self, module: str) -> None:
+        """Tries all that an attempt needs, so that a version which does not fit fails no task."""
+        self.name, package = module, import_module(module)
+        try:
+            self.base, self.backends = import_module(f"{module}.base"), package.task_backends
+            self.backend_class = import_module(f"{module}.backends.base").BaseTaskBackend
+            self.signals = {name: getattr(import_module(f"{module}.signals"), name) for name in SIGNALS}
+            result = self.new_result(None, [], {})
+            self.base.TaskContext(task_result=self.running(result, 1))
+            self.failed(result, ValueError())
+            if self.succeeded(result, "value").return_value != "value":
+                raise ValueError("a result loses its return value")
+        except Exception as error:
+            found = f"django-tasks {package.__version__}" if module == PACKAGE else f"Django {django.get_version()}"
+            known = "django-tasks 0.9 to 0.12, and the tasks of Django 6.0 and 6.1"
+            raise ImproperlyConfigured(f"{found} is not supported: this version of Tailcar runs {known}") from error
+
+    def new_result(self, task: Task[..., Any] | None, args: Any, kwargs: Any) -> TaskResult[Any]:
+        """It turns the arguments into JSON's types, or raises."""
+        values: dict[str, Any] = {"task": task, "args": args, "kwargs": kwargs, "backend": task.backend if task else ""}
+        values |= {"started_at": None, "finished_at": None, "last_attempted_at": None, "errors": [], "worker_ids": []}
+        # Only django-tasks 0.11 has this field.
+        values |= {each.name: {} for each in fields(self.base.TaskResult) if each.name == "metadata"}
+        result: TaskResult[Any] = self.base.TaskResult(id="", status=self.base.TaskResultStatus.READY, enqueued_at=None, **values)
+        return result
+
+    def running(self, result: TaskResult[Any], attempt: int) -> TaskResult[Any]:
+        # Django counts attempts by the workers' ids.
+        return replace(result, status=self.base.TaskResultStatus.RUNNING, worker_ids=["tailcar"] * attempt)
+
+    def succeeded(self, result: TaskResult[Any], returned: object) -> TaskResult[Any]:
+        statuses = self.base.TaskResultStatus
+        # django-tasks 0.12 has renamed the status.
+        result = replace(result, status=getattr(statuses, "SUCCESSFUL", None) or statuses.SUCCEEDED)
+        object.__setattr__(result, "_return_value", returned)
+        return result
+
+    def failed(self, result: TaskResult[Any], error: BaseException) -> TaskResult[Any]:
+        path = f"{type(error).__module__}.{type(error).__qualname__}"
+        errors = [self.base.TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(error)))]
+        return replace(result, status=self.base.TaskResultStatus.FAILED, errors=errors)
+
+
+_load = cache(Framework)
+MAIN = _load("django.tasks" if django.VERSION >= (6, 0) else PACKAGE)
+
+if TYPE_CHECKING:
     from django_tasks.backends.base import BaseTaskBackend
-    from django_tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
+    from django_tasks.base import Task, TaskResult
 else:
-    from django.tasks import signals, task_backends
-    from django.tasks.backends.base import BaseTaskBackend
-    from django.tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
+    BaseTaskBackend, Task, TaskResult = MAIN.backend_class, MAIN.base.Task, MAIN.base.TaskResult
 
-__all__ = ["BaseTaskBackend", "Task", "TaskContext", "TaskError", "TaskResult", "TaskResultStatus", "signals", "task_backends"]
+
+class _TaskClass:
+    """Each framework makes a backend of its own, and its `@task` passes arguments that only its own class takes."""
+
+    def __get__(self, backend: object, _: type) -> Any:
+        package = sys.modules.get(PACKAGE)
+        # The second name is that of django-tasks before 0.9, which is refused.
+        backends = getattr(package, "task_backends", None) or getattr(package, "tasks", None)
+        return (_load(PACKAGE) if backend and backends and backend in backends.all(initialized_only=True) else MAIN).base.Task
+
+
+class BackendOfAnyVersion(BaseTaskBackend):
+    task_class: Any = _TaskClass()
+
+    def save_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
+        """django-tasks 0.11 demands this method. Metadata is part of a result, and results are not stored."""
+
+    async def asave_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
+        """Stores nothing either."""
+
+
+def frameworks_of(task: Task[..., Any]) -> list[Framework]:
+    """The frameworks whose signals tell of `task`. The one that has declared it comes first."""
+    return [MAIN] if isinstance(task, MAIN.base.Task) else [_load(PACKAGE), MAIN]

@@ -1,14 +1,17 @@
 """Django's async ORM runs each query in another thread, with that thread's connection. Here that is the job's."""
 
+import inspect
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any, TypeVar
 
-from asgiref.sync import SyncToAsync, ThreadSensitiveContext
+import asgiref
+from asgiref.sync import SyncToAsync, ThreadSensitiveContext, sync_to_async
 from django.db import InterfaceError, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from .._errors import unsupported
 from .._fence import GRACE_SECONDS, REVOKED
 from .._loop import Loop
 
@@ -49,6 +52,10 @@ class OrmThread(ThreadPoolExecutor):
         context = ThreadSensitiveContext()
         SyncToAsync.thread_sensitive_context.set(context)
         SyncToAsync.context_to_thread_executor[context] = self
+        if await sync_to_async(connections.__getitem__)(self._database.alias) is not self._database:
+            if inspect.iscoroutine(handler):
+                handler.close()
+            raise unsupported("asgiref", asgiref.__version__, "the async ORM would write outside its job's transaction")
         # So that the ORM sees what the handler sets on `django.db.connection`, such as a tenant.
         connections[self._database.alias] = self._database
         await handler

@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 import inspect
-import traceback
+import logging
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
+from django.db import transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 
 from .._errors import Busy, GroupBusy, Later
+from .._failure import explain
 from .._forks import await_ending_forks, ending_forks
-from .._handler import Job
-from .framework import Task, TaskContext, TaskError, TaskResult, TaskResultStatus, signals
+from .._handler import Handler, Job
+from .._job_type import JobType
+from .framework import Framework, Task, TaskResult, frameworks_of
+
+log = logging.getLogger("tailcar")
 
 # Django wants an id below the 64 characters of a job's. The command and the console find a job by the start of its id.
 ID_LENGTH = 32
@@ -27,16 +35,25 @@ class Arguments:
     kwargs: dict[str, Any] = field(default_factory=dict)
 
 
-def new_result(task: Task[..., Any], args: Any, kwargs: Any) -> TaskResult[Any]:
-    """It turns the arguments into JSON's types, or raises."""
-    unstarted: dict[str, Any] = {"started_at": None, "finished_at": None, "last_attempted_at": None, "errors": [], "worker_ids": []}
-    call = {"task": task, "args": args, "kwargs": kwargs, "backend": task.backend}
-    return TaskResult(id="", status=TaskResultStatus.READY, enqueued_at=timezone.now(), **call, **unstarted)
+@dataclass
+class _Progress:
+    returned_for: Job[Any] | None = None
+    """The latest attempt in which the task's function has returned."""
 
 
-def handler_of(task: Task[..., Any]) -> Callable[..., object]:
-    def run(job: Job[Arguments], _db: object = None) -> object:
-        attempt = _Attempt(task, job)
+@dataclass(frozen=True)
+class _TaskHandler(Handler):
+    progress: _Progress = field(default_factory=_Progress)
+
+    def has_returned(self, job: Job[Any]) -> bool:
+        return self.progress.returned_for is job
+
+
+def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, timeout: timedelta | None) -> Handler:
+    progress = _Progress()
+
+    def run(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> object:
+        attempt = _Attempt(task, job, db, progress)
         try:
             returned = attempt.call()
         except BaseException as error:
@@ -45,39 +62,40 @@ def handler_of(task: Task[..., Any]) -> Callable[..., object]:
         # A plain decorator has hidden an async function.
         if inspect.isawaitable(returned):
             return attempt.finish(lambda: returned)
+        progress.returned_for = job
         attempt.succeeded(returned)
         return None
 
-    async def run_async(job: Job[Arguments], _db: object = None) -> None:
+    async def run_async(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> None:
         # Receivers may use the ORM.
-        attempt = await sync_to_async(_Attempt)(task, job)
+        attempt = await sync_to_async(_Attempt)(task, job, db, progress)
         await attempt.finish(attempt.call)
 
-    handler = run_async if inspect.iscoroutinefunction(task.func) else run
+    function = run_async if inspect.iscoroutinefunction(task.func) else run
     # It tells the service's own asyncio tasks from those of libraries.
-    handler.__module__ = task.func.__module__
-    return handler
+    function.__module__ = task.func.__module__
+    return _TaskHandler(job_type, function, atomic, timeout=timeout, is_movable=True, progress=progress)
 
 
 class _Attempt:
-    def __init__(self, task: Task[..., Any], job: Job[Arguments]) -> None:
-        self._task, self._sender, now = task, type(task.get_backend()), timezone.now()
-        self._result = replace(
-            new_result(task, job.payload.args, job.payload.kwargs),
-            id=job.id[:ID_LENGTH],
-            status=TaskResultStatus.RUNNING,
-            enqueued_at=job.enqueued_at if settings.USE_TZ else timezone.make_naive(job.enqueued_at),
-            started_at=now,
-            last_attempted_at=now,
-            # Django counts attempts by these.
-            worker_ids=["tailcar"] * job.attempt,
-        )
-        signals.task_started.send_robust(self._sender, task_result=self._result)
+    def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, progress: _Progress) -> None:
+        self._task, self._job, self._db, self._progress = task, job, db, progress
+        self._sender, now = type(task.get_backend()), timezone.now()
+        enqueued_at = job.enqueued_at if settings.USE_TZ else timezone.make_naive(job.enqueued_at)
+        values: dict[str, Any] = {"id": job.id[:ID_LENGTH], "enqueued_at": enqueued_at, "started_at": now, "last_attempted_at": now}
+        self._results = {
+            each: replace(each.running(each.new_result(task, job.payload.args, job.payload.kwargs), job.attempt), **values)
+            for each in frameworks_of(task)
+        }
+        self._in_savepoint(self._send_started, Exception)
 
     def call(self) -> Any:
-        context = [TaskContext(task_result=self._result)] if self._task.takes_context else []
+        framework, result = next(iter(self._results.items()))
+        context = [framework.base.TaskContext(task_result=result)] if self._task.takes_context else []
+        # The function gets copies. What it adds to its arguments may not be JSON, which the final result would refuse.
+        copied = replace(result)
         with ending_forks():
-            returned = self._task.func(*context, *self._result.args, **self._result.kwargs)
+            returned = self._task.func(*context, *copied.args, **copied.kwargs)
         if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
             raise TypeError(f"the task {self._task.module_path} has a `yield`, so calling it would run none of it")
         return returned
@@ -91,17 +109,44 @@ class _Attempt:
         except BaseException as error:
             await sync_to_async(self.failed)(error)
             raise
+        self._progress.returned_for = self._job
         await sync_to_async(self.succeeded)(returned)
 
     def succeeded(self, returned: object) -> None:
-        result = replace(self._result, status=TaskResultStatus.SUCCESSFUL, finished_at=timezone.now())
-        object.__setattr__(result, "_return_value", returned)
-        signals.task_finished.send_robust(self._sender, task_result=result)
+        self._in_savepoint(lambda: self._send_finished(Framework.succeeded, returned), BaseException)
 
     def failed(self, error: BaseException) -> None:
-        if isinstance(error, Later | Busy | GroupBusy):
-            return
-        path = f"{type(error).__module__}.{type(error).__qualname__}"
-        errors = [TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(error)))]
-        result = replace(self._result, status=TaskResultStatus.FAILED, finished_at=timezone.now(), errors=errors)
-        signals.task_finished.send_robust(self._sender, task_result=result)
+        if not isinstance(error, Later | Busy | GroupBusy):
+            try:
+                self._send_finished(Framework.failed, error)
+            except Exception as of_signal:
+                self._log(of_signal)
+
+    def _send_started(self) -> None:
+        for framework, result in self._results.items():
+            framework.signals["task_started"].send_robust(self._sender, task_result=result)
+
+    def _send_finished(self, end: Callable[..., TaskResult[Any]], outcome: object) -> None:
+        for framework, result in self._results.items():
+            ended = end(framework, replace(result, finished_at=timezone.now()), outcome)
+            framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
+
+    def _in_savepoint(self, send: Callable[[], None], only_logged: type[BaseException]) -> None:
+        """A receiver's failed statement would otherwise break the transaction of an atomic task."""
+        savepoint = ExitStack()
+        try:
+            if self._db:
+                savepoint.enter_context(transaction.atomic(self._db.alias))
+        except Exception as error:
+            # The transaction was lost or broken before, so the task's rows are gone.
+            self.failed(error)
+            raise
+        try:
+            with savepoint:
+                send()
+        except only_logged as error:
+            self._log(error)
+
+    def _log(self, error: BaseException) -> None:
+        text = "%s job %s: a signal of its task failed, which changes nothing: %s"
+        log.warning(text, self._job.job_type, self._job.id, explain(error), exc_info=error)

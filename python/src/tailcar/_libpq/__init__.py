@@ -33,6 +33,9 @@ class Link(Protocol):
     def lend(self, fence: Fence) -> Any:
         """A connection of the driver's own type, whose statements all pass `fence`."""
 
+    def check_fence(self) -> None:
+        """Raises if a lent connection of this version of the driver would not pass its fence."""
+
     def reclaim(self) -> None:
         """Lets this thread use `raw` again after a handler."""
 

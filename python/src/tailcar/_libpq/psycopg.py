@@ -4,10 +4,13 @@ from typing import Any, Literal
 
 import psycopg
 
+from .._errors import unsupported
 from .._fence import Fence
 from . import ACTIVE
 
 CANCEL_SECONDS = 0.3
+# The private attributes that `LentConnection` reads or replaces.
+PRIVATE = ("_adapters", "_autocommit", "_num_transactions")
 
 
 def required_options(_: object) -> dict[str, object]:
@@ -29,6 +32,16 @@ class Link:
 
     def lend(self, fence: Fence) -> psycopg.Connection[Any]:
         return LentConnection(self.raw, fence)
+
+    def check_fence(self) -> None:
+        if missing := [name for name in PRIVATE if not hasattr(self.raw, name)]:
+            raise unsupported("psycopg", psycopg.__version__, f"its connections lack {', '.join(missing)}")
+        try:
+            # Outside a transaction the fence refuses every statement.
+            self.lend(Fence(self)).execute("select")
+        except psycopg.InterfaceError:
+            return
+        raise unsupported("psycopg", psycopg.__version__, "a handler could write outside its job's transaction")
 
     def reclaim(self) -> None:
         """`raw` itself is never lent."""

@@ -91,6 +91,9 @@ class Link:
         self.raw.fence, self.raw.owner, self.raw.cursor_factory = fence, None, self._cursor_factory
         return self.raw
 
+    def check_fence(self) -> None:
+        """This fence overrides only documented methods."""
+
     def reclaim(self) -> None:
         self.raw.owner = threading.get_ident()
 

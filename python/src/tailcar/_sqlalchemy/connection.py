@@ -23,6 +23,7 @@ from .sessions import Sessions, asynchronous
 from .settings import Settings, strictest
 from .stand_in import StandIn, StandInDialect
 from .transaction import Transaction
+from .version import check_version
 
 
 class SQLAlchemyConnection(Connection):
@@ -34,6 +35,7 @@ class SQLAlchemyConnection(Connection):
         self._base = create_engine(url, creator=lambda: link.raw, poolclass=NullPool, isolation_level="AUTOCOMMIT").connect()
         self._dialects: list[tuple[object, StandInDialect]] = []
         self._seen: WeakSet[Dialect] = WeakSet()
+        self._has_null_pool = False
         # Of the running attempt.
         self._sample = Sample()
         self._isolation: Isolation | None = None
@@ -61,6 +63,18 @@ class SQLAlchemyConnection(Connection):
                     open_session.close()
             finally:
                 self._sessions.isolations[handler.job_type.name] = transaction.wanted_isolation
+
+    def is_obsolete(self) -> bool:
+        return self._has_null_pool
+
+    def follow(self, previous: Connection) -> None:
+        super().follow(previous)
+        if isinstance(previous, SQLAlchemyConnection):
+            self._database, self._dialects, self._seen = previous._database, previous._dialects, previous._seen
+
+    def check_fence(self) -> None:
+        super().check_fence()
+        check_version()
 
     def close(self) -> None:
         self._base.invalidate()
@@ -110,6 +124,7 @@ class SQLAlchemyConnection(Connection):
     def _settings(self, engine: Engine | None) -> Settings:
         if engine is None:
             return Settings()
+        self._has_null_pool |= isinstance(engine.pool, NullPool)
         if engine.dialect not in self._seen:
             self._seen.add(engine.dialect)
             self._sessions.name_ignored(engine)

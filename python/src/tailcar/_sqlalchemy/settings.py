@@ -56,7 +56,7 @@ class Settings:
         dialect, options, variables = vars(engine.dialect), dict(engine.get_execution_options()), _variables(engine)
         levels = (
             options.pop("isolation_level", None),
-            dialect.get("_on_connect_isolation_level"),
+            dialect["_on_connect_isolation_level"],
             variables.get("default_transaction_isolation"),
         )
         return cls(

@@ -12,6 +12,7 @@ from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._django.connection import DjangoConnection
+from .._django.sessions import Sessions
 from .._django.strays import watch_connections
 from .._driver import Connection, Driver
 from .._errors import Error
@@ -38,24 +39,31 @@ class Django(Driver[BaseDatabaseWrapper]):
 
     _connection: DjangoConnection
     """The latest. A job is claimed before it runs, so there is one by then."""
+    _sessions: Sessions
 
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
         self._own_options: dict[str, Any] | None = None
+        self._has_pool = False
 
     def _start(self) -> None:
         watch_connections()
+        self._sessions = Sessions()
 
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
         database = connections[self._using]
         if database.vendor != "postgresql":
             raise TypeError(f"the ENGINE of Django's database {self._using!r} is not PostgreSQL's")
+        self._has_pool |= bool(database.settings_dict["OPTIONS"].get("pool"))
         if parameters:
             database.close()
             self._log_in(database.settings_dict, parameters)
         # After the login is set, since an import may run a query.
         _import_project()
         _open(database)
+        if self._has_pool:
+            # A pool keeps its sessions, although Django demands a CONN_MAX_AGE of 0 with it.
+            database.close_at = None
         self._connection = DjangoConnection(database)
         return self._connection
 
@@ -76,6 +84,9 @@ class Django(Driver[BaseDatabaseWrapper]):
 
         await sync_to_async(refresh)()
         await handler
+
+    def _end_job(self) -> None:
+        self._sessions.close_obsolete()
 
     def _test_parameters(self) -> Mapping[str, str]:
         database = connections[self._using]

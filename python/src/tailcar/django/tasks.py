@@ -20,9 +20,8 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .._django.framework import BaseTaskBackend, Task, TaskResult, signals, task_backends
-from .._django.task import ID_LENGTH, Arguments, handler_of, new_result
-from .._handler import Handler
+from .._django.framework import MAIN, BackendOfAnyVersion, Task, TaskResult, frameworks_of
+from .._django.task import ID_LENGTH, Arguments, handler_of
 from .._job_type import JobType
 from .._pipeline import Pipeline
 from . import Django
@@ -37,7 +36,7 @@ F = TypeVar("F")
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 
 
-class Backend(BaseTaskBackend):
+class Backend(BackendOfAnyVersion):
     """Enqueues in the caller's transaction, and stores no results. Its OPTIONS are `database`, and defaults for `options`."""
 
     supports_defer = True
@@ -57,7 +56,7 @@ class Backend(BaseTaskBackend):
         """Django calls it for each `@task`. A priority has no effect, but must not keep a package from being imported."""
         lenient = copy.copy(self)
         lenient.supports_priority = True
-        BaseTaskBackend.validate_task(lenient, task)
+        BackendOfAnyVersion.validate_task(lenient, task)
         self._job_type(task)
         _declared[self.alias].setdefault(task.func, task)
 
@@ -65,15 +64,18 @@ class Backend(BaseTaskBackend):
         self.validate_task(task)
         if task.priority:
             _warn_of_priority(task.module_path)
-        result, run_at = new_result(task, args, kwargs), task.run_after
+        frameworks = frameworks_of(task)
+        result, run_at = frameworks[0].new_result(task, args, kwargs), task.run_after
         if run_at and timezone.is_naive(run_at):
             run_at = timezone.make_aware(run_at, timezone.get_default_timezone())
         # As with any backend that stores JSON, a number as a dictionary's key arrives as text.
         arguments = Arguments(*json.loads(json.dumps([result.args, result.kwargs])))
         job = self._job_type(task).enqueue(connections[self._database], arguments, run_at=run_at)
-        result = replace(result, id=job.id[:ID_LENGTH])
-        signals.task_enqueued.send(type(self), task_result=result)
-        return result
+        results = [result, *(each.new_result(task, args, kwargs) for each in frameworks[1:])]
+        results = [replace(each, id=job.id[:ID_LENGTH], enqueued_at=timezone.now()) for each in results]
+        for framework, enqueued in zip(frameworks, results, strict=True):
+            framework.signals["task_enqueued"].send(type(self), task_result=enqueued)
+        return results[0]
 
     def get_result(self, result_id: str) -> NoReturn:
         raise NotImplementedError("Tailcar stores no results: have the task write its own into a row")
@@ -113,7 +115,7 @@ def options(
 
 def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     """Gives `pipeline` a handler for each task of `backend`: those in each app's module `tasks`, and any imported before."""
-    found = task_backends[backend]
+    found = MAIN.backends[backend]
     if not isinstance(found, Backend):
         raise ImproperlyConfigured(f'the BACKEND of TASKS[{backend!r}] must be "tailcar.django.tasks.Backend"')
     if not isinstance(pipeline._driver, Django) or pipeline._driver._using != found._database:
@@ -121,7 +123,7 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     autodiscover_modules("tasks")
     for path, task in sorted(_by_path(backend).items()):
         job_type, chosen = found._job_type(task), found._options(task)
-        pipeline._add(Handler(job_type, handler_of(task), chosen.atomic, timeout=chosen.timeout, is_movable=True))
+        pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, timeout=chosen.timeout))
         if chosen.every:
             pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
     # A destination exists through its job types, but `using` can send a task to a queue for which none is declared.

@@ -1,0 +1,67 @@
+"""A Django service with default settings, whose tasks run the code in their argument.
+
+SETTINGS has more settings as JSON, and TASKS_FROM names the framework that declares the tasks.
+"""
+
+import json
+import os
+from datetime import timedelta
+from importlib import import_module
+
+import django
+import tailcar
+from django.conf import settings
+from django.db import connection
+from tailcar.django import Django
+
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql"}},
+    TASKS={"default": {"BACKEND": "tailcar.django.tasks.Backend"}},
+    ADMINS=["ops@example.com"] if django.VERSION >= (6, 0) else [("ops", "ops@example.com")],
+    EMAIL_BACKEND="django.core.mail.backends.console.EmailBackend",
+    SECRET_KEY="none",
+    **json.loads(os.environ.get("SETTINGS", "{}")),
+)
+django.setup()
+
+from tailcar.django.tasks import add_tasks, options  # noqa: E402
+
+FRAMEWORK = os.environ.get("TASKS_FROM", "django.tasks" if django.VERSION >= (6, 0) else "django_tasks")
+task, signals = import_module(FRAMEWORK).task, import_module(f"{FRAMEWORK}.signals")
+
+
+def sql(text, *parameters):
+    with connection.cursor() as cursor:
+        cursor.execute(text, parameters or None)
+        return cursor.description and cursor.fetchone()[0]
+
+
+def write(text):
+    sql("insert into effect (job_id) values (%s)", str(text))
+
+
+@task(takes_context=True)
+def plain(context, source, **given):
+    exec(source)
+    return "value"
+
+
+@task
+@options(atomic=True)
+def atomic(source, **given):
+    exec(source)
+
+
+@task
+@options(timeout=timedelta(seconds=1))
+async def timed(source, **given):
+    exec(source)
+
+
+def receive(task_result, **_):
+    exec(task_result.kwargs.get("in_receiver", ""))
+
+
+signals.task_finished.connect(receive)
+pipeline = tailcar.Pipeline(Django())
+add_tasks(pipeline)
