@@ -147,6 +147,10 @@ test-python: ## Test the Python library with each driver, with kills at every st
 	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
 	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
+.PHONY: test-django-6
+test-django-6: ## Run the Django tests on Django 6 without django-tasks, and try each release of that package (needs micromamba)
+	python3 -m tools.stack.python django-6
+
 .PHONY: test-wheels
 test-wheels: ## Install debug wheels without cargo, and follow the Python tutorial to a deploy
 	$(E2E)/wheels -m "not slow"

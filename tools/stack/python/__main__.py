@@ -1,4 +1,4 @@
-"""python3 -m tools.stack.python test [PYTEST'S ARGUMENTS] | types | wheels | bench"""
+"""python3 -m tools.stack.python test [PYTEST'S ARGUMENTS] | django-6 [PYTEST'S ARGUMENTS] | types | wheels | bench"""
 
 import signal
 import subprocess
@@ -17,6 +17,12 @@ def test(arguments: list[str]) -> int:
     deploy.build(["orders", "tailcar"], HOME / "logs/build.log")
     with servers.temporary(["postgres"]) as (now, _):
         return environment.pytest(arguments, DATABASE_URL=now["database_url"])
+
+
+def test_django_6(arguments: list[str]) -> int:
+    deploy.build(["tailcar"], HOME / "logs/build.log")
+    with servers.temporary(["postgres"]) as (now, _):
+        return django_6.test(now["database_url"], arguments)
 
 
 def types() -> None:
@@ -55,6 +61,8 @@ def main(arguments: list[str]) -> int | str | None:
     match arguments:
         case ["test", *rest]:
             return test(rest)
+        case ["django-6", *rest]:
+            return test_django_6(rest)
         case ["types"]:
             types()
         case ["wheels"]:
@@ -76,7 +84,7 @@ if __name__ == "__main__":
         from tools.bench.run import SETTINGS
         from tools.stack import deploy, postgres, servers, walk
 
-        from . import environment, wheels
+        from . import django_6, environment, wheels
 
         sys.exit(main(sys.argv[1:]))
     except Failed as failed:
