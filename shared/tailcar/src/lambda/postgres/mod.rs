@@ -6,6 +6,7 @@
 //! (signing one needs no call), a secret when it was refused or is too old. The schema is checked once.
 
 mod secret;
+mod secret_url;
 pub mod settings;
 mod token;
 
@@ -42,7 +43,7 @@ const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 /// Why the function cannot work on an event. The invocation fails; the next one tries again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// `DATABASE_URL` or the file of `DATABASE_TLS_ROOT` is wrong. A person has to look.
+    /// `DATABASE_URL`, a secret's URL or the file of `DATABASE_TLS_ROOT` is wrong. A person has to look.
     #[error("the database settings cannot be used")]
     Settings(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Secrets Manager is unreachable or refuses this function.

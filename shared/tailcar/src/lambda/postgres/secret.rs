@@ -1,4 +1,4 @@
-//! A secret in Secrets Manager, in the format that RDS uses, with two more fields for other servers.
+//! A secret in Secrets Manager: a database URL, or JSON in the format of RDS with two more fields for other servers.
 
 use aws_config::SdkConfig;
 use serde::Deserialize;
@@ -6,6 +6,7 @@ use serde_json::Value;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 use super::settings::Access;
+use super::{Error, secret_url};
 use crate::fault::FaultPoint;
 
 /// Why the secret could not be used. Contains nothing from it.
@@ -14,9 +15,9 @@ pub enum SecretError {
     /// The secret is missing or forbidden, or the service cannot be reached.
     #[error("Secrets Manager did not return {0}")]
     Refused(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The secret is not in the format of RDS.
+    /// The secret is neither a URL nor in the format of RDS.
     #[error(
-        "{0} is not JSON with the strings username and password, or its port is not a number from 1 to 65535"
+        "{0} is neither a postgres:// URL nor JSON with the strings username and password, or its port is not a number from 1 to 65535"
     )]
     Shape(String),
     /// The secret has only a login, and `DATABASE_HOST` is not set.
@@ -26,17 +27,17 @@ pub enum SecretError {
 
 /// The format of RDS. A secret you create yourself needs only the first two fields.
 #[derive(Deserialize)]
-struct Secret {
-    username: String,
-    password: String,
-    host: Option<String>,
+pub(super) struct Secret {
+    pub username: String,
+    pub password: String,
+    pub host: Option<String>,
     /// A number, or text: the key/value editor of the console stores nothing else.
-    port: Option<Value>,
-    dbname: Option<String>,
+    pub port: Option<Value>,
+    pub dbname: Option<String>,
     /// `disable` for a server without TLS. Otherwise its certificate is verified.
-    sslmode: Option<String>,
+    pub sslmode: Option<String>,
     /// The root certificates of a server of your own, as PEM.
-    sslrootcert: Option<String>,
+    pub sslrootcert: Option<String>,
 }
 
 /// Adds what the secret of `access` contains to `options`. A value set in the environment wins.
@@ -44,7 +45,7 @@ pub(super) async fn read(
     aws: &SdkConfig,
     access: &Access,
     options: PgConnectOptions,
-) -> Result<PgConnectOptions, SecretError> {
+) -> Result<PgConnectOptions, Error> {
     let Access::Secret { arn, host, port, name } = access else { return Ok(options) };
     let client = aws_sdk_secretsmanager::Client::new(aws);
     let answer = client
@@ -55,8 +56,13 @@ pub(super) async fn read(
         .await
         .map_err(|error| SecretError::Refused(arn.clone(), error.into()))?;
     let text = answer.secret_string().unwrap_or_default();
-    // Not kept as a source: serde's error may quote the secret.
-    let secret: Secret = serde_json::from_str(text).map_err(|_| SecretError::Shape(arn.clone()))?;
+    let secret = if secret_url::is_url(text) {
+        secret_url::parse(text, name.as_deref())
+            .map_err(|mistake| Error::Settings(format!("the URL in {arn} {mistake}").into()))?
+    } else {
+        // Not kept as a source: serde's error may quote the secret.
+        serde_json::from_str(text).map_err(|_| SecretError::Shape(arn.clone()))?
+    };
     let host = host
         .clone()
         .or(secret.host)

@@ -25,7 +25,7 @@ pub struct Database {
 pub enum Access {
     /// `DATABASE_URL`. It contains a password, so it is never shown.
     Url(String),
-    /// `DATABASE_SECRET_ARN`: a secret in the format of RDS. The fields here win over the secret's.
+    /// `DATABASE_SECRET_ARN`: a URL, or JSON in the format of RDS. The fields here win over the secret's.
     Secret {
         /// `DATABASE_SECRET_ARN`.
         arn: String,

@@ -1,0 +1,130 @@
+//! A secret that holds a database URL. No error quotes it, since a mistake can move the password into any part.
+//!
+//! sqlx's own parser does not fit: it logs the parameters that it does not know, and `sslmode=require` verifies nothing.
+
+use url::Url;
+
+use super::secret::Secret;
+
+/// Ignoring one of these would lead to another server, login or schema than the service's.
+const UNSUPPORTED: [&str; 9] =
+    ["host", "hostaddr", "port", "dbname", "user", "password", "options", "sslcert", "sslkey"];
+const MALFORMED: &str = "is not of the form postgres://user:password@host:port/database; \
+                         percent-encode any / ? # or % in the password";
+
+/// SQLAlchemy's URLs name a driver, as in `postgresql+psycopg://`.
+pub(super) fn is_url(text: &str) -> bool {
+    let scheme = text.trim().split_once("://").and_then(|(scheme, _)| scheme.split('+').next());
+    matches!(scheme, Some("postgres" | "postgresql"))
+}
+
+/// The error continues a sentence that begins with "the URL".
+pub(super) fn parse(text: &str, database: Option<&str>) -> Result<Secret, String> {
+    let url = Url::parse(text.trim()).map_err(|_| MALFORMED)?;
+    if let Some(name) = UNSUPPORTED.iter().find(|name| url.query_pairs().any(|(key, _)| key == **name)) {
+        return Err(format!("has the parameter {name}, which a secret cannot set"));
+    }
+    let secret = parts(&url).ok_or(MALFORMED)?;
+    match (database, &secret.dbname) {
+        (Some(given), Some(named)) if given != named => {
+            Err(format!("names another database than DatabaseName, which is {given}"))
+        }
+        _ => Ok(secret),
+    }
+}
+
+fn parts(url: &Url) -> Option<Secret> {
+    let has_split_password = url.fragment().is_some() || url[url::Position::BeforePath..].contains('@');
+    if has_split_password || url.username().is_empty() || url.port() == Some(0) {
+        return None;
+    }
+    // A comma separates several hosts, and a socket's path is percent-encoded.
+    let host = url.host_str().filter(|host| !host.contains([',', '%']))?;
+    Some(Secret {
+        username: decode(url.username())?,
+        password: decode(url.password()?)?,
+        host: Some(host.trim_matches(['[', ']']).to_owned()),
+        port: url.port().map(Into::into),
+        dbname: Some(decode(url.path().trim_start_matches('/'))?).filter(|name| !name.is_empty()),
+        sslmode: url
+            .query_pairs()
+            .filter(|(key, _)| key == "sslmode")
+            .last()
+            .map(|(_, mode)| mode.into_owned()),
+        sslrootcert: None,
+    })
+}
+
+/// Like libpq, and unlike the decoders for the web, it refuses `%00` and a `%` without two hex digits.
+fn decode(text: &str) -> Option<String> {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next()?.as_bytes().to_vec();
+    for piece in pieces {
+        let (digits, rest) = piece.split_at_checked(2)?;
+        bytes.extend(hex::decode(digits).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_arrives_as_it_was_meant() {
+        let plain = ["p@ssword", "a+b&c=d:e", "{^}[$]'", "ü x"].map(|password| (password, password));
+        for (written, meant) in plain.into_iter().chain([("%2F%3f%23%2541%C3%BC", "/?#%41ü")]) {
+            let secret = parse(&format!("postgres://me%40shop:{written}@db.example"), None).unwrap();
+
+            assert_eq!((&*secret.username, &*secret.password), ("me@shop", meant));
+            assert_eq!(secret.host.as_deref(), Some("db.example"));
+        }
+    }
+
+    #[test]
+    fn urls_of_providers_and_frameworks_are_understood() {
+        for (text, host, port) in [
+            (
+                "postgresql://u:p@db.example/my%20shop?sslmode=require&channel_binding=require",
+                "db.example",
+                None,
+            ),
+            (" postgresql+psycopg://u:p@db.example:6543/\n", "db.example", Some(6543)),
+            ("postgres://u:p@[::1]:5433?schema=public", "::1", Some(5433)),
+        ] {
+            let secret = parse(text, Some("my shop")).unwrap();
+
+            assert!(is_url(text), "{text}");
+            assert_eq!((secret.host.as_deref(), secret.port), (Some(host), port.map(Into::into)));
+        }
+        assert!(!is_url(r#"{"username": "u", "password": "postgres://"}"#) && !is_url("mysql://u:p@db"));
+    }
+
+    #[test]
+    fn bad_url_is_explained_and_never_quoted() {
+        for (rest, reason) in [
+            ("u:hunter2#@db/shop", MALFORMED),
+            ("u:/7?hunter2@db/shop", MALFORMED),
+            ("u:a@hunter2/b@db/shop", MALFORMED),
+            ("u:a@hunter2?b@db/shop", MALFORMED),
+            ("u:a@hunter2#b@db/shop", MALFORMED),
+            ("u:hunter2%tB@db/shop", MALFORMED),
+            ("u:hunter2%00@db/shop", MALFORMED),
+            ("u:hunter2%ff@db/shop", MALFORMED),
+            ("u:hunter2@db:0/shop", MALFORMED),
+            ("u:hunter2@db:70000/shop", MALFORMED),
+            ("u:hunter2@one,two/shop", MALFORMED),
+            ("u:hunter2@/shop", MALFORMED),
+            (":hunter2@db/shop", MALFORMED),
+            ("hunter2@db/shop", MALFORMED),
+            ("u:p@db/hunter2", "another database than DatabaseName, which is shop"),
+            ("u:p@db/shop?dbname=hunter2", "the parameter dbname"),
+            ("u@db/shop?password=hunter2", "the parameter password"),
+        ] {
+            let error = parse(&format!("postgres://{rest}"), Some("shop")).err().expect(rest);
+
+            assert!(error.contains(reason) && !error.contains("hunter2"), "{rest}: {error}");
+        }
+    }
+}
