@@ -38,7 +38,7 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   DatabaseSecretArn:
     Description: >-
-      The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
+      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
       logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
     Default: ""
@@ -461,6 +461,10 @@ Resources:
   MigratorRole:
     Type: AWS::IAM::Role
     Properties:
+      # Every role of the stack gets this boundary. To set one, replace `!Ref AWS::NoValue` with a policy's ARN.
+      # >>> permissions boundary
+      PermissionsBoundary: &boundary-of-roles !Ref AWS::NoValue
+      # <<<
       AssumeRolePolicyDocument: &by-lambda
         Version: "2012-10-17"
         Statement: [{ Effect: Allow, Principal: { Service: lambda.amazonaws.com }, Action: sts:AssumeRole }]
@@ -505,10 +509,14 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: a7d5ca59abcb45cc
+      SchemaHash: 8a6867c594b50bee
       Config: !Ref ConfigUri
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
+      # true deploys although another stack runs this outbox. Both then take its jobs, so set it only to move between them.
+      # >>> sharing the outbox
+      ShareOutbox: false
+      # <<<
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
       Owner: !Ref DatabaseOwner
@@ -549,11 +557,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: !FindInMap [Times, !Ref Profile, Schedule]
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   RelayRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -645,6 +655,7 @@ Resources:
   ExplainConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -742,6 +753,7 @@ Resources:
   NewsConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -832,6 +844,7 @@ Resources:
   PriceConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -905,6 +918,7 @@ Resources:
   DeadLetterRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -953,11 +967,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   ReconcilerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1010,11 +1026,13 @@ Resources:
             ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   JanitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1061,11 +1079,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   MonitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1165,11 +1185,13 @@ Resources:
             ScheduleExpression: rate(1 hour)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   SweeperRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1216,6 +1238,7 @@ Resources:
   ApiRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1258,6 +1281,7 @@ Resources:
   OperatorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1530,11 +1554,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: !FindInMap [Times, !Ref Profile, Schedule]
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   CollectorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns: &with-config
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1591,6 +1617,7 @@ Resources:
   InboxRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns: *with-config
       Policies:
@@ -1725,4 +1752,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: c195ad4aefd002bb
+# Digest: 6d8af08a796b88b4

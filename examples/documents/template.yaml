@@ -34,7 +34,7 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   DatabaseSecretArn:
     Description: >-
-      The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
+      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
       logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
     Default: ""
@@ -455,6 +455,10 @@ Resources:
   MigratorRole:
     Type: AWS::IAM::Role
     Properties:
+      # Every role of the stack gets this boundary. To set one, replace `!Ref AWS::NoValue` with a policy's ARN.
+      # >>> permissions boundary
+      PermissionsBoundary: &boundary-of-roles !Ref AWS::NoValue
+      # <<<
       AssumeRolePolicyDocument: &by-lambda
         Version: "2012-10-17"
         Statement: [{ Effect: Allow, Principal: { Service: lambda.amazonaws.com }, Action: sts:AssumeRole }]
@@ -502,6 +506,10 @@ Resources:
       # >>> reasons to migrate
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
+      # true deploys although another stack runs this outbox. Both then take its jobs, so set it only to move between them.
+      # >>> sharing the outbox
+      ShareOutbox: false
+      # <<<
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
       Owner: !Ref DatabaseOwner
@@ -543,11 +551,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: !FindInMap [Times, !Ref Profile, Schedule]
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   RelayRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -676,6 +686,7 @@ Resources:
   DocumentsConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -739,6 +750,7 @@ Resources:
   DeadLetterRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -789,11 +801,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   ReconcilerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -847,11 +861,13 @@ Resources:
             ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   JanitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -898,11 +914,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   MonitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -956,6 +974,7 @@ Resources:
   ApiRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -998,6 +1017,7 @@ Resources:
   OperatorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1210,6 +1230,7 @@ Resources:
     Type: AWS::Serverless::StateMachine
     Properties:
       Type: STANDARD # an EXPRESS one would run again with each repeated message
+      PermissionsBoundary: *boundary-of-roles
       Policies:
         - Version: "2012-10-17"
           Statement: [{ Effect: Allow, Action: lambda:InvokeFunction, Resource: !GetAtt StepsFunction.Arn }]
@@ -1258,6 +1279,7 @@ Resources:
   StepsRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1312,4 +1334,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":45}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: d64e0b4408e3abd0
+# Digest: 4e85b3da6fe46d85

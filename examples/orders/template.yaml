@@ -34,7 +34,7 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   DatabaseSecretArn:
     Description: >-
-      The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
+      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
       logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
     Default: ""
@@ -437,6 +437,10 @@ Resources:
   MigratorRole:
     Type: AWS::IAM::Role
     Properties:
+      # Every role of the stack gets this boundary. To set one, replace `!Ref AWS::NoValue` with a policy's ARN.
+      # >>> permissions boundary
+      PermissionsBoundary: &boundary-of-roles !Ref AWS::NoValue
+      # <<<
       AssumeRolePolicyDocument: &by-lambda
         Version: "2012-10-17"
         Statement: [{ Effect: Allow, Principal: { Service: lambda.amazonaws.com }, Action: sts:AssumeRole }]
@@ -484,6 +488,10 @@ Resources:
       # >>> reasons to migrate
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
+      # true deploys although another stack runs this outbox. Both then take its jobs, so set it only to move between them.
+      # >>> sharing the outbox
+      ShareOutbox: false
+      # <<<
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
       Owner: !Ref DatabaseOwner
@@ -524,11 +532,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: !FindInMap [Times, !Ref Profile, Schedule]
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   RelayRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -652,6 +662,7 @@ Resources:
   ReceiptsConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -737,6 +748,7 @@ Resources:
   WebhooksConsumerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -803,6 +815,7 @@ Resources:
   DeadLetterRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -853,11 +866,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   ReconcilerRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -911,11 +926,13 @@ Resources:
             ScheduleExpression: rate(5 minutes)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   JanitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -962,11 +979,13 @@ Resources:
             ScheduleExpression: rate(1 minute)
             State: ENABLED
             RetryPolicy: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 }
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 
   MonitorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1020,6 +1039,7 @@ Resources:
   ApiRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1062,6 +1082,7 @@ Resources:
   OperatorRole:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -1311,4 +1332,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: db5c73bd45feeff8
+# Digest: 8540147de9130224

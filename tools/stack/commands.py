@@ -29,6 +29,9 @@ from .watched import check as watch_test  # noqa: F401
 DEMO = HOME / "demo"
 """The demo has a separate stack, so that it does not disturb a developer's."""
 
+FORGET_RELAY = """do 'begin update lane set relayed_at = null; exception when undefined_table or undefined_column then end'"""
+"""The demo clears the outbox's record of its stack. If the emulator loses that stack too, its last relay would look like another's."""
+
 HOW_TO = """
   PostgreSQL   {database_url}
   AWS          {endpoint}
@@ -160,7 +163,9 @@ def _demo(arguments):
         "MaximumConcurrency": "5",
     }
     try:
-        now = deploy_template(DEMO, servers.up(DEMO, path), given, also=["demo"])
+        now = servers.up(DEMO, path)
+        database.execute(now["postgres"], FORGET_RELAY, servers.DATABASE)
+        now = deploy_template(DEMO, now, given, also=["demo"])
         return subprocess.call([program("demo"), *arguments], env={**os.environ, **servers.variables(now, path)})
     finally:
         servers.down(path)

@@ -10,6 +10,11 @@ CREATE TABLE tailcar_runner (
     reconciles_until timestamp with time zone,
     -- That of the same worker, for the others to compare with their own.
     retention interval,
+    -- The id of the stack that was deployed here, or of each that shares the outbox. Deleting a stack does not remove
+    -- it.
+    stacks text[] NOT NULL DEFAULT '{}'::text[],
+    -- For some minutes after this, a stack's first relay may be still to come.
+    stacks_changed_at timestamp with time zone,
     CONSTRAINT tailcar_runner_pkey PRIMARY KEY (only_row),
     CONSTRAINT tailcar_runner_has_one_row CHECK (only_row)
 );

@@ -28,6 +28,19 @@ class TestPipelines:
                 assert result.testsRun > 30
                 assert result.wasSuccessful(), "".join(f"\n{a}\n{b}" for a, b in result.failures + result.errors)
 
+    def test_one_setting_gives_every_role_a_permissions_boundary(self, templates, tmp_path, subtests):
+        def boundaries(file):
+            with patch.object(translated, "FILE", file):
+                return {role.get("PermissionsBoundary") for role in translated.properties("AWS::IAM::Role").values()}
+
+        setting = "&boundary-of-roles !Sub arn:${AWS::Partition}:iam::123456789012:policy/limit"
+        for number, file in enumerate((TEMPLATE, *EXAMPLES, templates["python"])):
+            with subtests.test(str(file)):
+                bounded = tmp_path / f"{number}.yaml"
+                bounded.write_text(file.read_text().replace("&boundary-of-roles !Ref AWS::NoValue", setting))
+                assert boundaries(file) == {None}
+                assert boundaries(bounded) == {"arn:aws:iam::123456789012:policy/limit"}
+
     def test_linter_finds_nothing(self, templates):
         command = [tools.tool("cfn-lint"), "--regions", "us-east-1", "--", *EXAMPLES, *templates.values()]
         linted = subprocess.run(command, capture_output=True, text=True, check=False)

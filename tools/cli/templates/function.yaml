@@ -39,6 +39,7 @@
   {{ id }}Role:
     Type: AWS::IAM::Role
     Properties:
+      PermissionsBoundary: *boundary-of-roles
       AssumeRolePolicyDocument: *by-lambda
       ManagedPolicyArns:
         - !If [InVpc, !Ref JoinNetwork, !Ref AWS::NoValue]
@@ -81,6 +82,7 @@
             {% else %}
             RetryPolicy: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 }
             {% endif %}
+            PermissionsBoundary: *boundary-of-roles
             DeadLetterConfig: { Arn: !GetAtt ScheduleDeadLetterQueue.Arn }
 {%- endmacro %}
 

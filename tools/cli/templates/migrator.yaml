@@ -42,6 +42,10 @@
   MigratorRole:
     Type: AWS::IAM::Role
     Properties:
+      # Every role of the stack gets this boundary. To set one, replace `!Ref AWS::NoValue` with a policy's ARN.
+      # >>> permissions boundary
+      PermissionsBoundary: &boundary-of-roles !Ref AWS::NoValue
+      # <<<
       AssumeRolePolicyDocument: &by-lambda
         Version: "2012-10-17"
         Statement: [{ Effect: Allow, Principal: { Service: lambda.amazonaws.com }, Action: sts:AssumeRole }]
@@ -98,6 +102,10 @@
       # >>> reasons to migrate
       # <<<
       Database: [!Ref DatabaseSecretArn, !Ref DatabaseHost, !Ref DatabaseName] # the migrator reads the name from here
+      # true deploys although another stack runs this outbox. Both then take its jobs, so set it only to move between them.
+      # >>> sharing the outbox
+      ShareOutbox: false
+      # <<<
       Attributes: [RolePrefix, Database] # an older response lacks a new one
       Logins: !If [ByIam, !Ref DatabaseResourceId, none]
       Owner: !Ref DatabaseOwner

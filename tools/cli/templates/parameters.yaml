@@ -1,7 +1,7 @@
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   DatabaseSecretArn:
     Description: >-
-      The secret with the user name and password of the schema's owner, as RDS creates it for its master user. The migrator
+      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
       logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner.
     Type: String
     Default: ""

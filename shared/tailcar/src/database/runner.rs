@@ -2,6 +2,9 @@
 //!
 //! A `DATABASE_URL` that still points at production must not make a laptop take its jobs.
 
+#[cfg(feature = "lambda")]
+pub(crate) mod stacks;
+
 use std::time::Duration;
 
 use sqlx::PgExecutor;

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 
 use super::Tables;
 use super::migration::Migration;
+use super::ownership::{Change, Stack};
 use crate::process::settings::environment;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
@@ -80,6 +81,25 @@ impl CloudFormationRequest {
         lacks(&self.resource_properties) && !lacks(&self.old_resource_properties)
     }
 
+    fn stack(&self) -> Stack<'_> {
+        let (old, new) = (&self.old_resource_properties, &self.resource_properties);
+        // CloudFormation sends a boolean as text.
+        let change = if new["ShareOutbox"] == "true" {
+            Change::Share
+        } else if self.request_type == "Create" {
+            Change::Create
+        } else if old["Database"] != new["Database"] {
+            // The templates of releases without a record lack this property.
+            let keeps_record = [old, new].iter().all(|properties| properties.get("ShareOutbox").is_some());
+            if keeps_record { Change::Database } else { Change::DatabaseAndRelease }
+        } else if old["ShareOutbox"] == "true" {
+            Change::StopSharing
+        } else {
+            Change::Other
+        };
+        Stack { id: &self.stack_id, change }
+    }
+
     fn answer(&self, outcome: &Result<Value, String>) -> Value {
         let status = if outcome.is_ok() { "SUCCESS" } else { "FAILED" };
         let reason = outcome.as_ref().err().map_or("", String::as_str);
@@ -145,7 +165,7 @@ async fn carry_out(
     if migration.plan.tables == Tables::OwnSchema && request.newly_lacks_name() {
         return Err(NO_NAME.to_owned());
     }
-    match migration.run_in_deploy(time_left).await {
+    match migration.run_in_deploy(request.stack(), time_left).await {
         Ok(migrated) => Ok(json!({
             "SchemaVersion": migrated.version.to_string(),
             "SchemaHash": crate::database::migrate::schema_hash(),
@@ -315,6 +335,49 @@ mod tests {
                 first.pointer(if own.is_some() { "/Reason" } else { "/Data/Database" }).unwrap().to_string();
             assert!(said.contains(&format!("{name} at ")) && said.contains("did not exist"), "{first}");
             assert!(!second.to_string().contains("did not exist"), "{second}");
+        }
+    }
+
+    #[sqlx::test(migrations = false)]
+    async fn second_stack_is_refused_before_any_migration(db: PgPool) {
+        testkit::pools::empty(&db).await;
+        let mut released =
+            sqlx::migrate::Migrator::new(std::path::Path::new("../../migrations")).await.unwrap();
+        released.migrations.to_mut().retain(|migration| migration.version <= 42);
+        released.run(&db).await.unwrap();
+        let running = "create schema tailcar_outbox;
+                       create view tailcar_outbox.lane as table lane;
+                       create view tailcar_outbox.tailcar_runner as table tailcar_runner;
+                       insert into lane (destination) values ('mail');
+                       update lane set watched_until = now()";
+        sqlx::raw_sql(running).execute(&db).await.unwrap();
+        let migration =
+            migration(sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string()).await;
+
+        let refused = response_to("Create", &migration, a_minute()).await;
+        let upgraded = response_to("Update", &migration, a_minute()).await;
+
+        assert!(refused["Reason"].as_str().unwrap().contains("a stack of an earlier release"), "{refused}");
+        assert!(upgraded["Data"]["Applied"].to_string().starts_with("\"0043 "), "{upgraded}");
+    }
+
+    #[test]
+    fn kind_of_update_follows_from_the_old_and_new_properties() {
+        let of = |name, shares| json!({ "Database": ["secret", "", name], "ShareOutbox": shares });
+        let released = json!({ "Database": ["secret", "", "a"] });
+        for (old, new, change) in [
+            (released.clone(), of("a", "false"), Change::Other),
+            (released.clone(), of("b", "false"), Change::DatabaseAndRelease),
+            (of("b", "false"), released, Change::DatabaseAndRelease),
+            (of("a", "true"), of("b", "false"), Change::Database),
+            (of("a", "false"), of("b", "true"), Change::Share),
+            (of("a", "true"), of("a", "false"), Change::StopSharing),
+        ] {
+            let mut event = event("Update");
+            (event["OldResourceProperties"], event["ResourceProperties"]) = (old, new);
+            event["ResponseURL"] = json!("unused");
+
+            assert_eq!(CloudFormationRequest::deserialize(&event).unwrap().stack().change, change, "{event}");
         }
     }
 

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use super::function_login::FunctionLogin;
+use super::ownership::Stack;
 use super::{Plan, Tables};
 use crate::database::{migrate, roles, runner};
 use crate::lambda::postgres::{self, Postgres, SecretError};
@@ -27,7 +28,7 @@ const ABORTS: &str = "a job that panics ends its whole batch: set panic = \"unwi
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The other functions would not start with it.
+    /// The other functions would not start with it, or would take the jobs of another stack.
     #[error("the configuration cannot be used")]
     Configuration { source: crate::Failed, is_temporary: bool },
     #[error("the template does not fit the code: {0}. Run `tailcar init`, then build and deploy again")]
@@ -120,13 +121,13 @@ pub struct Migration<'a> {
 }
 
 impl Migration<'_> {
-    /// For a deploy: checks the template, the configuration and the functions' login too, and retries temporary errors
-    /// for two minutes.
-    pub async fn run_in_deploy(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
+    /// For a deploy: checks the template, the configuration, the outbox's stack and the functions' login too, and
+    /// retries temporary errors for two minutes.
+    pub async fn run_in_deploy(&self, stack: Stack<'_>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.has_created.set(false);
         let begun = Instant::now();
         loop {
-            match Box::pin(self.check_and_run(time_left)).await {
+            match Box::pin(self.check_and_run(stack, time_left)).await {
                 Err(error)
                     if error.is_temporary() && begun.elapsed() < RETRY_FOR && time_left.allows(ATTEMPT) =>
                 {
@@ -138,14 +139,14 @@ impl Migration<'_> {
         }
     }
 
-    async fn check_and_run(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
+    async fn check_and_run(&self, stack: Stack<'_>, time_left: TimeLeft) -> Result<Migrated, Error> {
         if let (Some(needs), Some(template)) = (&self.plan.needs, &self.template) {
             needs.compare(template).map_err(Error::Template)?;
         }
         if let Some(check) = self.plan.check {
             check().await?;
         }
-        let migrated = self.attempt(time_left).await.map_err(|error| self.explain(error))?;
+        let migrated = self.attempt(Some(stack), time_left).await.map_err(|error| self.explain(error))?;
         if let Some(login) = &self.function_login {
             let how = if login.secret.is_some() {
                 "with FunctionSecretArn"
@@ -173,7 +174,7 @@ impl Migration<'_> {
     /// Migrates within `time_left`. Calling it again is harmless, whatever the error.
     pub async fn run(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.has_created.set(false);
-        self.attempt(time_left).await
+        self.attempt(None, time_left).await
     }
 
     /// What to tell a person if the last request has created the database.
@@ -187,20 +188,24 @@ impl Migration<'_> {
         format!("{name} at {}:{}", options.get_host(), options.get_port())
     }
 
-    async fn attempt(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
-        let work = AssertUnwindSafe(Box::pin(self.migrate())).catch_unwind();
+    async fn attempt(&self, stack: Option<Stack<'_>>, time_left: TimeLeft) -> Result<Migrated, Error> {
+        let work = AssertUnwindSafe(Box::pin(self.migrate(stack, time_left))).catch_unwind();
         let left = time_left.remaining();
         let ended = tokio::time::timeout(left.saturating_sub(TIME_TO_REPORT).max(left / 2), work).await;
         ended.map_err(|_| Error::OutOfTime)?.map_err(|_| Error::Panicked)?
     }
 
-    async fn migrate(&self) -> Result<Migrated, Error> {
+    async fn migrate(&self, stack: Option<Stack<'_>>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.database.connectable().await?;
         let db = self.database.pool();
         if migrate::create_database(db).await? {
             warn!("the database {} {CREATED}", self.address());
             self.has_created.set(true);
         }
+        let admission = match stack {
+            Some(stack) => Some(stack.admit(db, time_left).await?),
+            None => None,
+        };
         let migrate::Migrated { applied, mut warnings, .. } = match self.plan.tables {
             Tables::OwnSchema => migrate::install(db).await?,
             Tables::Shared | Tables::Market => migrate::install_shared(db).await?,
@@ -210,6 +215,9 @@ impl Migration<'_> {
             return Err(Error::OtherPipeline);
         }
         runner::mark_deployed(db).await?;
+        if let Some(admission) = admission {
+            admission.record(db, time_left).await?;
+        }
         self.plan.declarations.add_missing(db).await?;
         if self.logins {
             roles::create_logins(db).await?;
@@ -239,7 +247,10 @@ mod tests {
     use sqlx::{AssertSqlSafe, ConnectOptions, PgPool};
     use testkit::secrets_manager::{ARN, SecretsManager};
 
+    use super::super::ownership::Change;
     use super::*;
+
+    const STACK: Stack<'static> = Stack { id: "stack", change: Change::Create };
 
     /// A secret as RDS would store it, for a user and a database of the test's server.
     fn secret(db: &PgPool, user: &str, database: &str) -> Value {
@@ -275,7 +286,10 @@ mod tests {
 
     /// One attempt at a deploy, and what CloudFormation would show.
     async fn deploy(migration: &Migration<'_>) -> Result<Migrated, String> {
-        migration.run_in_deploy(TimeLeft::lasting(ATTEMPT)).await.map_err(|error| Chain(&error).to_string())
+        migration
+            .run_in_deploy(STACK, TimeLeft::lasting(ATTEMPT))
+            .await
+            .map_err(|error| Chain(&error).to_string())
     }
 
     #[sqlx::test(migrations = false)]
@@ -330,7 +344,7 @@ mod tests {
         manager.refuse(1);
 
         let limit = TimeLeft::lasting(Duration::from_mins(1));
-        let migrated = by_secret(&manager).run_in_deploy(limit).await.unwrap();
+        let migrated = by_secret(&manager).run_in_deploy(STACK, limit).await.unwrap();
 
         assert!(!migrated.applied.is_empty());
     }
@@ -393,7 +407,7 @@ mod tests {
         let manager = SecretsManager::with(&json!({}));
         manager.refuse(u32::MAX);
 
-        let error = by_secret(&manager).run_in_deploy(TimeLeft::lasting(ATTEMPT)).await.unwrap_err();
+        let error = by_secret(&manager).run_in_deploy(STACK, TimeLeft::lasting(ATTEMPT)).await.unwrap_err();
 
         assert!(Chain(&error).to_string().contains("AccessDeniedException"), "{}", Chain(&error));
     }

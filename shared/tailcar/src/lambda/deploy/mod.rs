@@ -1,12 +1,13 @@
 //! The migrator function, which a deploy runs before it updates any other.
 //!
-//! It fails the deploy with the reason if it cannot start, the template does not fit the code, the schema cannot be
-//! brought up to date, or the other functions could not log in.
+//! It fails the deploy with the reason if it cannot start, the template does not fit the code, another stack runs
+//! the outbox, the schema cannot be brought up to date, or the other functions could not log in.
 
 mod custom_resource;
 mod function_login;
 mod migration;
 mod needs;
+mod ownership;
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,0 +1,151 @@
+//! One stack for each outbox: a second one would run the first one's jobs, and give up those that it does not know.
+//!
+//! The record alone cannot decide, since a deletion never reaches the migrator and a restored copy carries the record.
+//! So a stack that is new to an outbox waits until no relay has run for five minutes, and is refused if one runs meanwhile.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use tracing::{info, warn};
+
+use super::Error;
+use crate::database::runner::stacks::{self, Record, Replaced};
+use crate::process::telemetry::Chain;
+use crate::process::time_left::TimeLeft;
+
+/// A stack whose relay has missed five scheduled runs is taken to be gone.
+const SILENCE: Duration = Duration::from_mins(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// What a wait has to leave of the invocation.
+const TIME_TO_MIGRATE: Duration = Duration::from_secs(30);
+/// Stands in for the id of a stack whose migrator kept no record.
+const UNRECORDED: &str = "a stack of an earlier release";
+
+/// What a deploy does to its stack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Create,
+    /// An update of the database's parameters, or its rollback. They may still lead to the same database.
+    Database,
+    /// The same, together with an upgrade from a release that kept no record.
+    DatabaseAndRelease,
+    /// Any deploy with `ShareOutbox: true`.
+    Share,
+    /// The update that turns `ShareOutbox` off, and so says that the other stacks are gone.
+    StopSharing,
+    Other,
+}
+
+/// The stack that is being deployed.
+#[derive(Clone, Copy, Debug)]
+pub struct Stack<'a> {
+    /// `arn:PARTITION:cloudformation:REGION:ACCOUNT:stack/NAME/UUID`.
+    pub id: &'a str,
+    pub change: Change,
+}
+
+/// A stack's permission to use the outbox, for as long as the record stays `old`.
+#[derive(Debug)]
+pub struct Admission<'a> {
+    stack: Stack<'a>,
+    old: Vec<String>,
+    new: Vec<String>,
+}
+
+impl<'a> Stack<'a> {
+    /// Fails if another stack runs the outbox. It writes nothing, and holds no lock while it waits.
+    pub async fn admit(self, db: &PgPool, time_left: TimeLeft) -> Result<Admission<'a>, Error> {
+        let mut record = stacks::read(db).await?;
+        let is_recorded = record.stacks.iter().any(|id| id == self.id);
+        let mut new = match self.change {
+            Change::Share if record.stacks.is_empty() && !until_silent(record.since_relay).is_zero() => {
+                vec![UNRECORDED.to_owned()]
+            }
+            Change::Share | Change::Other => record.stacks.clone(),
+            Change::Database | Change::DatabaseAndRelease if is_recorded => record.stacks.clone(),
+            // The relay that runs may be this stack's own.
+            Change::DatabaseAndRelease if record.stacks.is_empty() => Vec::new(),
+            Change::StopSharing => Vec::new(),
+            Change::Create | Change::Database | Change::DatabaseAndRelease => {
+                if !self.has_name_of_all(&record.stacks) {
+                    record = wait_for_silence(db, record, time_left).await?;
+                }
+                Vec::new()
+            }
+        };
+        if new.iter().all(|id| id != self.id) {
+            new.push(self.id.to_owned());
+        }
+        Ok(Admission { stack: self, old: record.stacks, new })
+    }
+
+    /// CloudFormation reuses a name in an account and region only after a deletion, so such stacks are certainly gone.
+    fn has_name_of_all(self, ids: &[String]) -> bool {
+        !ids.is_empty() && ids.iter().all(|id| describe(id) == describe(self.id))
+    }
+}
+
+impl Admission<'_> {
+    /// Needs this release's schema. Of two stacks that were admitted at once, the second is checked again.
+    pub async fn record(mut self, db: &PgPool, time_left: TimeLeft) -> Result<(), Error> {
+        while stacks::replace(db, &self.old, &self.new).await? == Replaced::Conflict {
+            self = self.stack.admit(db, time_left).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the record as it was at the end of the wait.
+async fn wait_for_silence(db: &PgPool, mut record: Record, time_left: TimeLeft) -> Result<Record, Error> {
+    let can_wait = |time: Duration| !time.is_zero() && time_left.allows(time + TIME_TO_MIGRATE);
+    let last_relay = record.relayed_at;
+    info!(stacks = ?record.stacks, ?last_relay, "checking for up to five minutes that no other stack runs the outbox");
+    loop {
+        if record.relayed_at > last_relay {
+            return Err(refusal(&record, "already runs the outbox in this database"));
+        }
+        let wait = until_silent(record.since_relay);
+        if !wait.is_zero() && !can_wait(wait) {
+            let seconds = wait.as_secs() + 1;
+            let finding =
+                format!("has just run the outbox in this database; if it is gone, try again in {seconds} s");
+            return Err(refusal(&record, &finding));
+        }
+        // A stack that has just been recorded is still being created, and has no relay yet.
+        if wait.is_zero() && !can_wait(until_silent(record.since_change)) {
+            return Ok(record);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        match stacks::read(db).await {
+            Err(error) if error.is_transient() && can_wait(SILENCE) => {
+                warn!(error = %Chain(&error), "the check for another stack failed; trying again");
+            }
+            read => record = read?,
+        }
+    }
+}
+
+fn until_silent(since: Option<Duration>) -> Duration {
+    since.map_or(Duration::ZERO, |since| SILENCE.saturating_sub(since))
+}
+
+fn refusal(record: &Record, finding: &str) -> Error {
+    // The newest three, so that the advice still fits into CloudFormation's event.
+    let names: Vec<String> = record.stacks.iter().rev().take(3).map(|id| describe(id)).collect();
+    let other = if names.is_empty() { UNRECORDED.to_owned() } else { names.join(" or ") };
+    let reason = format!(
+        "{other} {finding}. Two stacks would take each other's jobs: give this one another DatabaseName, or delete \
+         the other first. To move from one to the other without a pause, set `ShareOutbox: true` in the template"
+    );
+    Error::Configuration { source: reason.into(), is_temporary: false }
+}
+
+fn describe(id: &str) -> String {
+    match id.split([':', '/']).collect::<Vec<_>>()[..] {
+        [_, _, _, region, account, _, name, _] => format!("the stack {name} ({region}, account {account})"),
+        _ => id.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests;
