@@ -12,7 +12,7 @@ const UNSUPPORTED: [&str; 9] =
 const MALFORMED: &str = "is not of the form postgres://user:password@host:port/database; \
                          percent-encode any / ? # or % in the password";
 
-/// SQLAlchemy's URLs name a driver, as in `postgresql+psycopg://`.
+/// A scheme may name a driver, as in `postgresql+psycopg://`.
 pub(super) fn is_url(text: &str) -> bool {
     let scheme = text.trim().split_once("://").and_then(|(scheme, _)| scheme.split('+').next());
     matches!(scheme, Some("postgres" | "postgresql"))
