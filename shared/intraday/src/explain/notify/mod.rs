@@ -96,7 +96,9 @@ impl ExternalHandler for NotifyHandler {
                 println!("{}", notice.message);
                 Ok(())
             }
-            (Channel::Webhook, Some(webhook)) => webhook.post(&notice.message, job.id()).await,
+            (Channel::Webhook, Some(webhook)) => {
+                webhook.post(&notice.message, job.id(), job.deferrals()).await
+            }
             (Channel::Webhook, None) => Err(Failure::transient(
                 "the webhook is no longer configured; bring it back, or cancel this job",
             )),

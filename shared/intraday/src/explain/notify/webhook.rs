@@ -17,7 +17,8 @@ use crate::input::sources::{retry_after, secret};
 
 /// Short, since explain jobs share the consumer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Some servers give `Retry-After` in milliseconds.
+/// A longer `Retry-After` may be in milliseconds, as in the version of Discord's API that its webhook URLs default to.
+const WAIT_TRUSTED: Duration = Duration::from_secs(30);
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// Discord refuses clients that send none.
 const USER_AGENT: &str = concat!("tailcar/", env!("CARGO_PKG_VERSION"));
@@ -38,18 +39,19 @@ impl Webhook {
         Ok(Self { url, client: client.timeout(TIMEOUT).user_agent(USER_AGENT).build()? })
     }
 
-    pub(super) async fn post(&self, message: &Message, id: &JobId) -> Result<(), Failure> {
-        self.post_to(address(&self.url).await.map_err(Failure::transient)?, message, id).await
+    /// `deferrals` is how often the job has been snoozed.
+    pub(super) async fn post(&self, message: &Message, id: &JobId, deferrals: u32) -> Result<(), Failure> {
+        self.post_to(address(&self.url).await.map_err(Failure::transient)?, message, id, deferrals).await
     }
 
-    async fn post_to(&self, url: Url, message: &Message, id: &JobId) -> Result<(), Failure> {
+    async fn post_to(&self, url: Url, message: &Message, id: &JobId, deferrals: u32) -> Result<(), Failure> {
         let request = self
             .client
             .post(url)
             .header(CONTENT_TYPE, "application/json")
             .header("idempotency-key", id.as_str());
         match request.body(body(message).to_string()).send().fault_point("webhook::post").await {
-            Ok(response) => check(&response),
+            Ok(response) => check(&response, deferrals),
             Err(error) => Err(Failure::transient(format!(
                 "the webhook cannot be reached: {}",
                 Chain(&error.without_url())
@@ -67,19 +69,30 @@ pub(crate) async fn address(place: &Key) -> Result<Url, String> {
 }
 
 /// Never `busy`, which would pause the explanations too.
-fn check(response: &Response) -> Result<(), Failure> {
+fn check(response: &Response, deferrals: u32) -> Result<(), Failure> {
     let wait =
         response.headers().get(RETRY_AFTER).and_then(|wait| retry_after(wait.to_str().ok()?)?.to_std().ok());
     match (response.status(), wait) {
         (status, _) if status.is_success() => Ok(()),
         (StatusCode::TOO_MANY_REQUESTS, Some(wait)) => {
-            Err(Failure::later(Some(wait.min(WAIT_MAX)), "the webhook limits its requests"))
+            Err(Failure::later(Some(snooze(wait, deferrals)), "the webhook limits its requests"))
         }
+        // These last in Slack and Discord, and Discord restricts a client that repeats them.
+        (status, _) if matches!(status.as_u16(), 400 | 401 | 403 | 404 | 410) => Err(Failure::permanent(
+            "WEBHOOK_REFUSED",
+            format!("the webhook returned status {status}; check its URL and channel, then redrive this job"),
+        )),
         (status, _) if matches!(status.as_u16(), 300..=410) => {
             Err(Failure::transient(format!("the webhook returned status {status}; check its URL")))
         }
         (status, _) => Err(Failure::transient(format!("the webhook returned status {status}"))),
     }
+}
+
+/// A long wait is believed only as far as the refusals repeat: 2 s at first, then twice as long each time.
+fn snooze(asked: Duration, deferrals: u32) -> Duration {
+    let backoff = Duration::from_secs(2_u64.saturating_pow(deferrals.saturating_add(1)));
+    if asked <= WAIT_TRUSTED { asked } else { asked.min(backoff).min(WAIT_MAX) }
 }
 
 fn body(Message { text, link }: &Message) -> Value {
@@ -128,13 +141,27 @@ mod tests {
             ("http", 204, "Ok"),
             ("http", 429, "Later { after: Some(7s)"),
             ("http", 302, "Transient"),
-            ("http", 404, "Transient"),
+            ("http", 400, "WEBHOOK_REFUSED"),
+            ("http", 401, "WEBHOOK_REFUSED"),
+            ("http", 403, "WEBHOOK_REFUSED"),
+            ("http", 404, "WEBHOOK_REFUSED"),
+            ("http", 410, "WEBHOOK_REFUSED"),
+            ("http", 408, "Transient"),
+            ("http", 500, "Transient"),
             ("https", 200, "cannot be reached"),
         ] {
             let url = format!("{scheme}://{}/t0ken/{status}", server.address).parse().unwrap();
-            let outcome = format!("{:?}", webhook.post_to(url, &message, &id).await);
+            let outcome = format!("{:?}", webhook.post_to(url, &message, &id, 0).await);
             assert!(outcome.contains(expected) && !outcome.contains("t0ken"), "{outcome}");
         }
+    }
+
+    #[test]
+    fn wait_that_may_be_in_milliseconds_is_short_unless_the_limit_repeats() {
+        let waits = |asked| {
+            [0, 1, 2, 6, u32::MAX].map(|deferrals| snooze(Duration::from_secs(asked), deferrals).as_secs())
+        };
+        assert_eq!([1_900, 60, 30].map(waits), [[2, 4, 8, 128, 300], [2, 4, 8, 60, 60], [30; 5]]);
     }
 
     #[test]
