@@ -88,7 +88,7 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
         prices
             .likely_split
             .iter()
-            .map(|ratio| format!("This is likely a {ratio} split, not a change in value.")),
+            .map(|ratio| format!("This may be a {ratio} split rather than a change in value.")),
     );
     lines.push(cause.filter(|cause| cause.len() <= CAUSE_BYTES_MAX).unwrap_or_else(|| judgement(evidence)));
     let mut ending = vec![what_others_did(evidence, news.len() + 2)];

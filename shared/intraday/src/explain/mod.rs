@@ -20,7 +20,7 @@ pub mod notify;
 pub mod relevance;
 pub mod revise;
 pub mod rows;
-mod split;
+pub(crate) mod split;
 mod subject;
 pub mod tone;
 pub mod trigger;
@@ -97,6 +97,11 @@ impl Handler for ExplainHandler {
         job: &Job<Subject>,
         worded: Option<Worded>,
     ) -> Result<(), Failure> {
+        if *job.id() == job.payload.identity_after_news().job_id()
+            && split::has_unread_news(tx, &job.payload).await?
+        {
+            return Err(Failure::later(None, "the news may yet show that this move is no split"));
+        }
         explain(tx, &self.config, &job.payload, worded).await
     }
 }
@@ -113,6 +118,7 @@ async fn explain(
         Some(settings) => choice::consult(tx, settings, dataset, &mut evidence).await?,
         None => Cause::Stands,
     };
+    split::weigh(tx, config, &mut evidence, standing).await?;
     let cause = evidence.cause().filter(|_| standing == Cause::Stands);
     notify::explained(tx, &config.notifications, dataset, &evidence, cause).await?;
 

@@ -1,6 +1,19 @@
 //! Recognises an overnight move that has the size of a share split.
+//!
+//! A takeover or a crash may have the same size, so the news decide whether a split is mentioned.
 
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
 use rust_decimal::Decimal;
+use sqlx::PgConnection;
+use tailcar::{Failure, FaultPoint, enqueue};
+
+use super::Subject;
+use super::choice::Cause;
+use super::evidence::TriggerEvidence;
+use crate::config::Config;
+use crate::job_types::{EXPLAIN, NEWS};
 
 /// New shares to old ones. Reverse splits have the same ratios the other way round.
 const RATIOS: [(u8, u8); 17] = [
@@ -25,6 +38,74 @@ const RATIOS: [(u8, u8); 17] = [
 /// An ordinary overnight move, which comes on top of the split: 3 %.
 const TOLERANCE: Decimal = Decimal::from_parts(3, 0, 0, false, 2);
 
+/// Real moves of -33 % and +50 % are too common to be called a split without a headline.
+const NEED_A_HEADLINE: [&str; 2] = ["3:2", "2:3"];
+
+/// The word alone is not enough: companies split in two, and analysts are split.
+static SPLIT_OF_SHARES: LazyLock<Regex> = LazyLock::new(|| {
+    let phrases = [
+        r"\b(stock|share|reverse|forward|post|ex|\w+-for-\w+|\d+(:| for |-to-)\d+)[ -]splits?\b",
+        r"\bsplits? (its )?(stock|shares)\b|\bsplit-adjusted\b|\bshare consolidation\b",
+        "(액면|주식) ?(분할|병합)",
+    ];
+    Regex::new(&format!("(?i){}", phrases.join("|"))).expect("a valid pattern")
+});
+
+pub(crate) fn is_told_by(title: &str) -> bool {
+    SPLIT_OF_SHARES.is_match(title)
+}
+
+/// Takes the split out of `evidence` unless a headline tells of one, or the news are read and name no cause. If they are
+/// unread, enqueues a job that waits for them: the move itself is told at once.
+pub(super) async fn weigh(
+    tx: &mut PgConnection,
+    config: &Config,
+    evidence: &mut TriggerEvidence,
+    standing: Cause,
+) -> Result<(), Failure> {
+    if evidence.news.iter().any(|news| is_told_by(&news.title)) {
+        return Ok(());
+    }
+    let Some(ratio) = evidence.prices.likely_split.take() else { return Ok(()) };
+    if evidence.cause().is_some()
+        || standing == Cause::AwaitsModel
+        || NEED_A_HEADLINE.contains(&ratio.as_str())
+    {
+        return Ok(());
+    }
+    if has_unread_news(tx, &evidence.subject).await? {
+        enqueue(tx, &[evidence.subject.job_after_news(&config.limits(EXPLAIN))]).await?;
+    } else {
+        evidence.prices.likely_split = Some(ratio);
+    }
+    Ok(())
+}
+
+/// Only news that were collected before the trigger count, or a split would come and go with every later headline.
+pub(super) async fn has_unread_news(
+    tx: &mut PgConnection,
+    Subject { dataset, key, .. }: &Subject,
+) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar!(
+        r#"
+        -- explain::split::has_unread_news
+        select ((select min(enqueued_at) from job where destination = $6 and finished_at is null)
+                <= (select created_at
+                      from price_trigger
+                     where (dataset, symbol, rule, direction, window_start) = ($1, $2, $3, $4, $5))) is true as "unread!"
+        "#,
+        dataset,
+        key.symbol,
+        key.rule.as_str(),
+        key.direction.as_str(),
+        key.at,
+        NEWS.destination,
+    )
+    .fetch_one(tx)
+    .fault_point("explain::split::has_unread_news")
+    .await
+}
+
 /// The ratio, such as `4:1`, of a common split that changes a price by about the fraction `change`.
 pub fn likely(change: Decimal) -> Option<String> {
     let fits = |&(new, old): &(u8, u8)| {
@@ -36,6 +117,23 @@ pub fn likely(change: Decimal) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn only_a_split_of_shares_counts_in_a_headline() {
+        for title in [
+            "Acme's Stock Split Is Today",
+            "Acme sets three-for-two split",
+            "A 1:10 split",
+            "Acme splits its shares",
+            "액면분할 첫날",
+        ] {
+            assert!(super::is_told_by(title), "{title}");
+        }
+        for title in ["Acme to split into two companies", "Analysts are split on Acme stock", "물적분할 결정"]
+        {
+            assert!(!super::is_told_by(title), "{title}");
+        }
+    }
+
     #[test]
     fn only_a_move_near_a_common_ratio_is_a_likely_split() {
         let found = ["-0.745", "9.1", "-0.2", "-0.6"].map(|change| super::likely(change.parse().unwrap()));

@@ -28,6 +28,15 @@ impl Subject {
         self.new_job(self.fields().text("changed_by", changed_by.as_str()), job_type, trace_header)
     }
 
+    /// A job that explains it again once the news that were collected before it are read.
+    pub(super) fn job_after_news(&self, job_type: &JobType) -> NewJob {
+        self.new_job(self.identity_after_news(), job_type, None)
+    }
+
+    pub(super) fn identity_after_news(&self) -> Identity {
+        self.fields().text("after", "news")
+    }
+
     pub fn identity(&self, cause: &WindowRef) -> Identity {
         self.fields()
             .text("cause_window_start", &instant::text(cause.start))

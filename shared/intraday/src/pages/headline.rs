@@ -9,7 +9,7 @@ use super::session::Session;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Headline {
-    title: String,
+    pub title: String,
     link: Option<String>,
     feed: String,
     published_at: DateTime<Utc>,

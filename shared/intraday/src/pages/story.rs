@@ -12,6 +12,7 @@ use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
 use crate::explain::evidence::{Benchmark, OBSERVED_MIN};
 use crate::explain::relevance::Basis;
+use crate::explain::split;
 use crate::explain::trigger::{MARKET, title};
 
 const OTHER_HEADLINES_MAX: usize = 3;
@@ -110,15 +111,24 @@ impl<'s> Story<'s> {
     fn cause(&self) -> Markup {
         let is_news = self.trigger.verdict.as_deref() == Some("NEWS");
         let cause = self.evidence.iter().find_map(|(_, exhibit)| match exhibit {
-            Exhibit::Prices { likely_split: Some(ratio), .. } => {
-                Some(html! { p { "Likely a " (ratio) " split." } })
-            }
             Exhibit::News { headline, role, .. } if is_news || role.as_deref() == Some("CAUSE") => {
-                Some(headline.show(self.session, &html! { " · chosen by " (self.chooser()) }))
+                Some(headline)
             }
             _ => None,
         });
-        cause.unwrap_or_else(|| self.without_cause())
+        // Earlier releases stored a split beside any cause.
+        let is_told = self.evidence.iter().any(|(_, exhibit)| {
+            matches!(exhibit, Exhibit::News { headline, .. } if split::is_told_by(&headline.title))
+        });
+        html! {
+            @if let Some((_, Exhibit::Prices { likely_split: Some(ratio), .. })) = self.evidence.first() {
+                @if cause.is_none() || is_told { p { "Possibly a " (ratio) " split." } }
+            }
+            @match cause {
+                Some(headline) => (headline.show(self.session, &html! { " · chosen by " (self.chooser()) })),
+                None => (self.without_cause()),
+            }
+        }
     }
 
     /// What the market did, and the headlines that a reader may make more of.

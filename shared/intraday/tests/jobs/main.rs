@@ -17,6 +17,7 @@ mod probe;
 mod removed_symbols;
 mod s3_source;
 mod samples;
+mod split;
 
 mod long {
     mod jobs_cost;

@@ -291,7 +291,7 @@ async fn likely_split_is_marked_and_withdrawn_once_it_is_declared(db: PgPool) {
         pipeline.settle().await;
     }
     let texts = pipeline.rows("select to_jsonb(body) from explanation").await;
-    assert!(texts[0].as_str().unwrap().contains("likely a 4:1 split"), "{texts:?}");
+    assert!(texts[0].as_str().unwrap().contains("may be a 4:1 split"), "{texts:?}");
 
     pipeline.config.datasets[0].triggers.splits.insert(("AAPL".to_owned(), at(0).date_naive()), 4.into());
     pipeline.collect(2, &[("AAPL", "25")]).await;

@@ -25,7 +25,7 @@ impl Message {
         let TriggerEvidence { subject, prices, market, .. } = evidence;
         let (key, zone) = (&subject.key, dataset.zone);
         let remark = match (&prices.likely_split, market.part()) {
-            (Some(ratio), _) => format!(" Likely a {ratio} split."),
+            (Some(ratio), _) => format!(" Possibly a {ratio} split."),
             (None, Some(part)) if !key.is_market() && market.leads(prices.change) => {
                 format!(" The market's part is {}.", signed(part))
             }

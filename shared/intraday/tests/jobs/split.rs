@@ -1,0 +1,66 @@
+//! A move with the size of a split is called one only if the news allow it.
+
+use sqlx::PgPool;
+
+use crate::notify::sent;
+use crate::pages::get;
+use crate::pipeline::{Pipeline, at};
+
+/// AAPL closed at 100 and opens at `price`. The move is found in time for a notice, and `headline` is not read yet.
+async fn open_at(db: &PgPool, price: &str, headline: &str) -> Pipeline {
+    let mut pipeline = Pipeline::shipped(db.clone());
+    pipeline.config.notifications.has_terminal = true;
+    pipeline.clear().await;
+    pipeline.publish("1", headline, at(-10)).await;
+    for (minute, close) in [(-1_050, "100"), (0, price), (1, price)] {
+        pipeline.collect(minute, &[("AAPL", close)]).await;
+    }
+    pipeline.deliver_all("price").await;
+    sqlx::query("update price_trigger set created_at = $1").bind(at(2)).execute(db).await.unwrap();
+    sqlx::query("update job set enqueued_at = $1 where job_type = 'news'")
+        .bind(at(0))
+        .execute(db)
+        .await
+        .unwrap();
+    pipeline
+}
+
+async fn explanation(pipeline: &Pipeline) -> String {
+    pipeline.rows("select to_jsonb(body) from explanation").await[0].to_string()
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn split_is_mentioned_without_another_cause_or_if_a_headline_tells_of_it(db: PgPool) {
+    for (price, headline, ratio, is_mentioned) in [
+        ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false),
+        ("50", "Apple Plunges After It Cuts Its Guidance", "2:1", false),
+        ("67", "A visit to Apple", "3:2", false),
+        ("50", "A visit to Apple", "2:1", true),
+        ("67", "Apple Falls After Its 3-for-2 Stock Split", "3:2", true),
+    ] {
+        let pipeline = open_at(&db, price, headline).await;
+        pipeline.deliver_all("news").await;
+        pipeline.settle().await;
+
+        let (_, page) = get(&pipeline, "/").await;
+        assert!(page.contains(headline), "{headline}");
+        for text in [explanation(&pipeline).await, sent(&pipeline).await[0].to_string(), page] {
+            assert_eq!(text.contains(&format!("{ratio} split")), is_mentioned, "{text}");
+        }
+    }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn move_is_told_at_once_but_a_split_only_when_the_news_are_read(db: PgPool) {
+    let pipeline = open_at(&db, "25", "A headline about nobody").await;
+    for _ in 0..3 {
+        pipeline.deliver_all("explain").await;
+    }
+    for text in [explanation(&pipeline).await, sent(&pipeline).await[0].to_string()] {
+        assert!(!text.contains("split"), "{text}");
+    }
+
+    pipeline.settle().await;
+
+    assert!(explanation(&pipeline).await.contains("4:1 split"));
+}
