@@ -10,22 +10,29 @@ use std::process::ExitCode;
 use aws_config::environment::EnvironmentVariableRegionProvider;
 use aws_config::meta::region::RegionProviderChain;
 use aws_config::profile::ProfileFileRegionProvider;
-use intraday::config::{Config, Key};
+use intraday::config::{Dataset, Key};
 use intraday::input::location;
 use intraday::input::printable::printable;
-use intraday::local::{Market, configuration};
+use intraday::local::{Market, configuration, how_to_name};
 use tailcar::Failed;
 use tailcar::lambda::aws;
 use tailcar::lambda::telemetry::Chain;
 use tailcar::sqlx::postgres::PgPoolOptions;
 use tokio::net::TcpListener;
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 /// Beside the 4780 of `tailcar open` and the 4781 of a local run.
 const DEFAULT_PORT: u16 = 4782;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    tracing_subscriber::fmt().with_ansi(false).with_target(false).with_max_level(tracing::Level::WARN).init();
+    // On a busy machine, sqlx would warn of each slow statement with its whole text, between the notices.
+    let shown = Targets::new()
+        .with_default(Level::WARN)
+        .with_targets([("sqlx::query", Level::ERROR), ("sqlx::pool::acquire", Level::ERROR)]);
+    tracing_subscriber::fmt().with_ansi(false).with_target(false).finish().with(shown).init();
     let Err(error) = Box::pin(run()).await else { return ExitCode::SUCCESS };
     eprintln!("{}", Chain(&*error));
     ExitCode::FAILURE
@@ -47,7 +54,7 @@ async fn run() -> Result<(), Failed> {
     let market =
         Market::prepare(config, db, folder.into(), &aws::defaults().region(region).load().await).await?;
     let pages = listen().await?;
-    show_names(market.config());
+    market.config().datasets.iter().for_each(show_names);
     println!("The pages are at http://{}/ and fill within a minute. Ctrl-C stops.", pages.local_addr()?);
     let posted =
         if market.config().notifications.webhook.is_some() { " and posted to the webhook" } else { "" };
@@ -73,16 +80,11 @@ async fn listen() -> Result<TcpListener, Failed> {
     Ok(bind(number).await.map_err(|error| format!("cannot listen on TAILCAR_PORT {port}: {error}"))?)
 }
 
-fn show_names(config: &Config) {
-    let benchmarks: Vec<_> =
-        config.datasets.iter().filter_map(|dataset| dataset.benchmark.as_ref()).collect();
-    for instrument in
-        config.datasets.iter().flat_map(|dataset| &dataset.instruments).filter(|one| !one.is_listed)
-    {
+fn show_names(dataset: &Dataset) {
+    for instrument in dataset.instruments.iter().filter(|one| !one.is_listed) {
         let names = match &instrument.names[..] {
-            _ if benchmarks.contains(&&instrument.symbol) => "stands for the market".to_owned(),
-            [] => "no name was found, so only news with the ticker counts; check the symbol, start again, or configure one"
-                .to_owned(),
+            _ if dataset.benchmark.as_ref() == Some(&instrument.symbol) => "stands for the market".to_owned(),
+            [] => format!("has no name, so only news with the ticker counts; {}", how_to_name(dataset)),
             names => names.join("; "),
         };
         println!("  {}", printable(&format!("{}: {names}", instrument.symbol)));

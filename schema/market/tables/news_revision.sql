@@ -24,6 +24,9 @@ CREATE TABLE news_revision (
     sender text,
     -- The tickers that its provider sent. Empty if an earlier release wrote the row.
     tags text[] NOT NULL DEFAULT '{}'::text[],
+    -- Digest of its link and guid, which tells an edit from another item with that link. Null if it lacks a link, a
+    -- guid or a date, or if an earlier release wrote the row.
+    own_id text,
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
     CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT news_revision_artifact_part_in_range CHECK (artifact_offset >= 0 AND artifact_length > 0),

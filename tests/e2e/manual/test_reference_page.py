@@ -42,7 +42,7 @@ LIMITS = {
     "a line of CSV": (f"{MARKET}/input/records", "LINE_BYTES_MAX"),
     "files read from a source": (f"{MARKET}/input/sources", "DOCUMENTS_MAX"),
     "items read from a feed": (f"{MARKET}/input/feeds", "ITEMS_MAX"),
-    "new texts per collector run": (f"{MARKET}/collect/news", "NEW_MAX"),
+    "new texts per transaction": (f"{MARKET}/collect/news", "NEW_MAX"),
     "daily revisions or copies of a news item": (f"{MARKET}/collect/news", "REVISIONS_A_DAY_MAX"),
     "scheduled corrections of a bar": (f"{MARKET}/collect", "CORRECTIONS_MAX"),
 }

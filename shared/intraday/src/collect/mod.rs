@@ -1,6 +1,6 @@
 //! The collector: closes every window on time, whatever state the queues and consumers are in.
 //!
-//! A run first closes the windows of all datasets, then it collects the news published by then:
+//! A scheduled run first closes the windows of all datasets, then it collects the news published by then:
 //!
 //! 1. `plan.rs` chooses the windows, and `coverage` what each source is asked for.
 //! 2. `windows/fetch.rs` fetches and reads their bars.
@@ -32,10 +32,12 @@ use tailcar::artifact::objects::ObjectWriter;
 use tailcar::lambda::time_left::TimeLeft;
 
 use crate::config::Dataset;
+pub(crate) use news::cursor::{Cursor, Order, State};
 pub use plan::{CollectRequest, LOOK_BACK};
 use plan::{Plan, Purpose};
-use run::Run;
 pub use run::{CollectError, CollectReport, Collector, DatasetReport};
+use run::{Run, TIME_TO_COMMIT};
+pub(crate) use status::Statuses;
 
 /// Datasets collected at once. Each holds at most one connection.
 const WIDTH: usize = 4;
@@ -55,17 +57,22 @@ impl<A: ObjectWriter> Collector<A> {
         let clock = tailcar::window::database_now(&self.db).await?;
         let run = |dataset| Run::new(self, dataset, Plan::of(request, dataset, clock), clock, time, trace);
         let mut runs: Vec<Run<A>> = self.datasets(request)?.into_iter().map(run).collect();
-        // News come last, so that no feed delays a window.
-        let closed = all(runs.iter_mut().map(Run::close_windows).collect()).await;
-        let collected = all(runs.iter_mut().map(Run::collect_news).collect()).await;
+        let (closed, collected);
+        if matches!(request, CollectRequest::Range { .. }) {
+            collected = all(runs.iter_mut().map(Run::collect_news_of_range).collect()).await;
+            closed = all(runs.iter_mut().map(Run::close_windows).collect()).await;
+        } else {
+            // News come last, so that no feed delays the current minute.
+            closed = all(runs.iter_mut().map(Run::close_windows).collect()).await;
+            collected = all(runs.iter_mut().map(Run::collect_news).collect()).await;
+        }
         runs.iter().for_each(Run::log);
         closed.and(collected)?;
         Ok(CollectReport { datasets: runs.into_iter().map(|run| run.report).collect() })
     }
 
-    /// Replays `minutes` with their news first, so that the first explanations can cite them. A slow feed delays
-    /// the windows, so this is not for the current minute.
-    pub(crate) async fn catch_up(
+    /// Replays `minutes` without their news.
+    pub(crate) async fn catch_up_on_bars(
         &self,
         dataset: &Dataset,
         minutes: RangeInclusive<DateTime<Utc>>,
@@ -73,14 +80,27 @@ impl<A: ObjectWriter> Collector<A> {
     ) -> Result<DatasetReport, CollectError> {
         let clock = tailcar::window::database_now(&self.db).await?;
         let plan = Plan::range(Purpose::Replay, dataset, *minutes.start(), *minutes.end(), clock);
+        let plan = Plan { news_until: None, ..plan };
         let mut run = Run::new(self, dataset, plan, clock, TimeLeft::lasting(time), None);
-        run.is_catching_up = true;
-        let collected = run.collect_news().await;
-        // The windows get their own time, since a feed that hangs uses up all of it.
-        run.time = TimeLeft::lasting(time);
         let closed = run.close_windows().await;
         run.log();
-        closed.and(collected).map(|()| run.report)
+        closed.map(|()| run.report)
+    }
+
+    /// Collects one slice for each of `cursors` in the minute `now`. Fetching may take `time`.
+    pub(crate) async fn catch_up_on_news(
+        &self,
+        dataset: &Dataset,
+        cursors: Vec<&mut Cursor<'_>>,
+        now: DateTime<Utc>,
+        time: Duration,
+    ) -> Result<(), CollectError> {
+        let clock = tailcar::window::database_now(&self.db).await?;
+        let time = TimeLeft::lasting(time + TIME_TO_COMMIT);
+        let mut run = Run::new(self, dataset, Plan::only_news(now), clock, time, None);
+        let statuses = run.collect_slices(cursors, now, time).await;
+        run.log();
+        run.record_catch_up(&statuses?).await
     }
 
     /// Stores the texts of `document`, a feed that `sender` sent, each with its job.
@@ -92,7 +112,7 @@ impl<A: ObjectWriter> Collector<A> {
     ) -> Result<DatasetReport, CollectError> {
         let clock = tailcar::window::database_now(&self.db).await?;
         let plan = Plan::of(&CollectRequest::Schedule { dataset: None, at: None }, dataset, clock);
-        // Only fetching needs time.
+        // Without time it stores one batch, which bounds what a request may cost.
         let mut run = Run::new(self, dataset, plan, clock, TimeLeft::lasting(Duration::ZERO), None);
         run.sender = Some(sender);
         run.receive_news(document).await?;

@@ -25,6 +25,10 @@ pub struct Known {
     pub sender: Option<String>,
     /// How many revisions the caller's side has stored in the last 24 hours: the feeds, or this sender.
     pub of_today: i64,
+    /// The head's title, time and own id tell an edit from another item with the same link.
+    pub title: String,
+    pub published_at: DateTime<Utc>,
+    pub own_id: Option<String>,
 }
 
 /// What is stored about `items`, by their ids. Items without a revision are missing.
@@ -44,6 +48,9 @@ pub async fn known(
                (array_agg(dataset order by sequence desc))[1] as "dataset!",
                (array_agg(feed order by sequence desc))[1] as "feed!",
                (array_agg(sender order by sequence desc))[1] as sender,
+               (array_agg(title order by sequence desc))[1] as "title!",
+               (array_agg(published_at order by sequence desc))[1] as "published_at!",
+               (array_agg(own_id order by sequence desc))[1] as own_id,
                count(*) filter (where collected_at > clock_timestamp() - interval '1 day'
                                   and sender is not distinct from $2) as "of_today!"
           from news_revision
@@ -106,17 +113,20 @@ pub async fn insert(
     let offsets: Vec<i64> = documents.iter().map(|(_, part)| part.offset).collect();
     let lengths: Vec<i64> = documents.iter().map(|(_, part)| part.length).collect();
     let tags: Vec<Value> = documents.iter().map(|(document, _)| json!(document.symbols)).collect();
+    let own_ids: Vec<Option<&str>> =
+        documents.iter().map(|(document, _)| document.own_id.as_deref()).collect();
     let new = sqlx::query_scalar!(
         r#"
         -- news_revision::insert
         insert into news_revision (item_id, revision, dataset, feed, title, link, published_at,
-                                   artifact_key, artifact_offset, artifact_length, sender, tags)
+                                   artifact_key, artifact_offset, artifact_length, sender, tags, own_id)
         select item_id, revision, dataset, feed, title, link, published_at,
-               artifact_key, artifact_offset, artifact_length, $11::text, array(select jsonb_array_elements_text(tags))
+               artifact_key, artifact_offset, artifact_length, $11::text, array(select jsonb_array_elements_text(tags)),
+               own_id
           from unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[],
-                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[], $12::jsonb[])
+                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[], $12::jsonb[], $13::text[])
                as seen (item_id, revision, dataset, feed, title, link, published_at,
-                        artifact_key, artifact_offset, artifact_length, tags)
+                        artifact_key, artifact_offset, artifact_length, tags, own_id)
          order by item_id, revision
             on conflict (item_id, revision) do nothing
         returning item_id
@@ -133,6 +143,7 @@ pub async fn insert(
         &lengths,
         sender,
         &tags,
+        &own_ids as &[Option<&str>],
     )
     .fetch_all(tx)
     .fault_point("news_revision::insert")

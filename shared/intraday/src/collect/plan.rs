@@ -146,6 +146,19 @@ impl Plan {
         }
     }
 
+    /// A run without windows, for news of before the minute `now`.
+    pub(super) fn only_news(now: DateTime<Utc>) -> Self {
+        Self {
+            purpose: Purpose::Replay,
+            now,
+            windows: Vec::new(),
+            since: now,
+            news_until: Some(now),
+            too_recent: 0,
+            next: None,
+        }
+    }
+
     /// Leaves out windows that have not ended. A backfill also skips the schedule's look-back: windows it
     /// stored there would never get jobs. And it skips the minutes just before, which a scheduled run may still
     /// be working on.
@@ -162,7 +175,9 @@ impl Plan {
         let most = fitting.fold(WINDOWS_MAX, usize::min).max(WINDOWS_MIN);
         let mut windows: Vec<_> = ended.take(most).collect();
         let next = asked.next();
-        let (mut too_recent, mut news_until) = (0, windows.last().map(|start| *start + WINDOW));
+        // News do not end with the session: those of a night between two runs belong to the first.
+        let end = next.unwrap_or(floor(to) + WINDOW).min(floor(clock));
+        let (mut too_recent, mut news_until) = (0, (from < end).then_some(end));
         if purpose == Purpose::Backfill {
             let old = windows.partition_point(|start| *start < floor(clock) - LOOK_BACK - RUN_MAX);
             (too_recent, news_until) = (windows.len() - old, None);

@@ -23,10 +23,10 @@ pub(super) struct Status {
 
 /// By source. Empty in a run by hand, which asks every source.
 #[derive(Default)]
-pub(super) struct Statuses(HashMap<String, Status>);
+pub(crate) struct Statuses(HashMap<String, Status>);
 
 impl Statuses {
-    pub(super) async fn read(db: &PgPool, dataset: &str) -> Result<Self, sqlx::Error> {
+    pub(crate) async fn read(db: &PgPool, dataset: &str) -> Result<Self, sqlx::Error> {
         let rows = sqlx::query_as!(
             Status,
             r#"
@@ -45,6 +45,10 @@ impl Statuses {
 
     pub(super) fn get(&self, source: &InputSource) -> Option<&Status> {
         self.0.get(&source.name)
+    }
+
+    pub(crate) fn is_failing(&self, source: &InputSource) -> bool {
+        self.get(source).is_some_and(|status| status.failure.is_some())
     }
 
     pub(super) fn is_due(&self, source: &InputSource, now: DateTime<Utc>) -> bool {

@@ -5,10 +5,13 @@
 mod bench;
 mod coverage;
 mod failures;
+mod links;
+mod missed_news;
 mod news;
 mod provider;
 mod ranges;
 mod windows;
+mod wire;
 
 mod long {
     mod silence;

@@ -2,6 +2,7 @@
 //!
 //! It may be killed at any time. The next start collects what is missing and finishes the open jobs.
 
+pub(crate) mod missed_news;
 mod names;
 mod objects;
 mod schedule;
@@ -20,6 +21,7 @@ use tailcar::lambda::aws;
 use tailcar::{Failed, Pipeline, Worker, api};
 use tokio::net::TcpListener;
 
+pub use self::names::how_to_name;
 use self::objects::Folder;
 pub use self::watchlist::configuration;
 use crate::collect::Collector;

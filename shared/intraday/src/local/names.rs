@@ -11,7 +11,7 @@ use chrono::{DateTime, Utc};
 use serde::Deserialize;
 use serde_json_path::JsonPath;
 
-use crate::config::Dataset;
+use crate::config::{Dataset, InputSource};
 use crate::input::listing::usual_names;
 use crate::input::records;
 use crate::input::sources::{Fetcher, FileKind, Wanted, WantedFiles};
@@ -48,12 +48,25 @@ pub(super) async fn find(
     fs::write(file, serde_json::to_vec(&official)?)
 }
 
+/// Advice for an instrument of `dataset` that is left without a name.
+pub fn how_to_name(dataset: &Dataset) -> &'static str {
+    if dataset.bars.iter().any(may_send_names) {
+        "give it `names` in a configuration or, if the provider sends names as Yahoo does, check the symbol and start again"
+    } else {
+        "give it `names` under `instruments` in the configuration"
+    }
+}
+
+/// A name can be matched with its symbol only in a response about one symbol.
+fn may_send_names(source: &InputSource) -> bool {
+    source.batch_size() == Some(1)
+}
+
 /// By symbol, the official names that sources send with their bars, as Yahoo does.
 async fn fetch(dataset: &Dataset, fetcher: &Fetcher, span: Range<DateTime<Utc>>) -> BTreeMap<String, String> {
     let nameless = dataset.instruments.iter().filter(|instrument| instrument.names.is_empty());
     let asked = Dataset { instruments: nameless.cloned().collect(), ..dataset.clone() };
-    let sources: Vec<_> =
-        asked.bars.iter().filter(|source| source.batch_size() == Some(1)).cloned().collect();
+    let sources: Vec<_> = asked.bars.iter().filter(|source| may_send_names(source)).cloned().collect();
     let files = WantedFiles { kind: FileKind::Bars, since: span.start };
     let fetched =
         fetcher.fetch_all(&sources, Wanted { files, until: span.end, dataset: &asked }, LOOK_UP_TIME).await;
@@ -89,6 +102,13 @@ fn in_headlines(official: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_start_is_advised_only_if_the_provider_may_send_names() {
+        let advice = [include_str!("watchlist.toml"), include_str!("alpaca.toml")]
+            .map(|text| how_to_name(&crate::config::Config::load(text).unwrap().datasets[0]));
+        assert_eq!(advice.map(|advice| advice.contains("start again")), [true, false]);
+    }
 
     #[test]
     fn official_name_is_shortened_as_headlines_do() {

@@ -9,6 +9,7 @@ use tailcar::lambda::time_left::TimeLeft;
 use tailcar::window::{database_now, read_many};
 use tracing::warn;
 
+use super::missed_news::{MissedNews, STEP};
 use super::objects::Folder;
 use crate::collect::{CollectError, CollectRequest, Collector, LOOK_BACK};
 use crate::config::Dataset;
@@ -20,23 +21,50 @@ const SESSIONS: usize = 2;
 /// So many minutes before those give the first its previous close.
 const LEAD_IN: usize = 30;
 /// The wait after a failed catch-up doubles up to this, since a mistyped symbol fails for ever.
-const RETRY_MAX: TimeDelta = TimeDelta::hours(1);
+pub(super) const RETRY_MAX: TimeDelta = TimeDelta::hours(1);
 const RUN_TIME: Duration = Duration::from_mins(5);
+/// After a pause the newest headlines get this long before the prices, so that the first explanations can cite them.
+const HEAD_START: Duration = Duration::from_secs(10);
 /// Providers need a moment to close a minute's bar.
 const DELAY: TimeDelta = TimeDelta::seconds(5);
 
 pub(super) async fn run(collector: &Collector<Folder>) -> std::convert::Infallible {
     let mut schedules: Vec<Schedule> = collector.config.datasets.iter().map(Schedule::new).collect();
     loop {
+        let now = Utc::now();
+        let minute = TimeLeft::lasting((floor(now) + WINDOW + DELAY - now).to_std().unwrap_or_default());
         for schedule in &mut schedules {
             let ran = async { schedule.tick(collector, database_now(&collector.db).await?).await };
             if let Err(error) = ran.await {
                 warn!("collecting failed, and is tried again in a minute: {}", Chain(&error));
             }
         }
-        let now = Utc::now();
-        tokio::time::sleep((floor(now) + WINDOW + DELAY - now).to_std().unwrap_or_default()).await;
+        if let Err(error) = read_missed_news(collector, &mut schedules, minute).await {
+            warn!("collecting earlier news failed, and is tried again in a minute: {}", Chain(&error));
+        }
+        tokio::time::sleep(minute.remaining()).await;
     }
+}
+
+/// Shares the `idle` time among the datasets that have news to catch up on.
+async fn read_missed_news(
+    collector: &Collector<Folder>,
+    schedules: &mut [Schedule<'_>],
+    idle: TimeLeft,
+) -> Result<(), CollectError> {
+    while idle.allows(STEP) && schedules.iter().any(|schedule| schedule.news.is_ready()) {
+        let mut ready: Vec<_> = schedules.iter_mut().filter(|schedule| schedule.news.is_ready()).collect();
+        while let Some(schedule) = ready.pop() {
+            let share = idle.remaining() / u32::try_from(ready.len() + 1).unwrap_or(u32::MAX);
+            schedule
+                .news
+                .read(collector, TimeLeft::lasting(share.max(HEAD_START).min(idle.remaining())))
+                .await?;
+        }
+        // A source that is still ready waits for the news jobs.
+        tokio::time::sleep(STEP.min(idle.remaining())).await;
+    }
+    Ok(())
 }
 
 /// The minutes that are kept complete, oldest first.
@@ -51,13 +79,11 @@ pub(super) fn wanted(dataset: &Dataset, now: DateTime<Utc>) -> Vec<DateTime<Utc>
 struct Schedule<'d> {
     dataset: &'d Dataset,
     last_run: Option<DateTime<Utc>>,
-    /// The first minute of a pause in which news may have been missed. A range reaches only to its last minute, so
-    /// the news of a night are collected once the next session has begun.
-    paused_at: Option<DateTime<Utc>>,
+    news: MissedNews<'d>,
     retry: Option<Retry>,
 }
 
-/// A catch-up in which a source failed. Its minutes may exist all the same, with the bars of other symbols.
+/// A catch-up in which a source of bars failed. Its minutes may exist all the same, with the bars of other symbols.
 #[derive(Clone, Copy)]
 struct Retry {
     from: DateTime<Utc>,
@@ -67,7 +93,7 @@ struct Retry {
 
 impl<'d> Schedule<'d> {
     fn new(dataset: &'d Dataset) -> Self {
-        Self { dataset, last_run: None, paused_at: None, retry: None }
+        Self { dataset, last_run: None, news: MissedNews::new(dataset), retry: None }
     }
 
     async fn tick(&mut self, collector: &Collector<Folder>, now: DateTime<Utc>) -> Result<(), CollectError> {
@@ -78,12 +104,14 @@ impl<'d> Schedule<'d> {
             wanted.iter().copied().find(|start| !stored.contains_key(start) && *start < now - LOOK_BACK);
 
         let has_woken = self.last_run.is_none_or(|last| now - last > LOOK_BACK / 2);
-        if has_woken {
-            let before = wanted.iter().rfind(|start| Some(**start) <= self.last_run).or(wanted.first());
-            self.paused_at = self.paused_at.or(before.copied());
+        let before = wanted.iter().rfind(|start| Some(**start) <= self.last_run).or(wanted.first());
+        let unread = before.copied().filter(|_| has_woken);
+        let oldest = wanted.first().copied().unwrap_or(floor(now) - LOOK_BACK);
+        let mut news_read = Ok(());
+        if let Some(from) = unread {
+            self.news.add(from, floor(now), oldest);
+            news_read = self.news.read(collector, TimeLeft::lasting(HEAD_START)).await;
         }
-        let is_open = self.dataset.session_date(floor(now) - WINDOW).is_some();
-        let unread = self.paused_at.filter(|_| has_woken || is_open);
         let failed = self.retry.filter(|retry| retry.at <= now).map(|retry| retry.from);
 
         let from = [missing, unread, failed].into_iter().flatten().min();
@@ -93,13 +121,11 @@ impl<'d> Schedule<'d> {
             let has_failed = self.catch_up(collector, from, last).await?;
             self.retry = has_failed.then_some(Retry { from, at: floor(now) + wait, wait });
         }
-        if is_open {
-            self.paused_at = None;
-        }
         let request = CollectRequest::Schedule { dataset: Some(name.clone()), at: Some(now) };
         collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
         self.last_run = Some(now);
-        Ok(())
+        self.news.resume(&collector.db, floor(now), oldest).await?;
+        news_read
     }
 
     /// Returns whether a source has failed.
@@ -111,8 +137,8 @@ impl<'d> Schedule<'d> {
     ) -> Result<bool, CollectError> {
         let (mut next, mut has_failed) = (Some(from), false);
         while let Some(from) = next {
-            let report = collector.catch_up(self.dataset, from..=to, RUN_TIME).await?;
-            has_failed |= report.bars_incomplete || report.news_incomplete;
+            let report = collector.catch_up_on_bars(self.dataset, from..=to, RUN_TIME).await?;
+            has_failed |= report.bars_incomplete;
             next = report.next.filter(|next| *next > from);
         }
         Ok(has_failed)
@@ -158,14 +184,16 @@ mod tests {
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
     async fn catch_up_in_which_a_source_failed_is_repeated_ever_later_until_it_works(db: sqlx::PgPool) {
-        let (market, _bars, news) = market(&db).await;
+        let (market, bars, _news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
-        let (bad, good) = ("<html>Too many requests</html>", &*feed(at(189)));
+        let (bad, good) =
+            ("<html>Too many requests</html>", &*std::fs::read_to_string(bars.path().join("a.csv")).unwrap());
+        market.collector.catch_up_on_bars(schedule.dataset, at(0)..=at(140), RUN_TIME).await.unwrap();
 
-        for (minute, feed, next) in
+        for (minute, file, next) in
             [(190, bad, Some(191)), (191, bad, Some(193)), (192, good, Some(193)), (193, good, None)]
         {
-            news.write("a.xml", feed);
+            bars.write("a.csv", file);
             schedule.tick(&market.collector, at(minute)).await.unwrap();
             assert_eq!(
                 schedule.retry.map(|retry| (retry.from, retry.at)),
@@ -203,13 +231,14 @@ mod tests {
     async fn catch_up_records_when_a_feed_fails_and_makes_it_due_when_it_recovers(db: sqlx::PgPool) {
         let (mut market, _bars, news) = market(&db).await;
         market.collector.config.datasets[0].news[0].pace.interval = TimeDelta::hours(1);
-        let schedule = Schedule::new(&market.config().datasets[0]);
+        let mut missed = MissedNews::new(&market.config().datasets[0]);
         let (bad, good) = ("<html>Too many requests</html>", &*feed(at(1)));
         let (failing, due) = (Some((true, false)), Some((false, true)));
 
         for (feed, status) in [(good, None), (bad, failing), (good, due), (bad, failing)] {
             news.write("a.xml", feed);
-            schedule.catch_up(&market.collector, at(0), at(2)).await.unwrap();
+            missed.add(at(0), floor(Utc::now()), at(0));
+            missed.read(&market.collector, TimeLeft::lasting(RUN_TIME)).await.unwrap();
 
             let stored = sqlx::query_as(
                 "select failure is not null, asked_at < now() - interval '1 hour' from source_status",

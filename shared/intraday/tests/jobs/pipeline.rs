@@ -147,6 +147,7 @@ impl Pipeline {
         let (item_id, revision) = (sha256_hex(item.as_bytes()), sha256_hex(title.as_bytes()));
         let key = format!("news/{item_id}/{revision}");
         let document = ItemDocument {
+            own_id: None,
             version: VERSION,
             item_id: item_id.clone(),
             revision: revision.clone(),

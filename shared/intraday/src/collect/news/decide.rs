@@ -12,9 +12,13 @@ use crate::input::feeds::FeedItem;
 /// The source and file of what is sent to the inbox.
 pub(super) const INBOX: (&str, &str) = ("sent", "document");
 
+pub(super) fn is_sent(feed: &str) -> bool {
+    feed.split_once('/') == Some(INBOX)
+}
+
 /// An item and the document it was found in.
 #[derive(Clone, Debug)]
-pub(super) struct FoundItem {
+pub(in crate::collect) struct FoundItem {
     pub origin: Origin,
     pub item: FeedItem,
 }
@@ -92,7 +96,6 @@ pub(super) fn decide(
             _ => TextDecision::TooManyCopies,
         };
     };
-    let is_sent = |feed: &str| feed.split_once('/') == Some(INBOX);
     // Anybody may revise what an earlier release received, since it recorded no sender.
     let is_of_another_sender = known.sender.is_some() && known.sender.as_deref() != sender;
     if is_sent(&known.feed) && !is_sent(&found.feed()) {

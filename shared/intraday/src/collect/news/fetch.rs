@@ -7,7 +7,6 @@ use futures::future::join_all;
 use tailcar::artifact::objects::ObjectWriter;
 
 use super::decide::FoundItem;
-use crate::collect::plan::Purpose;
 use crate::collect::run::{CollectError, Run};
 use crate::collect::status::{Status, Statuses, failure};
 use crate::config::InputSource;
@@ -25,35 +24,34 @@ impl<A: ObjectWriter> Run<'_, A> {
         let fetched = join_all(fetches).await;
         let (mut items, mut statuses) = (Vec::new(), Vec::new());
         for (source, (fetched, next_batch)) in due.into_iter().zip(fetched) {
-            let (mut errors, mut of_feeds) = (InputErrors::default(), InputErrors::default());
-            let (mut is_unreadable, mut newest) = (false, None);
-            let is_read =
-                read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
-                    let feed = feeds::read(&document.bytes, origin, source, dataset.zone);
-                    is_unreadable |= feed.unreadable;
-                    newest = newest
-                        .max(feed.items.iter().map(|item| item.published_at.unwrap_or(now).min(now)).max());
-                    of_feeds.append(feed.errors);
-                    items.extend(
-                        feed.items.into_iter().map(|item| FoundItem { origin: origin.clone(), item }),
-                    );
-                });
-            errors.append(of_feeds);
-            // One broken file among good ones is reported, but is no failure of its source.
-            let failure =
-                (!is_read || (is_unreadable && newest.is_none())).then(|| failure(source, &mut errors));
-            self.report.news_incomplete |= failure.is_some();
-            self.report.errors.append(errors);
-            let newest_at = self.statuses.newest(source, newest).unwrap_or(now);
-            statuses.push(Status {
-                source: source.name.clone(),
-                asked_at: now,
-                newest_at,
-                failure,
-                next_batch,
-            });
+            let (found, status) = self.read_news(source, fetched);
+            items.extend(found);
+            statuses.push(Status { next_batch, ..status });
         }
         (items, statuses)
+    }
+
+    /// Returns the items that were `fetched` and the status of their source. Their errors go into the report.
+    pub(super) fn read_news(&mut self, source: &InputSource, fetched: Fetched) -> (Vec<FoundItem>, Status) {
+        let (dataset, now, mut items) = (self.dataset, self.plan.now, Vec::new());
+        let (mut errors, mut of_feeds) = (InputErrors::default(), InputErrors::default());
+        let (mut is_unreadable, mut newest) = (false, None);
+        let is_read =
+            read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
+                let feed = feeds::read(&document.bytes, origin, source, dataset.zone);
+                is_unreadable |= feed.unreadable;
+                newest =
+                    newest.max(feed.items.iter().map(|item| item.published_at.unwrap_or(now).min(now)).max());
+                of_feeds.append(feed.errors);
+                items.extend(feed.items.into_iter().map(|item| FoundItem { origin: origin.clone(), item }));
+            });
+        errors.append(of_feeds);
+        // One broken file among good ones is reported, but is no failure of its source.
+        let failure = (!is_read || (is_unreadable && newest.is_none())).then(|| failure(source, &mut errors));
+        self.report.news_incomplete |= failure.is_some();
+        self.report.errors.append(errors);
+        let newest_at = self.statuses.newest(source, newest).unwrap_or(now);
+        (items, Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 })
     }
 
     /// Begins with the batch of symbols at which a limit ended the last fetch, and returns where this one ended.
@@ -73,7 +71,7 @@ impl<A: ObjectWriter> Run<'_, A> {
     }
 
     /// Tells the pages that a source has begun or ceased to fail in a catch-up, long before the schedule would ask it.
-    pub(super) async fn record_catch_up(&self, asked: &[Status]) -> Result<(), CollectError> {
+    pub(in crate::collect) async fn record_catch_up(&self, asked: &[Status]) -> Result<(), CollectError> {
         let (db, dataset) = (&self.collector.db, &self.dataset.name);
         let mut stored = Statuses::read(db, dataset).await?;
         for source in &self.dataset.news {
@@ -82,7 +80,7 @@ impl<A: ObjectWriter> Run<'_, A> {
             if status.failure.is_some() == last.is_some_and(|last| last.failure.is_some()) {
                 continue;
             }
-            // A catch-up ends at the last close. So a source that works again is due at once, for the news since then.
+            // A catch-up ends where it was begun. So a source that works again is due at once, for the news since then.
             let asked_at = if status.failure.is_some() {
                 status.asked_at
             } else {
@@ -97,9 +95,6 @@ impl<A: ObjectWriter> Run<'_, A> {
 
     /// Stores the statuses of the sources that were `asked`. A failure is reported until its source is asked again.
     pub(super) async fn record_news_sources(&mut self, asked: Vec<Status>) -> Result<(), CollectError> {
-        if self.plan.purpose != Purpose::Schedule {
-            return Ok(());
-        }
         for status in asked {
             self.statuses.write(&self.collector.db, &self.dataset.name, status).await?;
         }

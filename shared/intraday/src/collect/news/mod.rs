@@ -1,14 +1,18 @@
 //! Collects the news of one run: each text of each item once, whichever feed it comes from.
 
 mod commit;
-mod decide;
+pub(super) mod cursor;
+pub(super) mod decide;
 mod fetch;
+pub(super) mod links;
+mod span;
 
 use std::collections::HashMap;
 
 use chrono::{DateTime, Utc};
 use decide::{FoundItem, INBOX, REVISIONS_A_DAY_MAX, TextDecision, decide, with_stored_ids};
 use tailcar::artifact::objects::ObjectWriter;
+use tailcar::lambda::time_left::TimeLeft;
 
 use super::run::{CollectError, Run, TIME_NEEDED};
 use crate::collect::news_revision::{self, Known};
@@ -17,7 +21,7 @@ use crate::input::feeds;
 use crate::input::feeds::FeedItem;
 use crate::input::feeds::document::ItemDocument;
 
-/// At most this many new texts per run: more would delay the next run.
+/// At most this many new texts go into one artifact and one transaction.
 const NEW_MAX: usize = 1_000;
 
 impl<A: ObjectWriter> Run<'_, A> {
@@ -26,16 +30,13 @@ impl<A: ObjectWriter> Run<'_, A> {
     pub(super) async fn collect_news(&mut self) -> Result<(), CollectError> {
         let Some(until) = self.plan.news_until else { return Ok(()) };
         let (items, statuses) = self.fetch_news(until).await;
-        if self.is_catching_up {
-            self.record_catch_up(&statuses).await?;
-        }
         if !self.time.allows(TIME_NEEDED) {
             self.report.items.left = items.len();
             return Ok(());
         }
-        self.store_news(items, until, self.clock).await?;
-        // Only now, so that a run that dies does not use up a source's interval.
-        self.record_news_sources(statuses).await
+        self.store_news(items, until, self.clock, self.time).await?;
+        // Only now, so that a run that dies or leaves items does not use up a source's interval.
+        if self.report.items.left == 0 { self.record_news_sources(statuses).await } else { Ok(()) }
     }
 
     /// Stores the new texts of `document`, a feed that somebody sent.
@@ -50,26 +51,39 @@ impl<A: ObjectWriter> Run<'_, A> {
         };
         let items = feed.items.into_iter().map(found).collect();
         // What is sent is never older than what is stored.
-        self.store_news(items, self.clock, DateTime::<Utc>::MAX_UTC).await
+        self.store_news(items, self.clock, DateTime::<Utc>::MAX_UTC, self.time).await
     }
 
-    /// Stores the new texts of `items`, which were fetched after `fetched_after`.
+    /// Stores the new texts of `items`, which were fetched after `fetched_after`: one batch, and more while there is `time`.
     async fn store_news(
         &mut self,
-        items: Vec<FoundItem>,
+        mut items: Vec<FoundItem>,
         until: DateTime<Utc>,
         fetched_after: DateTime<Utc>,
+        time: TimeLeft,
     ) -> Result<(), CollectError> {
-        let ids =
-            items.iter().flat_map(|found| found.item.id_without_link.iter().chain([&found.item.item_id]));
+        let ids = items.iter().flat_map(|FoundItem { item, .. }| {
+            item.id_without_link.iter().chain(&item.own_id).chain([&item.item_id])
+        });
         let ids: Vec<&str> = ids.map(String::as_str).collect();
         let known = news_revision::known(&self.collector.db, &ids, self.sender).await?;
         let texts: Vec<&str> = items.iter().map(|found| found.item.text_digest.as_str()).collect();
         let copies = news_revision::copies(&self.collector.db, &texts, self.sender).await?;
+        self.report.errors.append(links::tell_apart(&mut items, &known, self.sender));
         let items = with_stored_ids(items, &known, &self.dataset.name);
         let items = one_each(items, &known, &self.dataset.name);
-        let new = self.new_texts(items, &known, copies, until, fetched_after);
-        if new.is_empty() { Ok(()) } else { self.commit_news(&new).await }
+        let mut new = self.new_texts(items, &known, copies, until, fetched_after);
+        self.report.items.left = new.len();
+        for batch in new.chunks_mut(NEW_MAX) {
+            // Sorted, so that two collectors of the same feed lock rows in the same order and cannot deadlock.
+            batch.sort_by(|a, b| (&a.item_id, &a.revision).cmp(&(&b.item_id, &b.revision)));
+            self.commit_news(batch).await?;
+            self.report.items.left -= batch.len();
+            if !time.allows(TIME_NEEDED) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the new texts and counts the others. `until` replaces a missing publication date.
@@ -90,7 +104,6 @@ impl<A: ObjectWriter> Run<'_, A> {
             let known = known.get(&found.item.item_id);
             let copies = copies.entry(found.item.text_digest.clone()).or_default();
             match decide(&found, known, *copies, dataset, self.sender, fetched_after) {
-                TextDecision::New(_) if new.len() == NEW_MAX => report.left += 1,
                 TextDecision::New(revision) => {
                     *copies += i64::from(known.is_none());
                     new.push(ItemDocument::new(&found.item, revision, dataset, &found.feed(), until));
@@ -101,8 +114,6 @@ impl<A: ObjectWriter> Run<'_, A> {
                 TextDecision::TooManyCopies => self.report.errors.push(left_out(&found, "had a new address")),
             }
         }
-        // Sorted, so that two collectors of the same feed lock rows in the same order and cannot deadlock.
-        new.sort_by(|a, b| (&a.item_id, &a.revision).cmp(&(&b.item_id, &b.revision)));
         new
     }
 }

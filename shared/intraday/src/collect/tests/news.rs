@@ -262,7 +262,7 @@ async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
-async fn news_that_one_run_has_no_room_for_are_left_to_the_next(db: PgPool) {
+async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..1_080).map(|number| number.to_string()).collect();
     let items: Vec<(&str, &str)> = links.iter().map(|link| (link.as_str(), link.as_str())).collect();
@@ -270,8 +270,8 @@ async fn news_that_one_run_has_no_room_for_are_left_to_the_next(db: PgPool) {
 
     let (first, second) = (bench.at("13:31:00").await, bench.at("13:32:00").await);
 
-    assert_eq!((first.items.new, first.items.left), (1_000, 80));
-    assert_eq!((second.items.new, second.items.left), (80, 0));
+    assert_eq!((first.items.new, first.items.left), (1_080, 0));
+    assert_eq!((second.items.new, second.items.known), (0, 1_080));
 }
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]

@@ -8,6 +8,7 @@ use sqlx::PgPool;
 use tailcar::lambda::time_left::TimeLeft;
 
 use super::bench::*;
+use super::provider::Market;
 use crate::collect::plan::{Plan, Purpose};
 use crate::collect::{CollectRequest, LOOK_BACK};
 
@@ -133,4 +134,14 @@ async fn backfill_fills_windows_without_making_or_ending_a_job_and_a_replay_adop
         let report = bench.range("13:30:00", "13:31:00", backfill).await;
         assert_eq!((report.jobs, ignored().await), expected);
     }
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn range_that_is_cut_at_a_close_has_the_news_until_it_continues(db: PgPool) {
+    let us8 = Market::new(&db, 1, 10, "max_bytes = 1").bench.collector.config.datasets[0].clone();
+    let (from, next_open) = (instant("13:30:00"), instant("13:30:00") + TimeDelta::weeks(1));
+
+    let plan = Plan::range(Purpose::Replay, &us8, from, next_open, next_open + TimeDelta::days(1));
+
+    assert_eq!((plan.next, plan.news_until), (Some(next_open), Some(next_open)));
 }

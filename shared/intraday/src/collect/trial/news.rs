@@ -1,11 +1,13 @@
 //! Which of a source's news items would be stored.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, Utc};
 use url::Url;
 
 use super::{SHOWN, Trial};
+use crate::collect::news::decide::FoundItem;
+use crate::collect::news::links::tell_apart;
 use crate::input::error::InputErrors;
 use crate::input::feeds::{self, FeedItem};
 use crate::input::sources::{Fetched, read_each};
@@ -19,13 +21,15 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
         &mut trial.errors,
         |source, document, origin| {
             let feed = feeds::read(&document.bytes, origin, source, trial.dataset.zone);
-            items.extend(feed.items);
+            items.extend(feed.items.into_iter().map(|item| FoundItem { origin: origin.clone(), item }));
             errors.append(feed.errors);
         },
     );
     trial.has_failed |= !is_read;
     trial.errors.append(errors);
 
+    trial.errors.append(tell_apart(&mut items, &HashMap::new(), None));
+    let mut items: Vec<_> = items.into_iter().map(|found| found.item).collect();
     let mut seen = HashSet::new();
     items.retain(|item| seen.insert(item.item_id.clone()));
     let early = items.extract_if(.., |item| item.published_at.is_some_and(|at| at > now)).count();

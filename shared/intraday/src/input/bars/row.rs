@@ -241,7 +241,12 @@ fn check(bar: &Bar) -> Result<(), RowError> {
     let prices = Decimal::new(1, 12)..=Decimal::new(1_000_000_000_000, 0);
     for (field, price) in NUMBERS.into_iter().zip([bar.open, bar.high, bar.low, bar.close]) {
         if price <= Decimal::ZERO {
-            return Err((Some(field), format!("{price} is not a price; a number above 0 is expected")));
+            let advice = if [bar.open, bar.high, bar.low, bar.close] == [price; 4] {
+                "if it stands for a minute without a trade, list it in `missing`"
+            } else {
+                "a number above 0 is expected"
+            };
+            return Err((Some(field), format!("{price} is not a price; {advice}")));
         }
         if !prices.contains(&price) {
             let (least, most) = (prices.start(), prices.end());

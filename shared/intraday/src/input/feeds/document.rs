@@ -29,6 +29,9 @@ pub struct ItemDocument {
     /// The provider's tickers. Earlier releases neither write nor read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symbols: Vec<String>,
+    /// [`FeedItem::own_id`], which is stored only in the database.
+    #[serde(skip)]
+    pub own_id: Option<String>,
 }
 
 impl ItemDocument {
@@ -44,6 +47,7 @@ impl ItemDocument {
             link: item.link.as_ref().map(ToString::to_string),
             published_at: item.published_at.unwrap_or(seen_at),
             symbols: item.symbols.clone(),
+            own_id: item.own_id.clone(),
         }
     }
 }

@@ -41,6 +41,14 @@ pub(super) fn item_id(link: Option<&Url>, guid: Option<&str>, title: &str) -> St
     sha256_hex(name.as_bytes())
 }
 
+/// The identity of an item whose link, `link_id`, belongs to another. It includes the link, since two providers may use the
+/// same numbers. `None` if the guid only repeats the link.
+pub(super) fn own_id(link_id: &str, guid: &str) -> Option<String> {
+    let is_link = Url::parse(guid)
+        .is_ok_and(|url| url.fragment().is_none() && item_id(Some(&url), None, "") == link_id);
+    (!is_link).then(|| sha256_hex(format!("own:{link_id} {guid}").as_bytes()))
+}
+
 /// For a source whose titles come back, and whose items have neither link nor guid.
 pub(super) fn dated_id(title: &str, published_at: DateTime<Utc>) -> String {
     sha256_hex(format!("dated:{} {title}", published_at.timestamp()).as_bytes())
@@ -50,7 +58,7 @@ pub(super) fn dated_id(title: &str, published_at: DateTime<Utc>) -> String {
 fn normalized(link: &Url) -> Url {
     let mut url = link.clone();
     url.set_fragment(None);
-    // Cannot fail: `link` is an http or https address.
+    // Cannot fail for an http or https address.
     let _ = url.set_scheme("https");
     let kept: Vec<(String, String)> =
         link.query_pairs().into_owned().filter(|(name, value)| !is_tracking(name, value)).collect();

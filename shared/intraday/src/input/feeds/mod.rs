@@ -26,6 +26,8 @@ use crate::input::error::{InputErrors, Origin, quoted};
 use crate::input::text::{decode, doubt, encoded_twice};
 use crate::input::time::TimeReader;
 
+pub(crate) const SHARED_LINK: &str = "links to the same page as an earlier item; if each item has its own guid, set guid_is_identity for this source";
+
 /// One revision of one news item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeedItem {
@@ -33,6 +35,8 @@ pub struct FeedItem {
     pub item_id: String,
     /// The identity that it has without its link or date, if that is another.
     pub id_without_link: Option<String>,
+    /// The identity that it gets if its link belongs to another item. It needs a guid and a date for that.
+    pub own_id: Option<String>,
     pub text_digest: String,
     /// The headline, one line; never empty.
     pub title: String,
@@ -47,7 +51,7 @@ pub struct FeedItem {
 
 #[derive(Debug, Default)]
 pub struct ParsedFeed {
-    /// Each item once, in the feed's order.
+    /// Each item once, in the feed's order. Those with an `own_id` may share their `item_id`.
     pub items: Vec<FeedItem>,
     pub errors: InputErrors,
     /// The document is no feed at all, but a login page, for example.
@@ -187,10 +191,14 @@ impl<'f> FeedReader<'f> {
         };
         if self.earlier(&item).is_some_and(is_another) {
             (item.item_id, item.id_without_link) = (identity::item_id(None, None, &item.title), None);
+            item.own_id = None;
         }
-        match self.earlier(&item) {
+        // Which of a link's items keeps it depends on what is stored, so the collector gets them all.
+        let shares_link = self.earlier(&item).is_some_and(|earlier| earlier.own_id != item.own_id);
+        let id = item.own_id.as_ref().filter(|_| shares_link).unwrap_or(&item.item_id);
+        match self.seen.get(id).map(|place| &self.feed.items[*place]) {
             None => {
-                self.seen.insert(item.item_id.clone(), self.feed.items.len());
+                self.seen.insert(id.clone(), self.feed.items.len());
                 self.feed.items.push(item);
                 Ok(())
             }
@@ -203,9 +211,7 @@ impl<'f> FeedReader<'f> {
             Some(_) if has_only_title => {
                 Err("has the title and date of an earlier item, and neither link nor guid".to_owned())
             }
-            Some(_) => Err("links to the same page as an earlier item; \
-                            if each item has its own guid, set guid_is_identity for this source"
-                .to_owned()),
+            Some(_) => Err(SHARED_LINK.to_owned()),
         }
     }
 
@@ -243,14 +249,17 @@ impl<'f> FeedReader<'f> {
             self.bad_link = entry.link.as_deref().map(quoted);
         }
         let text_digest = sha256_hex(format!("{title}\n{text}").as_bytes());
+        let published_at = self.date(entry);
+        let guid = guid.filter(|_| id_without_link.is_some() && published_at.is_some());
         Some(FeedItem {
+            own_id: guid.and_then(|guid| identity::own_id(&item_id, guid)),
             item_id,
             id_without_link,
             text_digest,
             title,
             text,
             link,
-            published_at: self.date(entry),
+            published_at,
             symbols: entry
                 .symbols
                 .iter()
@@ -276,7 +285,11 @@ impl<'f> FeedReader<'f> {
     fn note_doubts(&mut self, bytes: &[u8]) {
         let undated = self.feed.items.iter().filter(|item| item.published_at.is_none()).count();
         if undated > 0 {
-            let cause = self.bad_date.take().map(|cause| format!("; {cause}")).unwrap_or_default();
+            let advice = self
+                .shape
+                .is_declared()
+                .then(|| "if it has another name, give that as `published` in `fields`".to_owned());
+            let cause = self.bad_date.take().or(advice).map(|cause| format!("; {cause}")).unwrap_or_default();
             self.note(
                 Some("date"),
                 format!(

@@ -72,6 +72,7 @@ fn gather(source: &InputSource, done: Vec<Sent>, suspects_symbols: bool) -> Fetc
     let (mut fetched, mut ended_by) = (Fetched::default(), None);
     // A request for symbols is named even if it is the only one: the others may have had nothing to ask.
     let (is_whole_source, mut failures) = (done.len() == 1 && source.batch_size().is_none(), Vec::new());
+    fetched.limit = done.iter().filter_map(|sent| sent.error.as_ref()?.limit()).max();
     for sent in done {
         let outcome = match &sent.error {
             None => Some(Outcome::Answered),

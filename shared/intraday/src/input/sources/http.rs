@@ -94,6 +94,9 @@ impl Http {
             Err(error) => return Fetched::failed(source, &error),
         };
         let mut fetched = send_all(source, asks, |ask| run.send(dataset, ask, end, timeout)).await;
+        fetched.requests = run.requests.into_inner();
+        // Waiting may never help with a provider that has not answered once.
+        fetched.limit.take_if(|_| self.pauses.is_refused(&request.url));
         // With a key, the limit is that of a plan.
         if request.key.is_none()
             && self.pauses.is_refused(&request.url)

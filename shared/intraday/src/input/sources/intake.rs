@@ -59,6 +59,22 @@ pub struct Fetched {
     /// Whether something that is needed may be missing, because the source failed, was late or exceeded its
     /// limits.
     pub incomplete: bool,
+    /// What kept a provider's response from being whole, if that was a limit.
+    pub(crate) limit: Option<Limit>,
+    /// How much of `requests_per_minute` was used.
+    pub(crate) requests: usize,
+}
+
+/// If a fetch reaches several, the last in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Limit {
+    /// Too many pages or bytes.
+    Size,
+    Time,
+    /// The source's `requests_per_minute`.
+    Budget,
+    /// The provider's own limit on requests.
+    Throttled,
 }
 
 impl Fetched {
@@ -120,6 +136,17 @@ pub(super) enum FetchError {
 impl FetchError {
     pub(super) fn unreadable(error: impl std::error::Error + Send + Sync + 'static) -> Self {
         Self::Unreadable(Box::new(error))
+    }
+
+    pub(super) fn limit(&self) -> Option<Limit> {
+        match self {
+            // Unpacking stops at what is left of `max_bytes`.
+            Self::Pages(_) | Self::TooLarge(_) | Self::Packed(_) => Some(Limit::Size),
+            Self::Late(_) => Some(Limit::Time),
+            Self::Budget(_) => Some(Limit::Budget),
+            Self::Paused(_) | Self::Throttled(..) => Some(Limit::Throttled),
+            _ => None,
+        }
     }
 
     /// Whether the source's other questions would fail, too.

@@ -26,6 +26,7 @@ use crate::input::error::{InputErrors, Origin};
 use crate::input::records::text::unpacked;
 pub use ask::{Ask, Outcome, Reply};
 use intake::FetchError;
+pub(crate) use intake::Limit;
 pub use intake::{Document, Fetched, FileKind, Wanted, WantedFiles};
 use kept::Kept;
 pub(crate) use key::secret;

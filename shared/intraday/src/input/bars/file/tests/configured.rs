@@ -1,6 +1,7 @@
 //! What a source's configuration changes about its bars.
 
 use super::*;
+use crate::input::error::Severity;
 
 /// Parses a document of the source that has `entries`, in a dataset with symbols of several markets.
 fn parse_with(entries: &str, file: &str, text: &str) -> FoundBars {
@@ -180,5 +181,15 @@ fn bars_of_several_minutes_are_remarked_and_a_few_thin_ones_are_not() {
             (0..count).map(|number| format!("{},1,1,1,1,1\n", 1_522_848_600 + 60 * step * number)).collect();
         let found = summary("", "AMD.csv", &format!("t,o,h,l,c,v\n{}", rows.concat()));
         assert_eq!(found.last().unwrap().contains("minutes apart"), is_remarked, "{found:?}");
+    }
+}
+
+#[test]
+fn number_that_stands_for_no_trade_is_refused_with_the_entry_that_cures_it() {
+    for number in ["0.0", "-1"] {
+        let text = format!("t,o,h,l,c,v\n1522848600,1,1,1,1,1\n1522848660,{},0\n", [number; 4].join(","));
+        assert!(parse_with("", "AAPL", &text).errors.kept[0].message.contains("`missing`"));
+        let cured = parse_with(&format!("missing = ['{number}']"), "AAPL", &text).errors;
+        assert!(cured.kept.iter().all(|error| error.severity == Severity::Noted), "{cured:?}");
     }
 }
