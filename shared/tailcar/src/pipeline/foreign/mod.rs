@@ -67,6 +67,8 @@ struct DescribedType {
     has_transaction: bool,
     #[serde(default)]
     is_movable: bool,
+    #[serde(default)]
+    checks_kind: bool,
 }
 
 #[derive(Deserialize)]
@@ -146,12 +148,12 @@ fn with_type(
     described: DescribedType,
     processes: Option<&Arc<dyn Processes>>,
 ) -> Pipeline {
-    let DescribedType { has_transaction, is_movable, .. } = described;
+    let DescribedType { has_transaction, is_movable, checks_kind, .. } = described;
     let Some(processes) = processes.cloned() else {
         pipeline.handlers.push((described.into(), no_handler()));
         return pipeline;
     };
-    let proxy = Proxy { job_type: described.into(), has_transaction, processes };
+    let proxy = Proxy { job_type: described.into(), has_transaction, checks_kind, processes };
     if is_movable {
         pipeline.movable.push(Arc::new(proxy.clone()));
     }

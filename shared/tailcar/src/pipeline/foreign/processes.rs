@@ -41,12 +41,17 @@ pub struct Assignment {
     /// In seconds since 1970.
     enqueued_at: f64,
     trace_header: Option<String>,
+    /// The kind of handler that the worker expects. A process that was started later may have imported other code.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    has_transaction: Option<bool>,
 }
 
 #[derive(Clone)]
 pub(super) struct Proxy {
     pub job_type: JobType,
     pub has_transaction: bool,
+    /// Whether the library takes `has_transaction` in an assignment. Version 0.1.2 fails on a field that it does not know.
+    pub checks_kind: bool,
     pub processes: Arc<dyn Processes>,
 }
 
@@ -58,13 +63,15 @@ impl ExternalHandler for Proxy {
     }
 
     async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
+        let has_transaction = self.checks_kind.then_some(self.has_transaction);
+        let assignment = Assignment { has_transaction, ..job.into() };
         if !self.has_transaction {
-            return self.processes.run(job.into()).await;
+            return self.processes.run(assignment).await;
         }
         let claim = &job.claimed().claim;
         // Its process may die after the commit, and then only the database knows.
         drop(Delegation::take(claim));
-        self.processes.run(job.into()).await.map(|()| claim.delegation().vouch())
+        self.processes.run(assignment).await.map(|()| claim.delegation().vouch())
     }
 }
 
@@ -83,6 +90,7 @@ impl From<&Job<IgnoredAny>> for Assignment {
             deferrals: job.deferrals(),
             enqueued_at: (claimed.enqueued_at - chrono::DateTime::UNIX_EPOCH).as_seconds_f64(),
             trace_header: claimed.trace_header.clone(),
+            has_transaction: None,
         }
     }
 }
