@@ -9,7 +9,7 @@ from subject import until
 # As Lambda's runtime does, it gives the root logger a handler and the template's level before the import.
 LAMBDA = """
 import logging, os, types, psycopg
-logging.getLogger().addHandler(type("LambdaLoggerHandler", (logging.StreamHandler,), {})())
+logging.getLogger().addHandler(logging.StreamHandler())
 logging.getLogger().setLevel("INFO")
 from tailcar.function import handler
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)

@@ -1,9 +1,16 @@
 """What can and what cannot fail a task, in a worker and in Lambda."""
 
+import pytest
+
 STAGE = """
 sql("create temporary table staging ()")
 write(sql("select current_setting('app.tenant', true)"))
 sql("set app.tenant = 'acme'")
+"""
+IDLE = """
+import select
+sql("set local idle_in_transaction_session_timeout = 1")
+select.select([connection.connection], [], [], 30)
 """
 # As the start of Playwright's synchronous API does.
 LEAVE_LOOP = "import asyncio; asyncio._set_running_loop(asyncio.new_event_loop())"
@@ -45,3 +52,12 @@ def test_atomic_tasks_run_beside_an_event_loop_that_was_left_running(tasks):
 
     assert tasks.run(DJANGO_ALLOW_ASYNC_UNSAFE="1") == ["SUCCEEDED", "DEAD", "SUCCEEDED", "SUCCEEDED"]
     assert tasks.rows() == ["stops", "starts"] and "is done, but" not in tasks.log()
+
+
+@pytest.mark.parametrize("tasks", ["worker"], indirect=True)
+def test_transaction_that_was_idle_too_long_names_its_remedy(tasks, outbox):
+    tasks.add("atomic", IDLE)
+    tasks.add("atomic", f"{IDLE}write('late')")
+
+    assert tasks.run() == ["DEAD"] * 2
+    assert outbox.value("select every(last_error like '%a longer `timeout`%') from tailcar_outbox.job")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import django
 import manual
+import pooler
 import pytest
 from subject import Outbox, until
 
@@ -34,13 +35,16 @@ def outbox(empty_url):
 @pytest.fixture
 def manage(tmp_path, outbox):
     shutil.copytree(HERE.parent / "example", tmp_path, dirs_exist_ok=True)
-    (_, settings), *files = manual.blocks("django.md")
+    blocks = manual.blocks("django.md")
+    if django.VERSION < (6, 0):
+        # The manual tells these readers to change the name.
+        blocks = [(name, re.sub(r"(?<!\.)django\.tasks", "django_tasks", code)) for name, code in blocks]
+    (_, settings), *files, (_, for_sqlite) = blocks
     with open(tmp_path / "shop/settings.py", "a") as file:
-        file.write(f"INSTALLED_APPS = ['shop']\n{settings}TASKS['default']['QUEUES'].append('spare')\n")
+        file.write(f"INSTALLED_APPS = ['shop']\n{settings}TASKS['default']['QUEUES'].append('spare')\n{for_sqlite}")
     shutil.copy(HERE / "django_cases.py", tmp_path / "shop/test_cases.py")
     for name, code in files:
-        # The manual tells readers of Django 5 to change this import.
-        (tmp_path / name).write_text(code if django.VERSION >= (6, 0) else code.replace("from django.tasks", "from django_tasks"))
+        (tmp_path / name).write_text(code)
 
     def manage(*arguments, status=0, **variables):
         options = {"cwd": tmp_path, "env": os.environ | {"DATABASE_URL": outbox.url} | variables, "text": True}
@@ -71,6 +75,24 @@ def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(
 
     assert outbox.value(VERSIONS) == versions
     assert outbox.value("select pg_get_userbyid(nspowner) from pg_namespace where nspname = 'tailcar_outbox'") == f"{name} owner"
+
+
+def test_migrate_passes_behind_a_pooler_only_if_the_outbox_is_current(manage, outbox):
+    manage("migrate", "shop", "zero")
+
+    with pooler.in_front_of(outbox.url) as url:
+        assert "Applying shop.0001_initial" in manage("migrate", DATABASE_URL=url)
+
+        outbox.db.execute("update tailcar_outbox._sqlx_migrations set checksum = 'other' where version = 3")
+        assert "the outbox was not migrated" in manage("migrate", DATABASE_URL=url, status=1)
+
+
+def test_service_on_sqlite_migrates_and_runs_its_tasks_at_once(manage):
+    enqueue = "from shop.tasks import *; write_receipt.enqueue(Order.objects.create(email='buyer@example.com').pk)"
+
+    manage("migrate", DATABASE_URL="sqlite:///shop.db")
+
+    assert "To: buyer@example.com" in manage("shell", "--command", enqueue, DATABASE_URL="sqlite:///shop.db")
 
 
 # A local run has Lambda's consumer.

@@ -3,6 +3,7 @@
 import os
 import random
 import re
+import socket
 import time
 from contextlib import suppress
 from datetime import timedelta
@@ -274,6 +275,70 @@ def test_call_that_ends_while_the_database_is_unavailable_is_not_repeated(site, 
         server.execute(f"{allow} true")
 
     assert (site.succeeded(job_id), len(site.noted("runs"))) == ((1, 0), 1)
+
+
+def test_large_write_waits_for_a_server_that_reads_nothing_for_longer_than_lambda_allows(site, outbox):
+    outbox.db.execute("""create table bulk (line text);
+        create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(7); return null; end';
+        create trigger slow before insert on bulk execute function slow()""")
+    job_id = site.add("note('runs')\nwith db.cursor().copy('copy bulk from stdin') as rows: rows.write(('x' * 9999 + '\\n') * 2000)")
+
+    site.start()
+
+    assert (site.succeeded(job_id), len(site.noted("runs"))) == ((1, 1), 1)
+
+
+def test_connection_of_a_process_ends_when_the_responses_of_its_server_stop_arriving(site):
+    lose = "import socket, test_watchdog; test_watchdog.vanish(socket.socket(fileno=os.dup(db.fileno())))"
+    job_id = site.add(f"if not Path('lost').exists(): note('lost'); {lose}; db.execute('select %s', ['x' * 10**7])")
+
+    site.start(module="from tailcar import _watchdog; _watchdog.CHECK_SECONDS = _watchdog.SILENT_SECONDS = 0.3")
+
+    assert site.succeeded(job_id) == (1, 1)
+
+
+def test_shared_connection_is_served_while_no_job_runs(site):
+    module = """
+import asyncio
+async def pong(_, writer):
+    writer.write(b"pong")
+@pipeline.external(tailcar.JobType("listens", Code, destination="work"))
+async def listen(job):
+    global server
+    server = await asyncio.start_server(pong, "127.0.0.1", 0)
+    Path("port").write_text(str(server.sockets[0].getsockname()[1]))
+"""
+    site.start(module=module)
+    site.succeeded(site.add("", tailcar.JobType("listens", Code, destination="work")))
+
+    with socket.create_connection(("127.0.0.1", site.noted("port")[0]), timeout=30) as client:
+        assert client.recv(4) == b"pong"
+    assert site.succeeded(site.add()) == (1, 1)
+
+
+def test_sigterm_that_ends_the_program_of_a_job_costs_no_attempt(site, outbox):
+    job_id = site.add("import subprocess; subprocess.run('echo $$ > program; exec sleep 600', shell=True, check=True)")
+    worker = site.start()
+    [program] = site.family("program")
+
+    worker.terminate()
+    until(lambda: "stops after its running jobs" in site.log())
+    program.parent().terminate()
+    program.terminate()
+
+    assert (worker.wait(60), outbox.job(job_id).status, outbox.job(job_id).attempt_count) == (0, "RETRY", 0)
+
+
+def test_job_waits_if_a_replaced_process_lacks_its_handler_or_has_another_kind(site, outbox):
+    site.start("--max-jobs=1")
+    until(lambda: "the worker runs" in site.log())
+    (site.folder / "jobs.py").write_text("from unruly import *\npipeline = tailcar.Pipeline()\npipeline.external(WRITES)(work)")
+    site.succeeded(site.add())
+
+    jobs = [site.add("", tailcar.JobType(name, Code, destination="work", max_attempts=1)) for name in ("calls", "writes")]
+
+    until(lambda: all("restart the worker" in (outbox.job(job_id).last_error or "") for job_id in jobs))
+    assert [outbox.job(job_id).finished_at for job_id in jobs] == [None, None]
 
 
 def start_two(site, module):

@@ -12,17 +12,18 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
-from . import _app, _lifeline, _log, _output
+from . import _app, _lifeline, _log, _output, _watchdog
 from ._claim import Claim
 from ._consumer import CLAIM_LOST
 from ._deadline import Stopped, limited_to
 from ._driver import CallbackFailed, Connection
-from ._errors import causes, sqlstate
+from ._errors import Later, causes, sqlstate
 from ._failure import Failure, explain, is_obstacle
-from ._handler import Isolation
+from ._handler import Handler, Isolation
 from ._hook import Seen
 from ._libpq import libpq
 from ._login import DEFAULTS, of_url
@@ -40,6 +41,12 @@ RECONNECT_SECONDS = 1.0
 EXTEND = "select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)"
 # Otherwise the statement of a process that was killed would keep its locks until it ends.
 CHECK_CLIENT = "set client_connection_check_interval = '1s'"
+IDLE_TOO_LONG = "25P03"
+IDLE_REMEDY = (
+    "PostgreSQL ends a job's transaction that is idle for {:g} s: give the handler a longer `timeout`, which is added to that, "
+    "or move its slow calls into a job without a transaction"
+)
+OTHER_CODE = "the code has changed since the worker started, and has no such handler for {} jobs any more: restart the worker"
 
 
 def main(app: str) -> None:
@@ -54,7 +61,8 @@ def main(app: str) -> None:
         clock = Clock(timedelta(seconds=start["lease"]))
         pipeline = _app.load(app)
         # After the import, in which the user may have set logging and signals up.
-        _output.start()
+        _output.start(app)
+        _watchdog.start()
         clock.listen()
         child = Child(pipeline, parent, clock)
         child.connect()
@@ -71,7 +79,8 @@ def main(app: str) -> None:
 class Parent:
     def __init__(self) -> None:
         """Moves the socket from standard input to where no handler and no program that it starts will touch it."""
-        self._lines = socket.socket(fileno=os.dup(0)).makefile("rwb")
+        self.descriptor = os.dup(0)
+        self._lines = socket.socket(fileno=self.descriptor).makefile("rwb")
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 
     def receive(self) -> Message | None:
@@ -89,12 +98,13 @@ class Clock:
 
     def __init__(self, lease: timedelta) -> None:
         self.lease = lease
+        self.terminated_at = float("-inf")
         self._is_interrupted = self._is_in_handler = False
 
     def listen(self) -> None:
         signal.signal(signal.SIGINT, self._interrupt)
         # systemd and Heroku send it to every process, but the grace time is the parent's.
-        signal.signal(signal.SIGTERM, lambda *_: None)
+        signal.signal(signal.SIGTERM, self._record_termination)
         # A pool of processes ends its own with that signal.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
 
@@ -111,6 +121,9 @@ class Clock:
                 yield
         finally:
             self._is_in_handler = False
+
+    def _record_termination(self, *_: object) -> None:
+        self.terminated_at = time.monotonic()
 
     def _interrupt(self, *_: object) -> None:
         self._is_interrupted = True
@@ -130,17 +143,24 @@ class Child(Runner):
         while True:
             self._idle_since = time.monotonic()
             self._parent.send({"ready": {"megabytes": _peak_megabytes()}})
+            self._loop.run_until_readable(self._parent.descriptor)
             if (request := self._parent.receive()) is None:
                 return
+            # An older command does not say which kind of handler it expects.
+            has_transaction = request.pop("has_transaction", None)
             claim = Claim("RUN", **request)
+            handler = self._pipeline._handlers.get(claim.job_type)
+            if handler is None or has_transaction not in (None, handler.has_transaction):
+                snooze = Later(OTHER_CODE.format(claim.job_type))
+                self._report(claim, Failure("later", str(snooze)), snooze)
+                continue
             try:
                 self.connect()
             except Exception as error:
                 self._parent.send({"refused": {"error": explain(error), "is_passing": True}})
                 return
             with self._around(claim) as seen:
-                # If it arrives with `ready`, one statement completes this job and claims the next.
-                self._parent.send(self._attempt(claim, seen), flush=self._pipeline._hook is not None)
+                self._attempt(handler, claim, seen)
 
     def connect(self) -> None:
         if not self.database.is_open() or time.monotonic() - self._idle_since > FRESH_SECONDS:
@@ -155,36 +175,45 @@ class Child(Runner):
             with suppress(libpq().DataError):
                 connection.execute(CHECK_CLIENT)
 
-    def _attempt(self, claim: Claim, seen: Seen) -> Message:
+    def _attempt(self, handler: Handler, claim: Claim, seen: Seen) -> None:
+        began = time.monotonic()
         try:
             with self._loop.cancelling_on_failure():
-                self._run(self._pipeline._handlers[claim.job_type], claim, self._clock)
+                self._run(handler, claim, self._clock)
         except CallbackFailed as failed:
             seen.error = failed.__cause__ or failed
             _log.callback_failed(claim, seen.error)
         except BaseException as error:
-            seen.error = error
-            return {"failed": self._failed(claim, error)}
-        return {"done": {}}
+            seen.error, failure = error, self._failure(handler, error, began)
+            if is_obstacle(error):
+                # After a failover it may lead to a reader.
+                self.database.close()
+            self._report(claim, failure, error)
+            # After the report, since a mail about it may be slow.
+            if _is_fatal(claim, failure, error):
+                _log.dead(claim, error, handler)
+            return
+        # If it arrives with `ready`, one statement completes this job and claims the next.
+        self._parent.send({"done": {}}, flush=self._pipeline._hook is not None)
 
-    def _failed(self, claim: Claim, error: BaseException) -> Message:
+    def _failure(self, handler: Handler, error: BaseException, began: float) -> Failure:
         if sqlstate(error) == CLAIM_LOST:
-            failure = Failure("blocked", "its claim was lost")
-        else:
-            failure = Failure.of(error, self.database.is_lost)
+            return Failure("blocked", "its claim was lost")
+        idle_max = self._clock.idle_max(handler.timeout).total_seconds()
+        # The server's last message is lost if the client has written to the closed socket.
+        was_cut_off = sqlstate(error) is None and is_obstacle(error) and time.monotonic() - began > idle_max
+        failure = Failure.of(error, self.database.is_lost)
+        if handler.has_transaction and (sqlstate(error) == IDLE_TOO_LONG or was_cut_off):
+            return replace(failure, text=f"{failure.text.rstrip()} ({IDLE_REMEDY.format(idle_max)})")
+        if failure.kind == "transient" and self._clock.terminated_at >= began and not _was_stopped(error):
+            return Failure("blocked", f"SIGTERM has reached its process, and probably the programs that it ran: {failure.text}")
+        return failure
+
+    def _report(self, claim: Claim, failure: Failure, error: BaseException) -> None:
         _log.failed(claim, failure, error)
-        if failure.kind == "permanent" or (failure.kind == "transient" and claim.attempt >= claim.max_attempts):
-            _log.dead(claim, error)
-        if is_obstacle(error):
-            # After a failover it may lead to a reader.
-            self.database.close()
-        return {
-            "kind": failure.kind,
-            "error": failure.text,
-            "wait": None if failure.wait is None else max(failure.wait.total_seconds(), 0),
-            "reason": failure.reason,
-            "was_stopped": any(isinstance(cause, Stopped) for cause in causes(error)),
-        }
+        wait = None if failure.wait is None else max(failure.wait.total_seconds(), 0)
+        failed = {"kind": failure.kind, "error": failure.text, "wait": wait, "reason": failure.reason}
+        self._parent.send({"failed": failed | {"was_stopped": _was_stopped(error)}})
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
         # A hook may have replaced the connection that `connect` has asked.
@@ -193,6 +222,17 @@ class Child(Runner):
             # At the database's default level a conflict could fail this, before the handler has started.
             with connection.transaction("read committed"):
                 connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
+
+
+def _was_stopped(error: BaseException) -> bool:
+    return any(isinstance(cause, Stopped) for cause in causes(error))
+
+
+def _is_fatal(claim: Claim, failure: Failure, error: BaseException) -> bool:
+    if failure.kind == "blocked":
+        # A job with one attempt never starts again. But one that was stopped may have been cancelled.
+        return claim.max_attempts == 1 and sqlstate(error) != CLAIM_LOST and not _was_stopped(error)
+    return failure.kind == "permanent" or (failure.kind == "transient" and claim.attempt >= claim.max_attempts)
 
 
 def _peak_megabytes() -> int:

@@ -42,7 +42,7 @@ class Consumer(Runner):
         # The handler must still have most of the invocation.
         claim = Claim.of(self.database.call(CLAIM, arguments, patience=deadline.remaining() / 3))
         if claim.dead_reason:
-            _log.found_dead(claim)
+            _log.found_dead(claim, self._pipeline._handlers.get(claim.job_type))
         if claim.action != "RUN":
             return Delivered(claim.action == "KEEP", "unclaimed")
         with self._around(claim) as seen:
@@ -84,6 +84,6 @@ class Consumer(Runner):
         arguments = [claim.job_id, claim.token, failure.kind, failure.text, failure.wait, failure.reason]
         action, state = self._record(FAIL, arguments, deadline)
         if state == "dead":
-            _log.dead(claim, error)
+            _log.dead(claim, error, self._pipeline._handlers[claim.job_type])
         end: End = "lost" if state is None else "dead" if state == "dead" else ENDS[failure.kind]
         return Delivered(action == "KEEP", end, error)

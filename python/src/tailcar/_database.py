@@ -1,7 +1,6 @@
 """A consumer's one connection, which is opened when it is needed and replaced when it is broken or old."""
 
 import json
-import os
 import random
 import socket
 import time
@@ -9,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Any
 
+from . import _watchdog
 from ._driver import Connection, Driver, Parameters
 from ._errors import explaining_old_schema
 from ._failure import is_obstacle
@@ -54,6 +54,7 @@ class Database:
         connection = self._driver._connect(self._login)
         with ExitStack() as on_error:
             on_error.callback(connection.close)
+            _watchdog.watch(connection.link.raw.fileno())
             if previous:
                 connection.follow(previous)
             elif self._lends:
@@ -108,7 +109,7 @@ class Database:
 
     def _close_and_wait(self, connection: Connection) -> None:
         """libpq does not wait for the server, which closes its end of the socket only after it has released all locks."""
-        with suppress(OSError), socket.socket(fileno=os.dup(connection.link.raw.fileno())) as shared:
+        with suppress(OSError), socket.socket(fileno=socket.dup(connection.link.raw.fileno())) as shared:
             self.close()
             shared.settimeout(EXIT_SECONDS)
             while connection.link.raw.closed and shared.recv(4096):

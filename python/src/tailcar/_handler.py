@@ -1,6 +1,7 @@
 """A user's handler, the job that it gets, and how it is called."""
 
 import inspect
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -81,6 +82,7 @@ class Handler:
         timeout = self.timeout.total_seconds() if self.timeout else None
         return self.job_type._describe() | {
             "has_transaction": self.has_transaction,
+            "checks_kind": True,
             "is_movable": self.is_movable,
             "timeout": timeout,
         }
@@ -88,6 +90,9 @@ class Handler:
     def has_returned(self, job: Job[Any]) -> bool:
         """Whether the service's function has done this attempt's work, although the call around it has raised."""
         return False
+
+    def report_death(self, record: logging.LogRecord) -> None:
+        """Gets the record of a dead job, for a framework that has its own way to tell people."""
 
     def serves(self, destination: str) -> bool:
         return self.is_movable or self.job_type.destination == destination

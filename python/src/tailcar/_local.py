@@ -52,7 +52,7 @@ def _consume(app: str, responses: TextIO) -> None:
 
     pipeline = _app.load(app)
     # After the import, in which the user may have set logging up.
-    _output.start()
+    _output.start(app)
     consumer = Consumer(pipeline, Login(os.environ).parameters)
     print("ready", file=responses)
     while True:

@@ -17,14 +17,9 @@ log = logging.getLogger("tailcar")
 WAYS = ("DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER")
 # The server enforces these, also while the sandbox is frozen.
 SESSION_LIMITS = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_in_transaction_session_timeout": "30s", "jit": "off"}
-# So that a server which has gone without a word fails a statement well before the invocation ends.
-DEFAULTS = {
-    "application_name": "tailcar",
-    "connect_timeout": "5",
-    "tcp_user_timeout": "5000",
-    "keepalives_idle": "5",
-    "keepalives_interval": "2",
-}
+DEFAULTS = {"application_name": "tailcar", "connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "2"}
+# So that a server which has gone without a word fails a statement well before the invocation ends. A worker has `_watchdog`.
+IN_LAMBDA = {"tcp_user_timeout": "5000"}
 
 
 class Login:
@@ -49,7 +44,7 @@ class Login:
         # A transaction pooler refuses them. There the login user has them.
         if variables.get("DATABASE_POOLER") != "transaction":
             found["options"] = "".join(f"-c {name}={value} " for name, value in SESSION_LIMITS.items()) + found.get("options", "")
-        return DEFAULTS | found
+        return DEFAULTS | IN_LAMBDA | found
 
     def _address(self) -> dict[str, str]:
         names = {"host": "DATABASE_HOST", "port": "DATABASE_PORT", "dbname": "DATABASE_NAME"}

@@ -29,6 +29,17 @@ class Loop:
         with self.cancelling_on_failure(), ending_forks():
             self._loop.run_until_complete(awaitable)
 
+    def run_until_readable(self, descriptor: int) -> None:
+        """Lets shared clients answer their servers' pings between two jobs. The caller must still wait for its input."""
+        if self._loop:
+            self._loop.add_reader(descriptor, self._loop.stop)
+            try:
+                # A task that a job has left behind may call `sys.exit`, and a library may have left its own loop running.
+                with suppress(SystemExit, KeyboardInterrupt, RuntimeError), ending_forks():
+                    self._loop.run_forever()
+            finally:
+                self._loop.remove_reader(descriptor)
+
     @contextmanager
     def cancelling_on_failure(self) -> Iterator[None]:
         """Otherwise the tasks that began in the block would stand still, and go on during some later job."""

@@ -5,8 +5,10 @@ import logging
 import sys
 from datetime import datetime, timezone
 
+from ._libraries import QuietLibraries
 
-def start() -> None:
+
+def start(app: str) -> None:
     """Leaves logging as it is if the root logger has a handler."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         # A kill would lose what is buffered.
@@ -14,6 +16,7 @@ def start() -> None:
     handler = logging.StreamHandler()
     handler.setFormatter(UtcFormatter("%(asctime)s %(levelname)5s %(message)s"))
     handler.addFilter(_has_no_other_handler)
+    handler.addFilter(QuietLibraries(app))
     logging.basicConfig(level=logging.INFO, handlers=[handler])
 
 

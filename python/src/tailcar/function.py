@@ -11,6 +11,7 @@ from ._database import Database
 from ._deadline import Deadline
 from ._driver import Psycopg
 from ._failure import explain, is_obstacle
+from ._libraries import QuietLibraries
 from ._login import Login
 
 __all__ = ["handler"]
@@ -30,6 +31,9 @@ class _Function:
         self._has_started = False
         try:
             self._lease_margin = float(os.environ["LEASE_MARGIN_SECONDS"])
+            # Before the service's import, the only handler is the runtime's, at the template's level INFO.
+            for of_runtime in logging.getLogger().handlers:
+                of_runtime.addFilter(QuietLibraries(os.environ["TAILCAR_APP"]))
             self._consumer = Consumer(_app.load(os.environ["TAILCAR_APP"]), Login(os.environ).parameters)
         except (Exception, SystemExit) as error:
             self._report(error)

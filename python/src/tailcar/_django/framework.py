@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import django
 from django.core.exceptions import ImproperlyConfigured
 
-__all__ = ["MAIN", "BackendOfAnyVersion", "Framework", "Task", "TaskResult", "frameworks_of"]
+__all__ = ["MAIN", "PACKAGE", "BackendOfAnyVersion", "Framework", "Task", "TaskResult", "frameworks_of"]
 
 PACKAGE = "django_tasks"
 SIGNALS = ("task_enqueued", "task_started", "task_finished")

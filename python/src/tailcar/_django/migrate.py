@@ -1,6 +1,7 @@
 """Has `manage.py migrate` run `tailcar migrate` with Django's login. Unlike one statement, that upgrades beside busy writers."""
 
 import os
+import re
 import subprocess
 import sys
 from typing import Any, TextIO
@@ -12,6 +13,10 @@ from django.db import connections, router
 from .._command import HAS_PROTOCOL, find_command
 
 IS_ANOTHERS = "select exists (select from pg_namespace where nspname = 'tailcar_outbox' and not pg_has_role(nspowner, 'usage'))"
+HAS_RECORD = "select to_regclass('tailcar_outbox._sqlx_migrations') is not null"
+APPLIED = "select version::text, encode(checksum, 'hex') from tailcar_outbox._sqlx_migrations where success"
+# A migration's number and checksum, in the script that `tailcar migrate --print` writes.
+PRINTED = re.compile(r"^\((\d+), text '.*', decode\('(\w+)', 'hex'\)", re.MULTILINE)
 # Those of libpq's parameters that the command knows too.
 PASSED = ("sslmode", "sslrootcert", "sslcert", "sslkey", "options")
 
@@ -21,16 +26,32 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
     if database.vendor != "postgresql" or not router.allow_migrate(using, "tailcar"):
         return
     with database.cursor() as cursor:
-        cursor.execute(f"select ({HAS_PROTOCOL}), ({IS_ANOTHERS}), current_setting('role')")
-        exists, is_anothers, role = cursor.fetchone()
+        cursor.execute(f"select ({HAS_PROTOCOL}), ({IS_ANOTHERS}), current_setting('role'), pg_backend_pid()")
+        exists, is_anothers, role, process = cursor.fetchone()
     if exists and is_anothers:
         report = "The outbox belongs to another database user, and is left to that one's `tailcar migrate` or deploy."
     elif command := find_command():
-        report = _migrate(command, _url(database.connection.info, role))
+        # A pooler announces a process id of its own. Without one the command always runs, since it also repairs permissions.
+        if process != database.connection.info.backend_pid and _is_current(database, command):
+            report = "The outbox is up to date."
+        else:
+            report = _migrate(command, _url(database.connection.info, role))
     else:
         raise CommandError("the app tailcar.django needs the command `tailcar` to migrate the outbox: install tailcar-cli")
     if verbosity:
         stdout.write(f"{report}\n")
+
+
+def _is_current(database: Any, command: str) -> bool:
+    """Asks through Django's connection, which gets through poolers that the command does not."""
+    with database.cursor() as cursor:
+        cursor.execute(HAS_RECORD)
+        if not cursor.fetchone()[0]:
+            return False
+        cursor.execute(APPLIED)
+        applied = set(cursor.fetchall())
+    known = PRINTED.findall(subprocess.check_output([command, "migrate", "--print"], encoding="utf-8"))
+    return bool(known) and applied.issuperset(known)
 
 
 def _migrate(command: str, url: str) -> str:

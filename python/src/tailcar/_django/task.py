@@ -22,6 +22,7 @@ from .._forks import await_ending_forks, ending_forks
 from .._handler import Handler, Job
 from .._job_type import JobType
 from .framework import Framework, Task, TaskResult, frameworks_of
+from .reports import mail_admins, without_error_log
 
 log = logging.getLogger("tailcar")
 
@@ -47,6 +48,9 @@ class _TaskHandler(Handler):
 
     def has_returned(self, job: Job[Any]) -> bool:
         return self.progress.returned_for is job
+
+    def report_death(self, record: logging.LogRecord) -> None:
+        mail_admins(record)
 
 
 def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, timeout: timedelta | None) -> Handler:
@@ -129,7 +133,8 @@ class _Attempt:
     def _send_finished(self, end: Callable[..., TaskResult[Any]], outcome: object) -> None:
         for framework, result in self._results.items():
             ended = end(framework, replace(result, finished_at=timezone.now()), outcome)
-            framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
+            with without_error_log(framework):
+                framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
 
     def _in_savepoint(self, send: Callable[[], None], only_logged: type[BaseException]) -> None:
         """A receiver's failed statement would otherwise break the transaction of an atomic task."""

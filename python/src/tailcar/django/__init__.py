@@ -10,7 +10,9 @@ from asgiref.sync import sync_to_async
 from django.core import checks
 from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.signals import connection_created
 
+from .. import _watchdog
 from .._django.connection import DjangoConnection
 from .._django.sessions import Sessions
 from .._django.strays import watch_connections
@@ -49,6 +51,12 @@ class Django(Driver[BaseDatabaseWrapper]):
     def _start(self) -> None:
         watch_connections()
         self._sessions = Sessions()
+        connection_created.connect(self._watch)
+
+    def _watch(self, connection: BaseDatabaseWrapper, **_: object) -> None:
+        """Other threads, and tasks that reconnect, open connections of their own to the job's database."""
+        if connection.alias == self._using and connection.vendor == "postgresql":
+            _watchdog.watch(connection.connection.fileno())
 
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
         database = connections[self._using]

@@ -1,0 +1,41 @@
+"""Django logs each failed task as an error, and mails that to ADMINS. With retries, only a task's death deserves both."""
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from django.utils.log import AdminEmailHandler
+
+from .framework import PACKAGE, Framework
+
+
+@contextmanager
+def without_error_log(framework: Framework) -> Iterator[None]:
+    """Drops the record that the framework's own receiver of `task_finished` makes of a failure. Tailcar logs that itself."""
+
+    def is_kept(record: logging.LogRecord) -> bool:
+        return record.levelno < logging.ERROR or record.funcName != "log_task_finished"
+
+    logger = logging.getLogger(framework.name)
+    logger.addFilter(is_kept)
+    try:
+        yield
+    finally:
+        logger.removeFilter(is_kept)
+
+
+def mail_admins(record: logging.LogRecord) -> None:
+    """Uses the handlers that LOGGING has for the errors of tasks, unless the record's own logger has mailed it already."""
+    if not _mail_handlers(record.name):
+        for handler in _mail_handlers(PACKAGE) or _mail_handlers("django.tasks"):
+            if record.levelno >= handler.level:
+                handler.handle(record)
+
+
+def _mail_handlers(name: str) -> list[AdminEmailHandler]:
+    logger: logging.Logger | None = logging.getLogger(name)
+    found = []
+    while logger:
+        found += [handler for handler in logger.handlers if isinstance(handler, AdminEmailHandler)]
+        logger = logger.parent if logger.propagate else None
+    return found

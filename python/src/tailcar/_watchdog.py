@@ -1,0 +1,93 @@
+"""Ends a worker's connection whose server has vanished while data was on its way there.
+
+TCP sends keepalives only when it has nothing else to send, and retransmits for a quarter of an hour. `tcp_user_timeout` shortens
+that, but also ends the connection to a healthy server that does not read, as while a large write waits for a lock.
+"""
+
+import errno
+import os
+import socket
+import struct
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from typing import Any, NamedTuple
+
+CHECK_SECONDS = 5.0
+SILENT_SECONDS = 20.0
+CONNECT_SECONDS = 10.0
+UNANSWERED_MAX = 3
+# From Linux's `struct tcp_info`: retransmits, probes, last_data_sent and last_ack_recv. The times are milliseconds.
+TCP_INFO = struct.Struct("2xBB40xI8xI")
+NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH)
+
+# By file descriptor, whose number may be reused for something else. A reference would keep psycopg2's connection from being lent.
+_inodes: dict[int, int] = {}
+
+
+def start() -> None:
+    if sys.platform == "linux":
+        threading.Thread(target=_run, name="tailcar-watchdog", daemon=True).start()
+
+
+def watch(descriptor: int) -> None:
+    if sys.platform == "linux":
+        _inodes[descriptor] = os.fstat(descriptor).st_ino
+
+
+def _run() -> None:
+    while True:
+        time.sleep(CHECK_SECONDS)
+        check()
+
+
+def check() -> None:
+    is_reachable = cache(_is_reachable)
+    for descriptor, inode in _inodes.copy().items():
+        # The connection may be closed by now, or use a Unix socket.
+        with suppress(OSError):
+            # Compared before the copy too, since closing the copy of a file would release the process's locks on it.
+            if os.fstat(descriptor).st_ino == inode:
+                with socket.socket(fileno=os.dup(descriptor)) as shared:
+                    if os.fstat(shared.fileno()).st_ino == inode and _has_vanished(shared, is_reachable):
+                        # This wakes the handler, whose driver reports a lost connection.
+                        shared.shutdown(socket.SHUT_RDWR)
+
+
+def _has_vanished(connection: socket.socket, is_reachable: Callable[[Any], bool]) -> bool:
+    state = _State.of(connection)
+    # TCP probes a server that does not read ever less often, in the end every two minutes. A new connection tells sooner.
+    is_suspect = state.is_silent and (state.unanswered >= UNANSWERED_MAX or not is_reachable(connection.getpeername()[:2]))
+    return is_suspect and _State.of(connection).is_silent
+
+
+class _State(NamedTuple):
+    is_silent: bool
+    """Whether data waits, and the server has not been heard from for long."""
+    unanswered: int
+    """How many probes or retransmissions in a row got no response."""
+
+    @classmethod
+    def of(cls, connection: socket.socket) -> "_State":
+        # Windows lacks these modules, and must still be able to enqueue.
+        import fcntl
+        import termios
+
+        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
+        retransmits, probes, since_sent, since_heard = TCP_INFO.unpack(info)
+        [waiting] = struct.unpack("i", fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)))
+        # A server whose buffer is full may respond to a retransmission without accepting it.
+        unanswered = max(probes, retransmits if since_sent < since_heard else 0)
+        return cls(waiting > 0 and since_heard >= 1000 * SILENT_SECONDS, unanswered)
+
+
+def _is_reachable(address: Any) -> bool:
+    """A refusal counts as a response, since a pooler that shuts down still serves the clients that it has."""
+    try:
+        socket.create_connection(address, CONNECT_SECONDS).close()
+    except OSError as error:
+        return not isinstance(error, TimeoutError) and error.errno not in NO_ROUTE
+    return True

@@ -1,0 +1,52 @@
+"""What a service's tasks log, and what its ADMINS get, in a worker and in Lambda."""
+
+import json
+import os
+import re
+
+import pytest
+
+MAIL = "To: ops@example.com"
+LINES = """
+import logging, vendored
+vendored.call()
+logging.getLogger("psutil").info("hidden by its name")
+logging.getLogger("psutil").warning("shown warning")
+logging.getLogger("task_app").info("shown by its name")
+logging.getLogger("email").info("shown by its file")
+logging.getLogger("pytest").setLevel("INFO")
+logging.getLogger("pytest.part").info("shown by its level")
+"""
+HANDLERS = {"all": {"class": "logging.StreamHandler"}, "mail": {"class": "django.utils.log.AdminEmailHandler", "level": "ERROR"}}
+OWN_LOGGING = {"version": 1, "disable_existing_loggers": False, "handlers": HANDLERS, "root": {"handlers": list(HANDLERS)}}
+
+
+def test_info_lines_of_the_service_show_and_those_of_libraries_do_not(tasks, tmp_path):
+    # A function's libraries lie beside its own code.
+    (tmp_path / "vendored.py").write_text("import logging\ndef call(): logging.info('hidden by its file')")
+    (tmp_path / "vendored-1.dist-info").mkdir()
+    (tmp_path / "vendored-1.dist-info/RECORD").write_text("vendored.py,,")
+    tasks.add("plain", LINES)
+
+    assert tasks.run(PYTHONPATH=f"{os.environ['PYTHONPATH']}{os.pathsep}{tmp_path}") == ["SUCCEEDED"]
+
+    assert (tasks.log().count("shown"), tasks.log().count("hidden")) == (4, 0)
+
+
+@pytest.mark.parametrize("settings", [{}, {"LOGGING": OWN_LOGGING}], ids=["default", "root mails"])
+def test_each_attempt_is_signalled_and_logged_once_and_only_the_death_is_mailed(tasks, settings):
+    tasks.add("plain", "1 / 0", attempts=2, in_receiver="write(task_result.status)")
+
+    assert (tasks.run(SETTINGS=json.dumps(settings)), tasks.rows()) == (["DEAD"], ["FAILED"] * 2)
+
+    logged, mail = tasks.log().split(MAIL)
+    assert re.findall(r'Traceback .*\n +File ".*/(.*)"', logged) == ["task_app.py"] * 2
+    assert "is dead" in mail and "ZeroDivisionError" in mail and "state=FAILED" not in logged
+
+
+def test_mail_that_cannot_be_sent_costs_no_other_task(tasks):
+    tasks.add("plain", "settings.EMAIL_BACKEND = 'missing.Backend'; 1 / 0")
+    tasks.add("plain")
+
+    assert tasks.run() == ["DEAD", "SUCCEEDED"]
+    assert "its death was not reported" in tasks.log()

@@ -1,0 +1,77 @@
+"""A large write waits for a server that is slow, and fails if the server has vanished. The server here is a bare socket."""
+
+import ctypes
+import socket
+import struct
+import sys
+from contextlib import suppress
+
+import pytest
+from subject import until
+from tailcar import _watchdog
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the watchdog reads the state of Linux's TCP")
+
+SO_ATTACH_FILTER, BPF_RETURN = 26, 6
+
+
+def vanish(own):
+    """The socket drops all that arrives, before TCP can acknowledge it."""
+    program = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RETURN, 0, 0, 0))
+    own.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+
+
+def can_write(client):
+    """Fills all buffers, and has the watchdog look."""
+    try:
+        with suppress(BlockingIOError):
+            while True:
+                client.send(bytes(65536), socket.MSG_DONTWAIT)
+    except BrokenPipeError:
+        return False
+    _watchdog.check()
+    return True
+
+
+@pytest.fixture
+def sockets(monkeypatch):
+    monkeypatch.setattr(_watchdog, "SILENT_SECONDS", 0.3)
+    monkeypatch.setattr(_watchdog, "CONNECT_SECONDS", 0.5)
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as client:
+        _watchdog.watch(client.fileno())
+        with listener.accept()[0] as server:
+            yield listener, server, client
+
+
+def stall(client):
+    until(lambda: can_write(client) and _watchdog._State.of(client).is_silent)
+
+
+@pytest.mark.parametrize("listens", [True, False])
+def test_server_that_does_not_read_keeps_its_connection(sockets, listens):
+    listener, _, client = sockets
+    if not listens:
+        listener.close()
+
+    stall(client)
+
+    assert can_write(client) and can_write(client)
+
+
+def test_server_that_vanishes_while_it_does_not_read_is_noticed_without_the_probes_of_tcp(sockets, monkeypatch):
+    monkeypatch.setattr(_watchdog, "UNANSWERED_MAX", 100)
+    listener, server, client = sockets
+    stall(client)
+
+    vanish(listener)
+    vanish(server)
+
+    until(lambda: not can_write(client))
+
+
+def test_dropped_connection_is_noticed_although_its_address_still_responds(sockets):
+    _, server, client = sockets
+
+    vanish(server)
+
+    until(lambda: not can_write(client))
