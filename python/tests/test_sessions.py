@@ -42,7 +42,7 @@ def test_django_or_null_pool_job_leaves_no_setting_table_or_lock_even_if_it_fail
 
     externals = {
         "external": leave,
-        "async": lambda job: sync_to_async(leave)(job),
+        "async": lambda job: sync_to_async(leave)(job, connection),
         "asyncio.run": lambda job: asyncio.run(sync_to_async(leave)(job)),
         "hook": lambda _: None,
         "other alias": lambda job: leave(job, connections["other"]),

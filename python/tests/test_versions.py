@@ -1,6 +1,7 @@
 """A package whose private parts have changed runs no handler. Each test changes one as a later release might."""
 
 from contextvars import ContextVar
+from functools import partial
 
 import psycopg
 import pytest
@@ -47,7 +48,7 @@ def test_sqlalchemy_that_keeps_a_setting_elsewhere_claims_nothing(outbox, monkey
 
 def test_sqlalchemy_that_hides_its_connect_args_claims_nothing(outbox, monkeypatch, caplog):
     make = sqlalchemy.Pool.__init__
-    monkeypatch.setattr(sqlalchemy.Pool, "__init__", lambda self, creator, **more: make(self, lambda: creator(), **more))
+    monkeypatch.setattr(sqlalchemy.Pool, "__init__", lambda self, creator, **more: make(self, partial(creator), **more))
 
     assert status_of_a_job(outbox, DRIVERS["sqlalchemy"]) == "PENDING"
     assert "connect_args cannot be read" in caplog.text

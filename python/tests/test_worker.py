@@ -281,7 +281,7 @@ def test_large_write_waits_for_a_server_that_reads_nothing_for_longer_than_lambd
     outbox.db.execute("""create table bulk (line text);
         create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(7); return null; end';
         create trigger slow before insert on bulk execute function slow()""")
-    job_id = site.add("note('runs')\nwith db.cursor().copy('copy bulk from stdin') as rows: rows.write(('x' * 9999 + '\\n') * 2000)")
+    job_id = site.add("note('runs')\nwith db.cursor().copy('copy bulk from stdin') as to: to.write(('x' * 9999 + '\\n') * 2000)")
 
     site.start()
 

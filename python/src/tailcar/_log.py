@@ -55,7 +55,9 @@ def hook_failed(claim: Claim, error: BaseException) -> None:
     _log(logging.ERROR, claim, ": the hook around it failed, which changes nothing: %s", explain(error), error=error)
 
 
-def _log(level: int, claim: Claim, text: str, *arguments: object, error: BaseException | None = None, report_to: Handler | None = None) -> None:
+def _log(
+    level: int, claim: Claim, text: str, *arguments: object, error: BaseException | None = None, report_to: Handler | None = None
+) -> None:
     # A handler may have configured logging.
     enable()
     fields = {"job.id": claim.job_id, "job.type": claim.job_type, "job.attempt": claim.attempt}
