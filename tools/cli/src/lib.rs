@@ -1,6 +1,7 @@
 //! What the command `tailcar` is made of.
 
 mod action;
+mod cloudformation;
 mod command;
 mod database;
 mod destinations;

@@ -1,18 +1,13 @@
 //! A deployed stack: finds the URLs of its functions, and asks them.
 
-use std::collections::BTreeMap;
-
-use aws_config::SdkConfig;
-use aws_sdk_cloudformation::error::ProvideErrorMetadata;
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 use tailcar::lambda::telemetry::Chain;
 
 use crate::Error;
+use crate::cloudformation::{self, Description, Values};
 use crate::signed::{Client, Request};
 use crate::table::plain;
-
-type Values = BTreeMap<String, String>;
 
 /// There is no stack to be found, as opposed to one that cannot be reached.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +29,11 @@ impl Stack {
     pub async fn find(name: &str) -> Result<Self, Error> {
         let config = tailcar::lambda::aws::defaults().load().await;
         let region = config.region().ok_or(NoStack("no region: set AWS_REGION".to_owned()))?;
-        let (outputs, parameters) = describe(&config, name).await?;
+        let Description { outputs, parameters } = match cloudformation::describe(&config, name).await {
+            Ok(description) => description,
+            Err(cloudformation::Error::NoStack(message)) => return Err(NoStack(message).into()),
+            Err(error) => return Err(format!("cannot read the stack {name}: {}", Chain(&error)).into()),
+        };
         let database = database(&outputs, &parameters);
         eprintln!("{}", plain(&format!("Using the stack {name} in {region}, with {database}")));
         let client = |output: &str| {
@@ -96,24 +95,6 @@ pub async fn checked(response: Response) -> Result<Response, Error> {
         _ => "",
     };
     Err(format!("{status}: {detail}{hint}").into())
-}
-
-/// The outputs and the parameters.
-async fn describe(config: &SdkConfig, stack: &str) -> Result<(Values, Values), Error> {
-    let described =
-        aws_sdk_cloudformation::Client::new(config).describe_stacks().stack_name(stack).send().await;
-    let described = described.map_err(|error| match error.message() {
-        // CloudFormation has no code of its own for this.
-        Some(message) if message.ends_with("does not exist") => Error::from(NoStack(message.to_owned())),
-        Some(message) => format!("cannot read the stack {stack}: {message}").into(),
-        None => format!("cannot read the stack {stack}: {}", Chain(&error)).into(),
-    })?;
-    let found = described.stacks.into_iter().flatten().next();
-    let (outputs, parameters) = found.map(|stack| (stack.outputs, stack.parameters)).unwrap_or_default();
-    let outputs = outputs.into_iter().flatten().filter_map(|each| each.output_key.zip(each.output_value));
-    let parameters =
-        parameters.into_iter().flatten().filter_map(|each| each.parameter_key.zip(each.parameter_value));
-    Ok((outputs.collect(), parameters.collect()))
 }
 
 /// What the migrator reported. A stack of an earlier release has only its parameters, which may not name it.

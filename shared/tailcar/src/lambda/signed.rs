@@ -12,6 +12,8 @@ use reqwest::Method;
 
 /// Longer than any function of the stack may run.
 const ANSWER_WITHIN: Duration = Duration::from_mins(15);
+/// Without a route, connecting would take minutes to fail.
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -48,6 +50,7 @@ impl Client {
         // A signature holds for one address, so a redirect is the browser's to follow.
         let http = super::http::client()
             .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_WITHIN)
             .timeout(ANSWER_WITHIN)
             .build()?;
         Ok(Self { http, endpoint: endpoint.trim_end_matches('/').to_owned(), config: config.clone() })

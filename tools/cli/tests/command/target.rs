@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use axum::Router;
+use axum::http::StatusCode;
 use sqlx::{ConnectOptions, PgPool};
 use tokio::net::TcpListener;
 
@@ -161,6 +162,37 @@ login_session = another
 }
 
 #[tokio::test]
+async fn cloudformation_is_asked_at_its_own_endpoint_and_again_only_after_a_transient_error() {
+    let stack = Stack::with(&[], &[]).await;
+    for (status, code, message, attempts) in [
+        (400, "Throttling", "Rate exceeded", 2),
+        (503, "ServiceUnavailable", "Try later", 2),
+        (403, "AccessDenied", "Not authorized", 1),
+        (400, "ValidationError", "Stack with id a does not exist", 1),
+    ] {
+        let seen = Arc::clone(&stack.requests);
+        let refuse = async move |body: String| {
+            seen.lock().unwrap().push(body);
+            let error =
+                format!("<Error><Type>Sender</Type><Code>{code}</Code><Message>{message}</Message></Error>");
+            (StatusCode::from_u16(status).unwrap(), format!("<ErrorResponse>{error}</ErrorResponse>"))
+        };
+        let server = testkit::http::Server::start(Router::new().fallback(refuse)).await;
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_MAX_ATTEMPTS", "2"),
+            ("AWS_ENDPOINT_URL_CLOUDFORMATION", &format!("http://{}", server.address)),
+        ];
+
+        assert_says(stack.run_with(&variables, "", "status --stack=a&b").await, 2, message);
+
+        let request = "Action=DescribeStacks&Version=2010-05-15&StackName=a%26b";
+        assert_eq!(stack.take_requests(), vec![request; attempts]);
+    }
+}
+
+#[tokio::test]
 async fn flag_that_names_no_stack_reaches_none() {
     let stack = Stack::with(&[], &[]).await;
     assert_says(stack.run("", "smoke --database").await, 2, "not --database");
@@ -173,6 +205,7 @@ async fn stack_of_any_release_is_named_with_what_is_known_of_its_database() {
     let (secret, name) = (("DatabaseSecretArn", "arn"), ("DatabaseName", "shop"));
     for (outputs, parameters, database) in [
         (&[("OutboxDatabase", "other at db:5432")][..], &[secret, name][..], "the database other at db:5432"),
+        (&[("OutboxDatabase", "a &amp; b")], &[], "the database a & b"),
         (&[], &[secret, name, ("DatabaseHost", "db")], "the database shop at db"),
         (&[], &[secret, name, ("DatabaseHost", ""), ("DatabaseUrl", "****")], "the database shop"),
         (&[], &[secret, ("DatabaseName", "")], "the database in its secret"),

@@ -1,0 +1,180 @@
+//! Reads a stack's outputs and parameters.
+//!
+//! The SDK's crate for this one call would be the slowest of the whole build. The settings for endpoints and for the
+//! number of attempts apply as they do there.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_config::retry::RetryConfig;
+use aws_sdk_sqs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
+use aws_types::service_config::ServiceConfigKey;
+use reqwest::StatusCode;
+use serde::Deserialize;
+
+use crate::signed::{self, Client, Request};
+
+const BACKOFF_FIRST: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(20);
+
+pub type Values = BTreeMap<String, String>;
+
+pub struct Description {
+    pub outputs: Values,
+    pub parameters: Values,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0}")]
+    NoStack(String),
+    #[error("{message}")]
+    Refused { message: String, is_transient: bool },
+    #[error("CloudFormation has no endpoint for these settings")]
+    Endpoint(#[source] crate::Error),
+    #[error(transparent)]
+    Request(#[from] signed::Error),
+    #[error("the response is not that of CloudFormation")]
+    Response(#[from] quick_xml::DeError),
+}
+
+impl Error {
+    fn from_response(status: StatusCode, body: &str) -> Self {
+        let Refusal { code, message } = quick_xml::de::from_str(body).map_or_else(
+            |_| Refusal { code: String::new(), message: status.to_string() },
+            |ErrorResponse { error }| error,
+        );
+        // CloudFormation has no code of its own for a missing stack, and throttles with status 400.
+        if message.ends_with("does not exist") {
+            return Self::NoStack(message);
+        }
+        Self::Refused { message, is_transient: status.is_server_error() || code.starts_with("Throttling") }
+    }
+
+    fn is_transient(&self) -> bool {
+        matches!(self, Self::Refused { is_transient: true, .. } | Self::Request(signed::Error::Http(_)))
+    }
+}
+
+pub async fn describe(config: &SdkConfig, stack: &str) -> Result<Description, Error> {
+    let client = Client::new(config, &endpoint(config).await.map_err(Error::Endpoint)?)?;
+    let mut backoff = BACKOFF_FIRST;
+    for _ in 1..config.retry_config().map_or(1, RetryConfig::max_attempts) {
+        match describe_once(&client, stack).await {
+            Err(error) if error.is_transient() => tokio::time::sleep(backoff).await,
+            result => return result,
+        }
+        backoff = BACKOFF_MAX.min(backoff * 2);
+    }
+    describe_once(&client, stack).await
+}
+
+async fn describe_once(client: &Client, stack: &str) -> Result<Description, Error> {
+    let body = &url::form_urlencoded::Serializer::new(String::new())
+        .extend_pairs([("Action", "DescribeStacks"), ("Version", "2010-05-15"), ("StackName", stack)])
+        .finish();
+    let headers = &[("content-type", "application/x-www-form-urlencoded")];
+    let response = client.post(Request { service: "cloudformation", path: "/", headers, body }).await?;
+    let (status, body) = (response.status(), response.text().await.map_err(signed::Error::Http)?);
+    if !status.is_success() {
+        return Err(Error::from_response(status, &body));
+    }
+    let response: Response = quick_xml::de::from_str(&body)?;
+    let stack = response.describe_stacks_result.stacks.member.into_iter().next().unwrap_or_default();
+    Ok(Description { outputs: stack.outputs.into_values(), parameters: stack.parameters.into_values() })
+}
+
+async fn endpoint(config: &SdkConfig) -> Result<String, crate::Error> {
+    let key = ServiceConfigKey::builder()
+        .service_id("CloudFormation")
+        .env("AWS_ENDPOINT_URL")
+        .profile("endpoint_url")
+        .build()?;
+    let configured = config.service_config().and_then(|services| services.load_config(key));
+    if let Some(url) = configured.as_deref().or(config.endpoint_url()) {
+        return Ok(url.to_owned());
+    }
+    // SQS has the same rules for partitions, FIPS and dual stack, and its crate is compiled anyway.
+    let parameters = Params::builder()
+        .set_region(config.region().map(ToString::to_string))
+        .set_use_fips(config.use_fips())
+        .set_use_dual_stack(config.use_dual_stack())
+        .build()?;
+    let of_sqs = DefaultResolver::new().resolve_endpoint(&parameters).await?;
+    Ok(of_sqs.url().replacen("//sqs", "//cloudformation", 1))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response {
+    describe_stacks_result: Stacks,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Stacks {
+    stacks: List<Stack>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Stack {
+    outputs: List<Entry>,
+    parameters: List<Entry>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct List<T> {
+    member: Vec<T>,
+}
+
+impl List<Entry> {
+    fn into_values(self) -> Values {
+        self.member.into_iter().filter_map(|entry| entry.key.zip(entry.value)).collect()
+    }
+}
+
+#[derive(Default, Deserialize)]
+struct Entry {
+    #[serde(rename = "OutputKey", alias = "ParameterKey")]
+    key: Option<String>,
+    #[serde(rename = "OutputValue", alias = "ParameterValue")]
+    value: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ErrorResponse {
+    error: Refusal,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Refusal {
+    code: String,
+    message: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_config::Region;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn endpoint_follows_the_partition_fips_and_dual_stack() {
+        for (region, fips, dual_stack, host) in [
+            ("eu-west-1", false, false, "cloudformation.eu-west-1.amazonaws.com"),
+            ("us-east-1", true, false, "cloudformation-fips.us-east-1.amazonaws.com"),
+            ("us-east-1", false, true, "cloudformation.us-east-1.api.aws"),
+            ("us-gov-west-1", true, false, "cloudformation.us-gov-west-1.amazonaws.com"),
+            ("cn-north-1", false, false, "cloudformation.cn-north-1.amazonaws.com.cn"),
+        ] {
+            let config =
+                SdkConfig::builder().region(Region::new(region)).use_fips(fips).use_dual_stack(dual_stack);
+            assert_eq!(endpoint(&config.build()).await.unwrap(), format!("https://{host}"));
+        }
+    }
+}
