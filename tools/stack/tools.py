@@ -4,7 +4,6 @@ All are pinned by version and hash. SAM and the linters are ten times as large a
 first needed.
 """
 
-import fcntl
 import hashlib
 import os
 import shutil
@@ -12,6 +11,7 @@ import subprocess
 import sys
 
 from . import preflight
+from .locks import locked
 from .paths import HOME, PROJECT, REQUIREMENTS, REQUIREMENTS_CHECKOV, REQUIREMENTS_E2E, REQUIREMENTS_SAM, VENV, VENV_CHECKOV
 from .say import run_logged, step
 
@@ -42,9 +42,7 @@ def install(arguments, log, venv=VENV):
 
 def ensure(venv, requirements, title):
     """Installs the packages of a file, unless this Python already did and the file has not changed."""
-    HOME.mkdir(exist_ok=True)
-    with open(f"{venv}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with locked(venv):
         # An environment contains its own path, so it must be rebuilt if the project was moved.
         wanted = hashlib.sha256(requirements.read_bytes() + f"{sys.version} {os.path.realpath(venv)}".encode()).hexdigest()
         stamp = venv / f"{requirements.stem}.sha256"

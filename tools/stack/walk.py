@@ -71,5 +71,9 @@ def copy_project(folder):
         if (PROJECT / name).exists():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(PROJECT / name, folder / name, follow_symlinks=False)
+    # Build scripts watch folders. With a new time on one, cargo would compile every crate of the shared build again.
+    for parent, _, _ in os.walk(folder):
+        times = (PROJECT / Path(parent).relative_to(folder)).stat()
+        os.utime(parent, ns=(times.st_atime_ns, times.st_mtime_ns))
     (folder / HOME.name).mkdir()
     (folder / HOME.name / VENV.name).symlink_to(VENV)

@@ -5,6 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from tools.stack.locks import locked
 from tools.stack.paths import HOME
 from tools.stack.say import Failed, run_logged, step
 
@@ -18,9 +19,10 @@ ROOT = HOME / "pgbouncer"
 
 def pgbouncer() -> list[str]:
     """The command that runs it with its own libraries."""
-    if not ROOT.exists():
-        with step("Downloading pgbouncer from Debian"), tempfile.TemporaryDirectory(dir=HOME) as folder:
-            _unpack(Path(folder)).rename(ROOT)
+    with locked(ROOT):
+        if not ROOT.exists():
+            with step("Downloading pgbouncer from Debian"), tempfile.TemporaryDirectory(dir=HOME) as folder:
+                _unpack(Path(folder)).rename(ROOT)
     loader = next(ROOT.glob("usr/lib/*/ld-linux*"))
     return [str(loader), "--library-path", str(loader.parent), str(ROOT / "usr/sbin/pgbouncer")]
 

@@ -14,9 +14,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from tools.stack.locks import locked
 from tools.stack.paths import PROJECT
 from tools.stack.say import Failed
 
+TARGET = PROJECT / "target/outside"
 TESTKIT = f"tailcar-testkit = {{ path = '{PROJECT / 'shared/tailcar-testkit'}', default-features = false }}"
 SERDE_AND_TOKIO = """
 serde = { version = "1", features = ["derive"] }
@@ -32,7 +34,7 @@ class Service:
         """What the compiler says about `source` and about Tailcar."""
         (self.folder / "src/lib.rs").write_text(source)
         environment = {**os.environ, "DATABASE_URL": "postgres://127.0.0.1:1/service", "CARGO_PROFILE_DEV_DEBUG": "false"}
-        command = ["cargo", "check", "--message-format=json", "--target-dir", str(PROJECT / "target/outside")]
+        command = ["cargo", "check", "--message-format=json", "--target-dir", str(TARGET)]
         ended = subprocess.run(command, cwd=self.folder, env=environment, capture_output=True, text=True, check=False)
         said = "".join(json.loads(line).get("message", {}).get("rendered", "") for line in ended.stdout.splitlines())
         if ended.returncode != 0 and not said:
@@ -49,7 +51,8 @@ class Service:
 
 @contextmanager
 def service(features: list[str], dependencies: str = "") -> Iterator[Service]:
-    with tempfile.TemporaryDirectory(prefix="tailcar-") as name:
+    # Cargo would take the result for one service as that of another, if the two were checked at the same time.
+    with locked(TARGET), tempfile.TemporaryDirectory(prefix="tailcar-") as name:
         folder = Path(name)
         (folder / "src").mkdir()
         (folder / "Cargo.toml").write_text(
