@@ -59,7 +59,7 @@ def check_without_aws(source: Path) -> None:
         outside.require_accepted(program.replace("async fn main", "pub async fn main"))
 
 
-def run(workspace: Workspace, servers: Servers, *, signs_up_first: bool = False) -> None:
+def run(workspace: Workspace, servers: Servers) -> None:
     """Runs the tutorial's tests, and each program until its jobs are done. Some READMEs enqueue in a step of its own."""
     variables = servers.variables | {"TAILCAR_PORT": "0"}
     environment = os.environ | variables
@@ -72,7 +72,8 @@ def run(workspace: Workspace, servers: Servers, *, signs_up_first: bool = False)
         own = environment | {"DATABASE_URL": postgres.ensure_database(servers.now["postgres"], database)}
         return run_until(lambda: rows(IS_INSTALLED) and rows(ALL_DONE), workspace.program(program), env=own)
 
-    if signs_up_first:
+    [readme] = workspace.root.glob("examples-*/shop/src/bin/welcome.rs")
+    if signs_up_first := '"sign-up"' in readme.read_text():
         subprocess.check_call([workspace.program("welcome"), "sign-up"], env=environment)
     # The other READMEs start a worker, whose database the tutorial's local run would refuse.
     assert "Welcome, user 17!" in work("welcome", DATABASE if signs_up_first else "readme")

@@ -31,6 +31,10 @@ TIMES = {
 class Stack(Deployment):
     SCHEMA = "public"
     """Where its outbox is."""
+    PROFILE = "economy"
+    """It has production's timeouts, and a relay that returns when it has sent everything."""
+    EVENT_TYPES: tuple[str, ...] = ()
+    """The types of SAM events that do invoke its functions."""
 
     def __init__(self, now: dict[str, Any], folder: Path, event_queues: tuple[str, ...]) -> None:
         super().__init__(now, folder)
@@ -38,20 +42,18 @@ class Stack(Deployment):
         self.event_queues = {name: self._create_queue(name) for name in event_queues}
         # Neither logs in as the owner, so that a lost permission shows.
         self.rows("create role functions login; create role service login")
-        self.parameters = {
-            "Profile": "economy",  # production's timeouts, and a relay that returns when it has sent everything
-            "DatabaseSecretArn": now["database_secret"],
-        }
+        self.parameters = {"Profile": self.PROFILE, "DatabaseSecretArn": now["database_secret"]}
 
     def rows(self, statement: str) -> Any:
         return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")
 
     def put(self, code: Workspace, template: str) -> None:
-        """Deploys without schedules and event source mappings."""
         described = yaml_parse(template)
         functions = list(deploy._functions(described))
         for function, _ in functions:
-            function["Properties"].pop("Events", None)
+            events = function["Properties"].pop("Events", {})
+            if kept := {name: event for name, event in events.items() if event["Type"] in self.EVENT_TYPES}:
+                function["Properties"]["Events"] = kept
         code.build(*{name for _, name in functions})
         with step(f"Deploying ({code.name})"), patch.dict(os.environ, CARGO_TARGET_DIR=str(code.target)):
             deploy.put(self.now, sam.STACK, deploy._with_code(self.now, described), self.parameters)

@@ -1,11 +1,20 @@
-"""The commands, flags, make targets and cargo features of the release are still there."""
+"""The commands, flags, make targets and cargo features of the last release are still there.
+
+That release has passed the same tests against those before it.
+"""
 
 import json
 import re
 import subprocess
 import sys
 
+import pytest
+
+from e2e.support.release import LAST
+
 from .workspace import TODAY
+
+pytestmark = pytest.mark.releases(LAST)
 
 
 def usage(program, *command):

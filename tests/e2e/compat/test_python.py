@@ -9,7 +9,7 @@ import pytest
 
 from e2e.support import pages
 from e2e.support.programs import ALL_DONE, run_until
-from e2e.support.release import WITH_PYTHON
+from e2e.support.release import WITH_PYTHON, WITH_PYTHON_WORKERS
 from tools.stack import postgres
 from tools.stack.python import environment
 
@@ -24,6 +24,8 @@ models.Base.metadata.create_all(sqlalchemy.create_engine(web.engine.url))
 asyncio.run(web.sign_up())
 """
 ORDER = "from django.test import Client; Client(SERVER_NAME='localhost').post('/orders', {'email': 'buyer@example.com'})"
+TASKS = "TASKS = {'default': {'BACKEND': 'tailcar.django.tasks.Backend', 'QUEUES': ['default', 'mail']}}"
+ENQUEUE_TASK = "from shop.tasks import *; write_receipt.enqueue(Order.objects.create(email='buyer@example.com').pk)"
 
 
 class Project:
@@ -41,8 +43,8 @@ class Project:
     def run(self, *command):
         subprocess.check_call(command, **self.options)
 
-    def work(self, module):
-        return run_until(lambda: self.rows(ALL_DONE), ["tailcar", "run", module], **self.options)
+    def work(self, module, command="run"):
+        return run_until(lambda: self.rows(ALL_DONE), ["tailcar", command, module], **self.options)
 
 
 @pytest.fixture(params=["new-schema", "new-command", "new-library"])
@@ -69,13 +71,29 @@ def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, old)
     project.run("pytest", "-p", "tailcar.testing", "test_jobs.py")
 
 
-def test_django_example_runs_its_jobs(project, old):
+def test_django_example_runs_its_jobs(project, release, old):
     shutil.copytree(old.root / "python/example", project.folder, dirs_exist_ok=True)
     project.run("python", "manage.py", "migrate")
     project.run("python", "manage.py", "shell", "--command", ORDER)
 
-    assert "To: buyer@example.com" in project.work("worker")
+    assert "To: buyer@example.com" in project.work("shop.pipeline" if release in WITH_PYTHON_WORKERS else "worker")
     assert project.rows("select order_id from shop_receipt") == [[1]]
+
+
+@pytest.mark.slow
+@pytest.mark.releases(*WITH_PYTHON_WORKERS)
+def test_django_service_passes_its_test_and_runs_the_tasks_that_each_library_has_enqueued(project, old):
+    shutil.copytree(old.root / "python/example", project.folder, dirs_exist_ok=True)
+    files = pages.files(old.root / "docs/django.md")
+    files["shop/tasks.py"] = files["shop/tasks.py"].replace("from django.tasks", "from django_tasks")  # for Django 5
+    pages.write(project.folder, files | {"shop/settings.py": (project.folder / "shop/settings.py").read_text() + TASKS})
+    project.run("python", "manage.py", "migrate")
+    for library in (old, TODAY):
+        project.run("env", f"PYTHONPATH={library.root}/python/src", "python", "manage.py", "shell", "--command", ENQUEUE_TASK)
+
+    assert project.work("shop.pipeline", "worker").count("To: buyer@example.com") == 2
+    assert project.rows("select order_id from shop_receipt order by 1") == [[1], [2]]
+    project.run("python", "manage.py", "test", "shop.tests.Receipts")
 
 
 def test_template_that_the_release_wrote_is_updated_in_place(tmp_path, servers, old):

@@ -1,14 +1,13 @@
-"""cargo-semver-checks finds no break in the documented Rust API."""
+"""cargo-semver-checks finds no break in the documented Rust API of the last release, which has passed against those before it."""
 
 import functools
-import json
 import shutil
 import subprocess
 from dataclasses import replace
 
 import pytest
 
-from e2e.support.release import FIRST
+from e2e.support.release import LAST
 from tools.stack.paths import HOME
 from tools.stack.say import run_logged, step
 
@@ -42,24 +41,12 @@ def document(workspace):
     return workspace.target / "doc"
 
 
-def keep_promised_testkit(file):
-    """Leaves only what is promised, under one crate name. The tool cannot follow a re-export into another crate."""
-    crate = json.loads(file.read_text().replace('"tailcar_testkit"', '"testkit"'))
-    root = crate["index"][str(crate["root"])]["inner"]["module"]
-    items = {number: crate["index"][str(number)] for number in root["items"]}
-    names = {number: item["name"] or item["inner"]["use"]["name"] for number, item in items.items()}
-    root["items"] = [number for number in items if names[number] in ("HandlerKit", "Inbox", "handler", "template")]
-    file.with_stem("testkit").write_text(json.dumps(crate))
-
-
 @pytest.mark.slow
+@pytest.mark.releases(LAST)
 class TestSemver:
-    def test_no_change_needs_a_major_version(self, release, old, subtests):
+    def test_no_change_needs_a_major_version(self, old, subtests):
         old, new = document(old), document(TODAY)
-        if release == FIRST:
-            keep_promised_testkit(old / "testkit.json")
-            keep_promised_testkit(new / "tailcar_testkit.json")
-        for crate in ("tailcar", "testkit" if release == FIRST else "tailcar_testkit"):
+        for crate in ("tailcar", "tailcar_testkit"):
             with subtests.test(crate):
                 files = ["--baseline-rustdoc", old / f"{crate}.json", "--current-rustdoc", new / f"{crate}.json"]
                 assert subprocess.call([tool(), "semver-checks", "--release-type=minor", *files]) == 0, "see above"

@@ -1,5 +1,6 @@
 """Each of today's templates updates a stack of the release with the same parameters, and replaces nothing that others rely on."""
 
+import functools
 import math
 import tempfile
 from pathlib import Path
@@ -24,6 +25,13 @@ REPLACED_BY = {
     "AWS::Lambda::Url": ("TargetFunctionArn", "Qualifier"),
 }
 """The resources that hold data or have an address, each with the `createOnlyProperties` of its CloudFormation schema."""
+
+
+@functools.cache
+def translated(text):
+    with tempfile.TemporaryDirectory() as folder:
+        (file := Path(folder, "template.yaml")).write_text(text)
+        return template.translated(file)
 
 
 def identities(described, parameters):
@@ -105,11 +113,7 @@ class TestPipeline(TestMarket):
 
     @pytest.fixture(autouse=True)
     def both(self, old):
-        with tempfile.TemporaryDirectory() as folder:
-            files = {workspace: Path(folder, workspace.name) for workspace in (old, TODAY)}
-            for workspace, file in files.items():
-                file.write_text(pipeline.template_of(workspace, **dict(self.DESCRIBED)))
-            self.before, self.after = map(template.translated, files.values())
+        self.before, self.after = (translated(pipeline.template_of(each, **dict(self.DESCRIBED))) for each in (old, TODAY))
 
 
 @pytest.mark.releases(*WITH_PYTHON)

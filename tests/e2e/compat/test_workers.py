@@ -1,20 +1,21 @@
-"""The program in `bank/`, built with the release and with today's crates: its workers take turns on one outbox, and share it."""
+"""A service in Rust and in Python, on the release and on today's code: its workers take turns on one outbox, and share it."""
 
 import os
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
 from e2e.support.programs import interrupt, running, until
-from e2e.support.release import WITH_WORKERS
+from e2e.support.release import WITH_PYTHON_WORKERS, WITH_WORKERS
 from tools.stack import postgres, sql
+from tools.stack.python import environment
 from tools.stack.servers import DATABASE
 
 from . import snapshot
 from .examples import on_todays_crates
-
-pytestmark = pytest.mark.releases(*WITH_WORKERS)
+from .workspace import TODAY
 
 # No key prevents a second effect: only the claim does.
 TABLES = """create table effect (place serial, worker text, job_type text, number int);
@@ -27,7 +28,8 @@ class Bank:
     def __init__(self, server):
         # Nothing listens there: workers need no AWS.
         no_aws = {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_EC2_METADATA_DISABLED": "true"}
-        self.server, self.environment = server, os.environ | no_aws | {"DATABASE_URL": postgres.url(server, DATABASE)}
+        self.server, self.variables = server, no_aws | {"DATABASE_URL": postgres.url(server, DATABASE)}
+        self.environment = os.environ | self.variables
         self.rows(TABLES)
 
     def rows(self, statement):
@@ -65,70 +67,100 @@ class Bank:
         self.rows(";".join(["set session_replication_role = replica", *(update for (update,) in updates)]))
 
 
-@pytest.fixture
-def bank(server):
-    return Bank(server)
+class PythonBank(Bank):
+    def enqueue(self, code, numbers):
+        subprocess.check_call(["python", "bank.py", *map(str, numbers)], **self._migrated(code))
+
+    @contextmanager
+    def worker(self, code):
+        with running([code.program("tailcar"), "worker", "bank", "--processes=2"], **self._migrated(code)) as (process, _):
+            yield
+            interrupt(process)
+
+    def _migrated(self, code):
+        """Migrates, as the program in Rust does first; returns the options of a process with that library."""
+        subprocess.check_call([code.program("tailcar"), "migrate"], env=self.environment)
+        own = {"PYTHONPATH": str(code.root / "python/src"), "WORKER": code.name}
+        return {"cwd": Path(__file__).with_name("bank_in_python"), "env": environment.variables() | self.variables | own}
 
 
-@pytest.fixture
-def new(release, old):
-    new = on_todays_crates(release)
-    old.build("bank", "tailcar")
-    new.build("bank")
-    return new
+@pytest.mark.releases(*WITH_WORKERS)
+class TestRust:
+    @pytest.fixture
+    def bank(self, server):
+        return Bank(server)
 
+    @pytest.fixture
+    def new(self, release, old):
+        new = on_todays_crates(release)
+        old.build("bank", "tailcar")
+        new.build("bank")
+        return new
 
-@pytest.mark.parametrize("step", ["upgrade", "rollback"])
-def test_parked_blocked_and_debounced_jobs_keep_waiting_and_then_run_once(bank, old, new, step):
-    first, second = (old, new) if step == "upgrade" else (new, old)
-    waiting = {"booking REFUSED": 1, "booking queued": 1, "export queued": 2, "index queued": 5}
-    left = waiting | {"booking succeeded": 3, "export succeeded": 3, "mail succeeded": 5}
-    bank.rows("insert into trouble values ('booking', 1)")
-    bank.enqueue(first, range(5))
-    with bank.worker(first):
-        until(lambda: bank.states() == left)
-    tables = snapshot.columns(bank)
-    stored = snapshot.rows(bank, tables) | snapshot.grants(bank)
+    @pytest.mark.parametrize("step", ["upgrade", "rollback"])
+    def test_parked_blocked_and_debounced_jobs_keep_waiting_and_then_run_once(self, bank, old, new, step):
+        first, second = (old, new) if step == "upgrade" else (new, old)
+        waiting = {"booking REFUSED": 1, "booking queued": 1, "export queued": 2, "index queued": 5}
+        left = waiting | {"booking succeeded": 3, "export succeeded": 3, "mail succeeded": 5}
+        bank.rows("insert into trouble values ('booking', 1)")
+        bank.enqueue(first, range(5))
+        with bank.worker(first):
+            until(lambda: bank.states() == left)
+        tables = snapshot.columns(bank)
+        stored = snapshot.rows(bank, tables) | snapshot.grants(bank)
 
-    bank.enqueue(second, range(5))
+        bank.enqueue(second, range(5))
 
-    assert stored - snapshot.rows(bank, tables) - snapshot.grants(bank) == set(), "lost in the migration"
-    assert bank.states() == left, "both versions compute the same ids"
-    with bank.worker(second):
-        bank.enqueue(second, [6])
-        until(lambda: 6 in bank.done("booking") and 6 in bank.done("mail"))
-    assert (bank.accounts(), len(bank.done("export")), bank.done("index")) == ([[0, 2, 4, 6], []], 3, [])
+        assert stored - snapshot.rows(bank, tables) - snapshot.grants(bank) == set(), "lost in the migration"
+        assert bank.states() == left, "both versions compute the same ids"
+        with bank.worker(second):
+            bank.enqueue(second, [6])
+            until(lambda: 6 in bank.done("booking") and 6 in bank.done("mail"))
+        assert (bank.accounts(), len(bank.done("export")), bank.done("index")) == ([[0, 2, 4, 6], []], 3, [])
 
-    [[dead]] = bank.rows("truncate trouble; select job_id from job where dead_reason = 'REFUSED'")
-    subprocess.check_call([old.program("tailcar"), "redrive", dead, "--why=repaired", "--yes"], env=bank.environment)
-    bank.let_a_day_pass()
-    with bank.worker(second):
-        until(lambda: not bank.rows("select from job where finished_at is null"))
+        [[dead]] = bank.rows("truncate trouble; select job_id from job where dead_reason = 'REFUSED'")
+        subprocess.check_call([old.program("tailcar"), "redrive", dead, "--why=repaired", "--yes"], env=bank.environment)
+        bank.let_a_day_pass()
+        with bank.worker(second):
+            until(lambda: not bank.rows("select from job where finished_at is null"))
 
-    assert bank.accounts() == [[0, 2, 4, 6], [1, 3]]
-    assert sorted(bank.done("export")) == sorted(bank.done("mail")) == [0, 1, 2, 3, 4, 6]
-    assert (bank.done("index"), bank.states()["index STALE"]) == ([6], 5)
+        assert bank.accounts() == [[0, 2, 4, 6], [1, 3]]
+        assert sorted(bank.done("export")) == sorted(bank.done("mail")) == [0, 1, 2, 3, 4, 6]
+        assert (bank.done("index"), bank.states()["index STALE"]) == ([6], 5)
 
+    def test_worker_of_the_release_runs_through_the_migration_and_beside_today_s(self, bank, old, new):
+        numbers = []
 
-def test_worker_of_the_release_runs_through_the_migration_and_beside_today_s(bank, old, new):
-    numbers = []
+        def enqueue_more(writer):
+            numbers.extend(more := range(len(numbers), len(numbers) + 10))
+            bank.enqueue(writer, more)
 
-    def enqueue_more(writer):
-        numbers.extend(more := range(len(numbers), len(numbers) + 10))
-        bank.enqueue(writer, more)
+        def both_have_worked():
+            enqueue_more(old)
+            enqueue_more(new)
+            until(lambda: min(len(bank.done("booking")), len(bank.done("mail"))) >= len(numbers))
+            return len(bank.rows("select distinct worker, job_type from effect where number >= 20")) >= 4
 
-    def both_have_worked():
         enqueue_more(old)
-        enqueue_more(new)
-        until(lambda: min(len(bank.done("booking")), len(bank.done("mail"))) >= len(numbers))
-        return len(bank.rows("select distinct worker, job_type from effect where number >= 20")) >= 4
+        with bank.worker(old):
+            until(lambda: bank.done("mail"))
+            with bank.worker(new):
+                until(both_have_worked)
 
-    enqueue_more(old)
-    with bank.worker(old):
-        until(lambda: bank.done("mail"))
-        with bank.worker(new):
-            until(both_have_worked)
+        assert bank.accounts() == [numbers[::2], numbers[1::2]]
+        assert sorted(bank.done("mail")) == numbers
+        assert (len(bank.done("export")), bank.done("index")) == (3, [])
 
-    assert bank.accounts() == [numbers[::2], numbers[1::2]]
-    assert sorted(bank.done("mail")) == numbers
-    assert (len(bank.done("export")), bank.done("index")) == (3, [])
+
+@pytest.mark.slow
+@pytest.mark.releases(*WITH_PYTHON_WORKERS)
+class TestPython(TestRust):
+    @pytest.fixture
+    def bank(self, server):
+        return PythonBank(server)
+
+    @pytest.fixture
+    def new(self, old):
+        for workspace in (old, TODAY):
+            workspace.build("tailcar")
+        return TODAY

@@ -6,7 +6,7 @@ All compile in the project's target folder, so that dependencies are built once.
 import functools
 import os
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from e2e.support.release import WITH_PIPELINE, WITH_WORKERS, Release
@@ -23,6 +23,7 @@ class Workspace:
     name: str
     root: Path
     target: Path
+    _built: set[str] = field(default_factory=set, init=False, compare=False)
 
     def cargo(self, *arguments: str, **variables: str) -> None:
         folders = {"CARGO_BUILD_BUILD_DIR": str(TARGET), "CARGO_TARGET_DIR": str(self.target)}
@@ -31,8 +32,11 @@ class Workspace:
             run_logged(["cargo", *arguments], HOME / f"logs/compat-{self.name}.log", running, cwd=self.root, env=environment)
 
     def build(self, *programs: str) -> None:
-        # Names no packages, so that dependencies get the same features as for the tests.
-        self.cargo("build", *(f"--bin={name}" for name in programs))
+        """Asks cargo only once for each, since even a needless build waits for that of another target."""
+        if missing := set(programs) - self._built:
+            # Names no packages, so that dependencies get the same features as for the tests.
+            self.cargo("build", *(f"--bin={name}" for name in sorted(missing)))
+            self._built.update(missing)
 
     def program(self, name: str) -> Path:
         return self.target / "debug" / name

@@ -7,6 +7,6 @@ from tools.stack.paths import PROJECT
 def test_programs_of_the_readme_and_the_tutorial_run_their_jobs(servers):
     folder = examples.copy_examples(PROJECT, "today")
     shop.write(PROJECT, folder / "shop")
-    shop.run(examples.workspace_around(folder), servers, signs_up_first=True)
+    shop.run(examples.workspace_around(folder), servers)
 
     assert servers.rows("select user_id from voucher") == [[17]]
