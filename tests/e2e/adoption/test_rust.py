@@ -101,6 +101,7 @@ class TestTutorial:
         page = re.sub(r'(\S+) --git "\$TAILCAR"', lambda found: f"--path {packages[found[1]]}", TUTORIAL.read_text())
         service.write("steps.md", page.replace("    shop::jobs::", "    tracing_subscriber::fmt().init();\n    shop::jobs::"))
         service.run("cargo", "add", "--quiet", "--path", packages["tailcar-cli"])
+        service.run("cargo", "add", "--quiet", "either", "--features=use_std")  # to share the AWS SDK with the test above
         walk.follow(service.folder / "steps.md", service.folder, service.environment)
 
         self.assert_kills_lose_and_double_nothing(service.build("jobs"))

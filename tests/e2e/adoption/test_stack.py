@@ -1,4 +1,4 @@
-"""The tutorial's pipeline as users deploy it: `tailcar init`, an optimised `sam build`, and `sam deploy` to the emulator."""
+"""The tutorial's pipeline as users deploy it: `tailcar init`, `sam build`, and `sam deploy` to the emulator."""
 
 import json
 import subprocess

@@ -9,7 +9,7 @@ from e2e.support.programs import ALL_DONE, interrupt, running
 from e2e.support.ticks import TICK_GAPS
 from tools.stack import aws
 from tools.stack.paths import PROJECT
-from tools.stack.python.wheels import build_with_pip
+from tools.stack.python.wheels import build
 
 from .steps import STACK, Steps
 
@@ -130,12 +130,11 @@ class TestMore(Steps):
 
 @pytest.mark.slow
 class TestMoreFromGit(Steps):
-    @pytest.fixture
-    def wheels(self, scratch, clone):
-        folder, url = scratch(), f"git+{clone.as_uri()}"
-        build_with_pip(folder, [f"{url}#subdirectory=python", f"{url}#subdirectory=python/cli"])
+    @pytest.fixture(params=["debug", pytest.param("optimised", marks=pytest.mark.weekly)])
+    def wheels(self, request, scratch, clone):
+        build(folder := scratch(), optimised=request.param == "optimised", git_url=clone.as_uri())
         return folder
 
-    def test_optimised_wheels_that_pip_builds_from_a_git_url_do_the_same(self):
+    def test_wheels_that_pip_builds_from_a_git_url_do_the_same(self):
         self.first_job()
         self.tutorial()
