@@ -32,7 +32,7 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
+test test-own-schema test-shared-layout test-postgres database-pooler proofs proofs-own-schema: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
@@ -67,18 +67,25 @@ faults: ## Kill, freeze or cut off components at every fault point and check for
 chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
 	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
 	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
-	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no
+	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no --numprocesses=0
 
 .PHONY: compat
 compat: ## Upgrade from each release and roll back; check its programs, templates, commands and API (ONLY="words")
 	$(E2E)/compat --only="$(ONLY)"
 
-ALL_TESTS := "faults POINTS_N=1" chaos test-shared-layout test-adoption test-python-adoption test-postgres database-pooler experiment \
-	test-extending watch-test test-aws-tools compat rehearse test-model test-oldest-rust test-newest-crates fuzz-short bench-build
+# The longest come first, and those that mostly compile stand between those that mostly wait.
+ALL_TESTS := compat test-adoption chaos "faults POINTS_N=1" rehearse test-python-adoption test-postgres database-pooler \
+	test-shared-layout test-oldest-rust test-django-6 experiment test-extending test-model watch-test test-aws-tools
+# Only the weekly workflow runs these. Each compiles all crates once more, or depends on what others have published.
+WEEKLY_TESTS := test-newest-crates test-newest-python fuzz-short bench-build "test-python-adoption ONLY=optimised"
 
 .PHONY: test-all
-test-all: ## Run what does not fit into .ci/run, or continue a run that failed or was interrupted
-	python3 -m tools.stack.checklist $(ALL_TESTS)
+test-all: ## Run what does not fit into .ci/run and has not passed yet, and list what an edit may have outdated (AT_ONCE=3)
+	@python3 -m tools.stack.checklist $(ALL_TESTS)
+
+.PHONY: test-outdated
+test-outdated: ## The same, and run the outdated targets again
+	@python3 -m tools.stack.checklist --outdated $(ALL_TESTS)
 
 ##@ Use
 
@@ -202,8 +209,8 @@ wheels: ## Build the two wheels for Python into target/wheels
 	python3 -m tools.stack.python wheels
 
 .PHONY: test-python-adoption
-test-python-adoption: ## Deploy the Django example, a stack on demand, one that only publishes and one without a secret; check the recipes for Terraform and CDK; build optimised wheels from the last commit's git URL (ONLY="words")
-	$(E2E)/wheels $(if $(ONLY),--only="$(ONLY)",-m slow)
+test-python-adoption: ## Deploy the Django example, a stack on demand, one that only publishes and one without a secret; check the recipes for Terraform and CDK; build the wheels from the last commit's git URL (ONLY="words")
+	$(E2E)/wheels $(if $(ONLY),--only="$(ONLY)",-m "slow and not weekly")
 
 .PHONY: test-extending
 test-extending: ## Run all commands of the example's README
@@ -244,6 +251,10 @@ test-oldest-rust: ## Check that the workspace builds with the oldest supported R
 .PHONY: test-newest-crates
 test-newest-crates: ## Run the tests with the newest crates, which users get, in place of the lock file
 	$(E2E)/crate --capture=no --only=newest_crates
+
+.PHONY: test-newest-python
+test-newest-python: ## Test the Python library with the newest Python and packages, in place of the pinned ones
+	$(E2E)/python --capture=no --only=newest_python
 
 .PHONY: fuzz-short
 fuzz-short: ## Fuzz each parser for ten seconds

@@ -17,7 +17,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # A job for each part of .ci/run, and for each target of `make test-all`.
+  # A job for each part of .ci/run, and for each target of `make test-all`. The weekly run, and one started by hand, add more.
   plan:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
@@ -28,10 +28,12 @@ jobs:
         with:
           persist-credentials: false
       - id: list
+        env:
+          MORE: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '$(WEEKLY_TESTS)' || '' }}
         run: |
           {
             sed -n 's|^part_\(.*\)() {$|.ci/run \1|p' .ci/run
-            make --eval "list: ; @printf 'make %s\\n' \$(ALL_TESTS)" list
+            make --eval "list: ; @printf 'make %s\\n' \$(ALL_TESTS) $MORE" list
           } | jq --raw-input . | jq --slurp --raw-output '"commands=\(.)"' >>"$GITHUB_OUTPUT"
 
   test:

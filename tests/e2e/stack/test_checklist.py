@@ -1,67 +1,125 @@
-"""`make test-all` continues a run, but never counts a pass of other files or of fewer tests."""
+"""`make test-all` keeps what has passed, but never takes a pass of other files or of fewer tests for a current one."""
 
 import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
+import psutil
 import pytest
 
+from e2e.support import pages
 from e2e.support.programs import running, until
 from tools.stack.checklist import RECORD
 from tools.stack.paths import PROJECT
 
-COMMAND = [sys.executable, "-m", "tools.stack.checklist", "first", "second N=1", "third"]
+COMMAND = [sys.executable, "-m", "tools.stack.checklist", "compat", "faults N=1", "test-adoption"]
+ALL = ["compat", "faults1", "test-adoption"]
 MAKEFILE = """
-first third: ## (ONLY="words")
-\t@echo ran $@
-second:
-\t@echo ran $@$(N); exec $(SECOND)
+compat test-adoption: ## (ONLY="words")
+\t@echo ran $@; touch .tailcar/$@
+faults:
+\t@echo ran $@$(N); sh -c "$$FAULTS"
 """
-COMMIT = "git -c user.name=Test -c user.email=test@example.com commit --quiet --allow-empty --message=Change"
+COMMIT = "git add --all; git -c user.name=Test -c user.email=test@example.com commit --quiet --allow-empty --message=Change"
 
 
 @pytest.fixture(autouse=True)
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(PROJECT))
-    (tmp_path / "Makefile").write_text(MAKEFILE)
-    subprocess.check_call(f"echo .tailcar >.gitignore; git init --quiet; git add .; {COMMIT}; touch untracked", shell=True)
+    monkeypatch.delenv("AT_ONCE", raising=False)
+    pages.write(tmp_path, {"Makefile": MAKEFILE, ".gitignore": ".tailcar", "python/a.py": "", "docs/periodic.md": ""})
+    shell(f"git init --quiet; {COMMIT}")
+
+
+def shell(script):
+    return subprocess.check_output(script, shell=True, text=True)
 
 
 def results(printed):
-    return re.findall(r"(?m)^(?:first|second N=1|third) +(\D+?)(?: +\d:\d\d:\d\d)?$", printed)
+    rows = re.findall(r"(?m)^(?:compat|faults N=1|test-adoption) +(not run|\w+)(.*)", printed)
+    return ["outdated" if "outdated by" in rest else result for result, rest in rows]
 
 
-def run(second, **variables):
-    ended = subprocess.run(COMMAND, env=os.environ | variables | {"SECOND": second}, stdout=subprocess.PIPE, text=True, check=False)
-    return ended.returncode, re.findall(r"ran (\w+)", ended.stdout), results(ended.stdout)
+def run(*options, **variables):
+    ended = subprocess.run([*COMMAND, *options], env=os.environ | variables, stdout=subprocess.PIPE, text=True, check=False)
+    return ended.returncode, sorted(re.findall(r"(?m)^ran (\S+)", ended.stdout)), results(ended.stdout)
 
 
-def test_only_the_failed_target_runs_again_and_a_complete_run_is_not_continued():
-    assert run("false") == (1, ["first", "second1", "third"], ["passed", "FAILED", "passed"])
-    assert run("false") == (1, ["second1"], ["passed earlier", "FAILED", "passed earlier"])
-    assert run("true") == (0, ["second1"], ["passed earlier", "passed", "passed earlier"])
-    assert run("true") == (0, ["first", "second1", "third"], ["passed"] * 3)
+def test_only_the_failed_target_runs_again():
+    assert run(FAULTS="false") == (1, ALL, ["passed", "FAILED", "passed"])
+    assert run() == (0, ["faults1"], ["passed"] * 3)
+    assert run("--outdated") == (0, [], ["passed"] * 3)
 
 
-def test_interrupted_run_has_its_table_and_is_continued():
-    with running(COMMAND, env=os.environ | {"SECOND": "sleep 600"}) as (process, log):
-        until(lambda: "ran second" in log.read_text())
-        process.terminate()
-        assert (process.wait(60), results(log.read_text())) == (1, ["passed", "interrupted", "not run"])
-    assert run("true")[:2] == (0, ["second1", "third"])
+def test_targets_run_side_by_side():
+    assert run(FAULTS="timeout 60 sh -c 'until [ -e .tailcar/test-adoption ]; do sleep 0.05; done'")[0] == 0
+
+
+def test_table_has_the_commit_and_the_cpu_seconds_of_grandchildren():
+    burn = f"{sys.executable} -c 'import time\nwhile time.process_time() < 0.6: pass'"
+    printed = subprocess.check_output(COMMAND, env=os.environ | {"FAULTS": burn}, text=True)
+    assert re.search(rf"faults N=1 +passed +{shell('git rev-parse HEAD')[:8]} +[\d:]+ +[1-9]", printed)
 
 
 @pytest.mark.parametrize(
-    "change", [COMMIT, "echo >>Makefile", "echo >>untracked", f": >{RECORD}"], ids=["commit", "edit", "untracked", "record"]
+    ("change", "outdated"),
+    [
+        ("echo >>docs/periodic.md", []),
+        ("echo >>docs/extending.md", ["test-adoption"]),
+        ("echo >>python/a.py", ["compat"]),
+        ("git mv python/a.py a.md", ["compat"]),
+        ("echo >'néw file'", ALL),
+    ],
 )
-def test_any_change_starts_over(change):
-    run("false")
-    subprocess.check_call(change, shell=True)
-    assert run("true")[2] == ["passed"] * 3
+def test_change_outdates_only_its_readers_which_run_again_only_if_asked(change, outdated):
+    run()
+    status = shell(f"{change}; git status --porcelain")
+
+    assert run() == (int(bool(outdated)), [], ["outdated" if target in outdated else "passed" for target in ALL])
+    assert shell("git status --porcelain") == status
+    shell(COMMIT)
+    assert run("--outdated") == (0, outdated, ["passed"] * 3)
 
 
-def test_pass_of_some_tests_does_not_count_for_all():
-    run("false", ONLY="few")
-    assert run("true")[2] == ["passed"] * 3
+def test_committing_the_tested_files_outdates_only_a_target_that_installs_the_last_commit():
+    shell("touch lib.rs")
+    run()
+    shell(COMMIT)
+    assert run("--outdated") == (0, ["test-adoption"], ["passed"] * 3)
+
+
+def test_edit_while_a_target_runs_outdates_it():
+    assert run(FAULTS="touch lib.rs")[2][1] == "outdated"
+
+
+def test_failure_replaces_an_earlier_pass():
+    run()
+    shell("touch lib.rs")
+    run("--outdated", FAULTS="false")
+    shell("rm lib.rs")
+    assert run()[1] == ["faults1"]
+
+
+def test_interrupted_run_leaves_no_process_has_its_table_and_is_continued():
+    pid = Path(".tailcar/pid")
+    hanging = {"FAULTS": f"echo $$ >{pid}; exec sleep 600", "AT_ONCE": "1"}
+    with running(COMMAND, env=os.environ | hanging) as (process, log):
+        grandchild = psutil.Process(int(until(lambda: pid.exists() and pid.read_text())))
+        assert run() == (1, [], []), "a second run is refused"
+        process.terminate()
+        assert (process.wait(60), results(log.read_text())) == (1, ["passed", "interrupted", "not run"])
+    assert not grandchild.is_running() or grandchild.status() == psutil.STATUS_ZOMBIE
+    assert run()[:2] == (0, ALL[1:])
+
+
+@pytest.mark.parametrize("text", ["", "[]", '{"digest": {"compat": 5}}'])
+def test_unreadable_record_starts_over(text):
+    pages.write(Path(), {RECORD: text})
+    assert run()[:2] == (0, ALL)
+
+
+def test_pass_of_some_tests_neither_counts_for_all_nor_discards_their_pass():
+    assert [run(ONLY=words)[1] for words in ("few", "", "others", "")] == [ALL, ALL, ALL, []]

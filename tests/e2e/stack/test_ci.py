@@ -1,4 +1,4 @@
-"""`.ci/run`, with stand-ins for make and cargo."""
+"""`.ci/run`, with a stand-in for make."""
 
 import os
 import shutil
@@ -9,8 +9,8 @@ import pytest
 from tools.stack.paths import PROJECT
 
 STAND_IN = """#!/bin/sh
-case "$1" in
-    "$FAILS") echo "$1 has failed"; exit 3;;
+case "$3" in
+    "$FAILS") echo "$3 has failed"; exit 3;;
     "$HANGS") exec sleep 600;;
 esac
 """
@@ -19,15 +19,14 @@ esac
 @pytest.fixture
 def run(tmp_path):
     root = tmp_path / "clone"
-    for folder in (".ci", "target/debug"):
-        (root / folder).mkdir(parents=True)
+    (root / ".ci").mkdir(parents=True)
     shutil.copy(PROJECT / ".ci/run", root / ".ci")
-    for name in ("install", "make", "cargo"):
+    for name in ("install", "make"):
         (root / ".ci" / name).write_text(STAND_IN)
         (root / ".ci" / name).chmod(0o755)
 
     def run(fails="none", hangs="none"):
-        environment = {"PATH": f"{root}/.ci:{os.environ['PATH']}", "FAILS": fails, "HANGS": hangs}
+        environment = {"PATH": f"{root}/.ci:{os.environ['PATH']}", "FAILS": fails, "HANGS": hangs, "PYTHONPATH": str(PROJECT)}
         return subprocess.run(root / ".ci/run", env=environment, stdout=subprocess.PIPE, text=True, timeout=120, check=False)
 
     return run
@@ -36,14 +35,14 @@ def run(tmp_path):
 def test_run_begins_with_the_quick_checks_and_says_what_it_skips(run):
     ended = run()
     assert ended.returncode == 0
-    assert ended.stdout.startswith("== make check-quick\n")
-    for words in ("== skipped: ", "make proofs took", "make compat-quick took"):
+    assert ended.stdout.index("make check-quick passed") < ended.stdout.index("make proofs writes")
+    for words in ("== skipped: ", "make proofs passed", "make compat-quick passed"):
         assert words in ended.stdout
 
 
-@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("proofs", "none"), ("compat-quick", "none")])
-def test_failure_of_either_sequence_ends_the_run(run, fails, hangs):
+@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("proofs", "none"), ("check-quick", "demo")])
+def test_failure_of_any_step_ends_the_run_and_its_output_comes_last(run, fails, hangs):
     ended = run(fails, hangs)
-    assert ended.returncode == 3
-    assert f"{fails} has failed" in ended.stdout
-    assert ended.stdout.splitlines()[-1] == f"== make {fails} FAILED"
+    assert ended.returncode == 1
+    *_, output, last = ended.stdout.splitlines()
+    assert (output, last.startswith(f"== make {fails} FAILED")) == (f"{fails} has failed", True)

@@ -22,5 +22,7 @@ def variables() -> dict[str, str]:
 
 def pytest(arguments: list[str], **more_variables: str) -> int:
     """Runs the library's tests, and returns their exit status."""
-    command = ["pytest", "--quiet", "-p", "tailcar.testing", "-p", "no:cacheprovider", *arguments]
+    # The tests mostly wait for leases and timeouts, and each has its own database.
+    side_by_side = ["--numprocesses=3", "--dist=worksteal"]
+    command = ["pytest", "--quiet", "-p", "tailcar.testing", "-p", "no:cacheprovider", *side_by_side, *arguments]
     return subprocess.call(command, cwd=LIBRARY, env=variables() | more_variables)
