@@ -72,7 +72,7 @@ class Market(MarketStack):
     def work_until(self, query):
         def holds_after_a_round():
             # Only a move that was found in time is told, and the model is asked once no news has been read for a while.
-            self.rows("update price_trigger set created_at = window_start; update news_revision set extracted_at = '2018-04-05'")
+            self.rows("update price_trigger set created_at = window_start; update news_item set extracted_at = '2018-04-05'")
             self.elapse("1 hour")
             self.do("reconciler", released_event("reconciler"))
             self.work()
