@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from . import _roots
+from . import _roots, _secret_url
 from ._errors import Error
 from ._libpq import libpq
 
@@ -70,7 +70,7 @@ class Login:
                 raise Error(f"Secrets Manager did not return {arn}") from error
             log.warning("the database's secret was not read again; its old password stays in use: %s", error)
         else:
-            self._secret = _of_secret(arn, text)
+            self._secret = _of_secret(arn, text, self._variables.get("DATABASE_NAME"))
         return self._secret
 
 
@@ -94,13 +94,15 @@ def of_url(url: str) -> dict[str, str]:
         raise Error("the database's URL is not one that libpq understands") from None
 
 
-def _of_secret(arn: str, text: str) -> dict[str, str]:
-    """The format of RDS, with `sslmode` and `sslrootcert` for other servers."""
+def _of_secret(arn: str, text: str, database: str | None) -> dict[str, str]:
+    """A URL, or the format of RDS with `sslmode` and `sslrootcert` for other servers."""
+    if _secret_url.SCHEME.match(text):
+        return _secret_url.parse(arn, text, database)
     try:
         secret = json.loads(text)
         found = {"user": secret["username"], "password": secret["password"]}
     except (ValueError, KeyError, TypeError):
-        raise Error(f"{arn} is not JSON with the strings username and password") from None
+        raise Error(f"{arn} is neither a postgres:// URL nor JSON with the strings username and password") from None
     found |= {name: str(secret[name]).strip() for name in ("host", "port", "dbname") if secret.get(name)}
     if secret.get("sslmode") == "disable":
         found["sslmode"] = "disable"
