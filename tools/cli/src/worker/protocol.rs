@@ -1,4 +1,5 @@
-//! What a worker and its children tell each other. It is private, and any change raises its version.
+//! What a worker and its children tell each other. It is private, and a change that a released library would not
+//! understand raises its version.
 //!
 //! Each message is a line of JSON on a socket, which is the child's standard input. Its output is the worker's own.
 //!
