@@ -32,7 +32,7 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-own-schema test-shared-layout test-postgres database-pooler proofs proofs-own-schema: export RUST_TEST_THREADS ?= 4
+test test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator

@@ -136,6 +136,7 @@ mod long {
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
     async fn campaign_delays_no_retry_and_breaks_no_order(db: PgPool) {
         let outbox = Outbox::new(db, &[Limit::in_order()], &["retry1"]).await;
+        outbox.lift_time_limit().await;
         let (start, later) = (Utc::now() + HOUR, Utc::now() + 2 * HOUR);
         outbox.enqueue([job("big0").run_at(later), job("third1").run_at(later)]).await;
         outbox.enqueue(jobs("big", 1..=2_500).map(|job| job.run_at(start))).await;
@@ -155,6 +156,7 @@ mod long {
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
     async fn campaign_does_not_prolong_the_change_of_a_limit(db: PgPool) {
         let outbox = Outbox::new(db, &[], &[]).await;
+        outbox.lift_time_limit().await;
         let start = Utc::now() + HOUR;
         outbox.enqueue(jobs("big", 1..=2_500).chain([job("b1")]).map(|job| job.run_at(start))).await;
         outbox.elapse(61).await;

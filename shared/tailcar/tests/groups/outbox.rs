@@ -91,6 +91,13 @@ impl Outbox {
         panic!("the admission never comes to rest");
     }
 
+    /// For a test that counts admissions: on a busy machine, one would stop early at its limit of a second.
+    pub async fn lift_time_limit(&self) {
+        let function = self.text("select pg_get_functiondef('tailcar_serve_groups'::regproc)").await;
+        assert!(function.contains("moment + interval '1 second'"));
+        self.execute(&function.replace("moment + interval '1 second'", "'infinity'")).await;
+    }
+
     /// From now on its relay is one that lingers.
     pub async fn watch(&self) {
         self.execute("update lane set watched_until = now() + interval '1 day'").await;
