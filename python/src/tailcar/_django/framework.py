@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import django
 from django.core.exceptions import ImproperlyConfigured
 
-__all__ = ["MAIN", "PACKAGE", "BackendOfAnyVersion", "Framework", "Task", "TaskResult", "frameworks_of"]
+__all__ = ["MAIN", "PACKAGE", "AnyVersionMixin", "BaseTaskBackend", "Framework", "Task", "TaskResult", "frameworks_of"]
 
 PACKAGE = "django_tasks"
 SIGNALS = ("task_enqueued", "task_started", "task_finished")
@@ -85,7 +85,9 @@ class _TaskClass:
         return (_load(PACKAGE) if backend and backends and backend in backends.all(initialized_only=True) else MAIN).base.Task
 
 
-class BackendOfAnyVersion(BaseTaskBackend):
+class AnyVersionMixin:
+    """What a backend needs to serve each supported version."""
+
     task_class: Any = _TaskClass()
 
     def save_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:

@@ -20,7 +20,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .._django.framework import MAIN, BackendOfAnyVersion, Task, TaskResult, frameworks_of
+from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
 from .._job_type import JobType
 from .._pipeline import Pipeline
@@ -36,7 +36,7 @@ F = TypeVar("F")
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 
 
-class Backend(BackendOfAnyVersion):
+class Backend(AnyVersionMixin, BaseTaskBackend):
     """Enqueues in the caller's transaction, and stores no results. Its OPTIONS are `database`, and defaults for `options`."""
 
     supports_defer = True
@@ -56,7 +56,7 @@ class Backend(BackendOfAnyVersion):
         """Django calls it for each `@task`. A priority has no effect, but must not keep a package from being imported."""
         lenient = copy.copy(self)
         lenient.supports_priority = True
-        BackendOfAnyVersion.validate_task(lenient, task)
+        BaseTaskBackend.validate_task(lenient, task)
         self._job_type(task)
         _declared[self.alias].setdefault(task.func, task)
 
