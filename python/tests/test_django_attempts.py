@@ -7,9 +7,9 @@ sql("create temporary table staging ()")
 write(sql("select current_setting('app.tenant', true)"))
 sql("set app.tenant = 'acme'")
 """
+SHORTEN_IDLE_LIMIT = "import __main__; __main__.Clock.idle_max = lambda *_: timedelta(seconds=1)"
 IDLE = """
 import select
-sql("set local idle_in_transaction_session_timeout = 1")
 select.select([connection.connection], [], [], 30)
 """
 # As the start of Playwright's synchronous API does.
@@ -56,8 +56,9 @@ def test_atomic_tasks_run_beside_an_event_loop_that_was_left_running(tasks):
 
 @pytest.mark.parametrize("tasks", ["worker"], indirect=True)
 def test_transaction_that_was_idle_too_long_names_its_remedy(tasks, outbox):
+    tasks.add("plain", SHORTEN_IDLE_LIMIT)
     tasks.add("atomic", IDLE)
     tasks.add("atomic", f"{IDLE}write('late')")
 
-    assert tasks.run() == ["DEAD"] * 2
-    assert outbox.value("select every(last_error like '%a longer `timeout`%') from tailcar_outbox.job")
+    assert tasks.run() == ["SUCCEEDED", "DEAD", "DEAD"]
+    assert outbox.value("select count(*) from tailcar_outbox.job where last_error like '%a longer `timeout`%'") == 2
