@@ -4,14 +4,17 @@
 //! one of several rivals wins a job. A message may be deleted only if a row that was read under its lock says so.
 //! A window's row is the exception: its generation only rises, so a job that was stale a moment ago still is.
 
+mod row;
+
 use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use sqlx::types::Uuid;
 use sqlx::{PgExecutor, PgPool};
-use tracing::{error, info, warn};
+use tracing::warn;
 
+pub(crate) use self::row::Row;
 use super::Unfinished;
 use super::answer::Answer;
 use super::delegation::Delegation;
@@ -20,7 +23,7 @@ use super::run_time::RunTime;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::handler::stop::Stop;
-use crate::job::values::{interval, milliseconds};
+use crate::job::values::interval;
 use crate::job::{JobId, Part, WindowRef};
 use crate::process::telemetry::Chain;
 
@@ -336,110 +339,4 @@ async fn claim(
     .fault_point("claim::claim")
     .await?;
     asked.iter().zip(rows).map(|(asked, row)| row.answered(asked)).collect()
-}
-
-/// One row of the answer. The columns from `claimed_by` on are null unless the job was claimed or made DEAD.
-#[derive(Default)]
-pub(crate) struct Row {
-    pub job_id: String,
-    pub answer: String,
-    pub wait_ms: Option<i64>,
-    pub claimed_by: Option<Uuid>,
-    pub attempt_count: Option<i32>,
-    pub blocked_count: Option<i32>,
-    pub deferred_count: Option<i32>,
-    pub redrive_generation: Option<i32>,
-    pub workflow_generation: Option<i32>,
-    pub job_type: Option<String>,
-    pub payload: Option<String>,
-    pub artifact_key: Option<String>,
-    pub artifact_offset: Option<i64>,
-    pub artifact_length: Option<i64>,
-    pub dataset: Option<String>,
-    pub window_start: Option<DateTime<Utc>>,
-    pub window_generation: Option<i32>,
-    pub max_attempts: Option<i32>,
-    pub enqueued_at: Option<DateTime<Utc>>,
-    pub age_ms: Option<i64>,
-    pub lease_until: Option<DateTime<Utc>>,
-    pub trace_header: Option<String>,
-    pub group_name: Option<String>,
-    pub job_key: Option<String>,
-    pub dead_reason: Option<String>,
-    pub last_error: Option<String>,
-}
-
-impl Row {
-    pub(crate) fn claimed(self) -> Result<ClaimedJob, Error> {
-        self.job_id.parse().ok().and_then(|job_id| self.job(&job_id)).ok_or_else(unreadable)
-    }
-
-    fn answered(self, asked: &JobRef) -> Result<Answered, Error> {
-        let answer = Answer::parse(&self.answer).ok_or_else(unreadable)?;
-        self.log_death(answer);
-        let waits = matches!(answer, Answer::Held | Answer::Early);
-        let wait = self.wait_ms.filter(|_| waits).map(milliseconds);
-        let won = answer == Answer::Won;
-        let job = if won { Some(self.job(&asked.job_id).ok_or_else(unreadable)?) } else { None };
-        Ok(Answered { answer, wait, job })
-    }
-
-    /// Logs a job that the claim has made dead, since no attempt follows that could say why.
-    fn log_death(&self, answer: Answer) {
-        match answer {
-            Answer::Stale => info!(job.id = self.job_id, "the job is DEAD: stale"),
-            Answer::Expired | Answer::Exhausted => error!(
-                error = self.last_error.as_deref().unwrap_or("it was not done within its max_age"),
-                job.id = self.job_id,
-                job.type = self.job_type,
-                job.dead_reason = self.dead_reason,
-                "the job is DEAD: {}",
-                answer.as_str()
-            ),
-            _ => {}
-        }
-    }
-
-    fn job(self, job_id: &JobId) -> Option<ClaimedJob> {
-        let claim = Claim {
-            job_id: job_id.clone(),
-            claimed_by: self.claimed_by?,
-            attempt_count: self.attempt_count?,
-            redrive_generation: self.redrive_generation?,
-            workflow_generation: self.workflow_generation?,
-            blocked_count: self.blocked_count?,
-            deferred_count: self.deferred_count?,
-            is_only: self.max_attempts? == 1,
-            job_age: milliseconds(self.age_ms?),
-            group: self.group_name,
-            key: self.job_key,
-            delegation: Delegation::default(),
-            stop: Stop::default(),
-            run_time: RunTime::default(),
-        };
-        let window = match (self.dataset, self.window_start, self.window_generation) {
-            (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),
-            _ => None,
-        };
-        let artifact = match (self.artifact_key, self.artifact_offset, self.artifact_length) {
-            (Some(key), Some(offset), Some(length)) => Some(Part { key, offset, length }),
-            _ => None,
-        };
-        Some(ClaimedJob {
-            claim,
-            job_type: self.job_type?,
-            payload: self.payload?,
-            artifact,
-            window,
-            max_attempts: self.max_attempts?,
-            enqueued_at: self.enqueued_at?,
-            lease_until: self.lease_until?,
-            trace_header: self.trace_header,
-        })
-    }
-}
-
-/// A bug: `tailcar_claim_jobs` and this module disagree.
-fn unreadable() -> Error {
-    Error::Database(sqlx::Error::Decode("the claim statement returned an answer without its job".into()))
 }
