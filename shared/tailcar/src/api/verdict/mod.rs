@@ -126,11 +126,12 @@ fn of_work(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
     findings.extend(failing::without_handler(each, evidence));
     let is_failing = !findings.is_empty();
     findings.extend(workers::long_running(each, evidence));
-    // Failing jobs explain a backlog that consists of their retries, and so do jobs that fill every slot or hold others back.
-    let is_explained = is_failing && (each.retrying * 2 > each.unfinished || findings[0].job_type.is_none())
-        || !findings.is_empty() && each.recently_succeeded == 0
-        || workers::has_suspect(each, evidence);
-    if !is_explained {
+    // A backlog is no finding of its own if one of these explains it.
+    let is_mostly_retries = is_failing && commonest_state(each) == JobState::Retrying;
+    let do_all_types_fail = is_failing && findings[0].job_type.is_none();
+    let are_slots_blocked = !findings.is_empty() && each.recently_succeeded == 0;
+    if !(is_mostly_retries || do_all_types_fail || are_slots_blocked || workers::has_suspect(each, evidence))
+    {
         findings.extend(flow::finding(each, evidence));
     }
     findings
