@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::warn;
 
-use super::capacity::Advice;
+use super::capacity::{Advice, Capacity};
 use super::claims::Taken;
 use super::context::Context;
 use super::runner::Runner;
@@ -74,14 +74,14 @@ impl Destination {
         if let Some(capacity) = &worker.status.capacity {
             capacity.register(router.destination);
         }
+        let processes = worker.status.capacity.as_ref().map_or(usize::MAX, Capacity::size);
         Self {
             name: router.destination,
-
             prefetch: router
                 .has_only_transactions()
                 .then(|| Prefetch::new(worker.transactions.permits.share_max())),
             worker: Arc::clone(worker),
-            runner: Arc::new(Runner::new(worker, router)),
+            runner: Arc::new(Runner::new(worker, router, concurrency.min(processes))),
             source,
             concurrency,
             occupied: 0,

@@ -27,9 +27,9 @@ pub(super) struct Runner {
 }
 
 impl Runner {
-    pub fn new(worker: &Arc<Context>, router: Router) -> Self {
+    pub fn new(worker: &Arc<Context>, router: Router, slots: usize) -> Self {
         let router = Arc::new(router);
-        Self { claims: Claims::new(worker, &router), worker: Arc::clone(worker), router }
+        Self { claims: Claims::new(worker, &router, slots), worker: Arc::clone(worker), router }
     }
 
     pub async fn follow(self: Arc<Self>, slot: Slot, taken: Taken) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sqlx::PgConnection;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -29,6 +30,8 @@ pub(super) struct Claims {
     worker: Arc<Context>,
     destination: &'static str,
     router: Arc<Router>,
+    /// The slots in which crashed jobs may wait for a new worker's first takeover. New jobs get the other half.
+    takeover_slots: Semaphore,
 }
 
 /// What is to be done about a message.
@@ -49,8 +52,13 @@ pub(super) struct Reserved<'a> {
 }
 
 impl Claims {
-    pub fn new(worker: &Arc<Context>, router: &Arc<Router>) -> Self {
-        Self { worker: Arc::clone(worker), destination: router.destination, router: Arc::clone(router) }
+    pub fn new(worker: &Arc<Context>, router: &Arc<Router>, slots: usize) -> Self {
+        Self {
+            worker: Arc::clone(worker),
+            destination: router.destination,
+            router: Arc::clone(router),
+            takeover_slots: Semaphore::new(slots.div_ceil(2)),
+        }
     }
 
     /// Renews the job's lease from now on, however late its task first runs.
@@ -80,11 +88,10 @@ impl Claims {
     async fn answer_others(&self, db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<Answered>, Error> {
         let set_aside = |history: History| {
             let is_aside = history.lease.is_some() || suspects::is_suspect(&history);
-            self.held(&history).or(is_aside.then_some(Answered {
-                answer: Answer::Suspect,
-                wait: None,
-                job: None,
-            }))
+            let held = self
+                .held(&history)
+                .filter(|_| suspects::wait_in_slot(&history, &self.worker.leases).is_none());
+            held.or(is_aside.then_some(Answered { answer: Answer::Suspect, wait: None, job: None }))
         };
         let aside: Vec<_> = history::read(db, asked).await?.into_iter().map(set_aside).collect();
         let left = claim::unanswered(asked, &aside);
@@ -121,8 +128,8 @@ impl Claims {
         delivery: &Delivery,
         asked: &JobRef,
     ) -> Result<(Taken, Reserved<'_>), Error> {
-        let (leases, statements, read_at) = (&self.worker.leases, &self.worker.statements, Instant::now());
-        let history = statements.run(async |db| history_of(db, asked).await).await?;
+        let (leases, statements) = (&self.worker.leases, &self.worker.statements);
+        let (history, read_at) = self.history_after_wait(asked).await?;
         if let Some(held) = self.held(&history) {
             return Ok((self.taken(delivery, held, read_at), Reserved::default()));
         }
@@ -148,6 +155,21 @@ impl Claims {
             self.claim_suspect(db, asked, &history).await
         };
         Ok((self.taken(delivery, statements.run(claim).await?, since), reserved))
+    }
+
+    /// Reads the job's history, and returns it with the time of reading. A crashed job may [keep its
+    /// slot](suspects::wait_in_slot) until it can be taken over.
+    async fn history_after_wait(&self, asked: &JobRef) -> Result<(History, Instant), Error> {
+        let (leases, mut slot) = (&self.worker.leases, None);
+        loop {
+            let read_at = Instant::now();
+            let history = self.worker.statements.run(async |db| history_of(db, asked).await).await?;
+            let Some(wait) = suspects::wait_in_slot(&history, leases) else { return Ok((history, read_at)) };
+            slot = slot.or_else(|| self.takeover_slots.try_acquire().ok());
+            if slot.is_none() || timeout(wait, leases.until_closing()).await.is_ok() {
+                return Ok((history, read_at));
+            }
+        }
     }
 
     /// A last attempt gets its permit before its claim, or a crash could use the attempt up before it has started.

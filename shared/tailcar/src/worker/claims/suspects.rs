@@ -143,6 +143,14 @@ pub(super) fn is_culprit(history: &History) -> bool {
     history.lease.is_some() && history.crashes > SUSPECT_CRASHES
 }
 
+/// How long a crashed job keeps its slot in a worker that is too new to take it over.
+///
+/// That worker would otherwise fill every slot with new jobs. If they are long, or if it crashes too, the job never comes back.
+pub(super) fn wait_in_slot(history: &History, leases: &Leases) -> Option<Duration> {
+    let has_crashed = matches!(history.lease, Some(Lease::Ended(_))) && !is_culprit(history);
+    Some(wait(history, leases)).filter(|wait| has_crashed && leases.is_new() && !wait.is_zero())
+}
+
 /// The time until the job may be taken over or ended; zero if it may be now.
 ///
 /// A lease that has ended does not prove that its holder is dead. Two more conditions give one that lives time to renew:

@@ -147,6 +147,11 @@ impl Leases {
         self.contact.unbroken(self.length / 2)
     }
 
+    /// Whether the worker has started less than a lease ago.
+    pub fn is_new(&self) -> bool {
+        self.created_at.elapsed() < self.length
+    }
+
     /// The time until a running job's message is hidden again: about a third of a lease. All jobs keep the same beat, so that
     /// they share a statement.
     pub fn until_hiding(&self) -> Duration {

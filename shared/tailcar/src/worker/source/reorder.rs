@@ -22,7 +22,7 @@ pub(super) struct Reorder {
     spacing: Duration,
     expedite_at: Instant,
     has_met_lock: bool,
-    /// The last exchange that took events has left some.
+    /// The last exchange that took events has left some. Before the first, that is assumed.
     pub has_backlog: bool,
 }
 
@@ -33,7 +33,7 @@ impl Reorder {
             spacing: lease / 10,
             expedite_at: Instant::now(),
             has_met_lock: false,
-            has_backlog: false,
+            has_backlog: true,
         }
     }
 

@@ -149,3 +149,20 @@ async fn jobs_of_a_worker_that_has_vanished_overtake_a_backlog(db: PgPool) {
     second.stop().await;
     assert_eq!(text(&db, "select count(*) > 500 from job where status = 'PENDING'").await, "true");
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn new_worker_shares_its_slots_between_crashed_jobs_and_a_backlog_of_long_ones(db: PgPool) {
+    add(&db, Call {}, 100).await;
+    let (service, other) = (Service::silent(), Service::silent());
+    let first = Running::spawn(service.worker(&db).lease(LEASE));
+    service.until_called(10).await;
+    first.task.abort();
+    until_true(&db, "select max(next_attempt_at) < now() - interval '1 s' from outbox_event").await;
+
+    let second = Running::spawn(other.worker(&db).lease(4 * LEASE));
+
+    other.until_called(10).await;
+    assert_eq!(text(&db, "select count(*) from job where attempt_count = 2").await, "5");
+    other.answer();
+    second.stop().await;
+}
