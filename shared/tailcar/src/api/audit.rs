@@ -25,12 +25,13 @@ pub struct Action {
     pub destination: Option<String>,
     /// The first three jobs that it changed, or would have.
     pub job_ids: Vec<String>,
+    /// The list of actions is full, so there may be older ones. The same in each action, since the list is a bare array.
+    pub list_is_capped: bool,
 }
 
 /// The newest 100 actions.
 pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
-    let actions = sqlx::query_as!(
-        Action,
+    let rows = sqlx::query!(
         r#"
         -- pipeline::actions
         select action_id, acted_at, action, dry_run, who, why, selection ->> 'destination' as destination,
@@ -50,5 +51,18 @@ pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
     .fetch_all(db)
     .fault_point("pipeline::actions")
     .await?;
-    Ok(actions)
+    let list_is_capped = rows.len() >= 100;
+    let actions = rows.into_iter().map(|row| Action {
+        action_id: row.action_id,
+        acted_at: row.acted_at,
+        action: row.action,
+        dry_run: row.dry_run,
+        who: row.who,
+        why: row.why,
+        result: row.result,
+        destination: row.destination,
+        job_ids: row.job_ids,
+        list_is_capped,
+    });
+    Ok(actions.collect())
 }

@@ -136,3 +136,16 @@ async fn audit_log_says_when_it_shows_only_the_newest_actions(db: PgPool) {
         assert_eq!(tailcar(&url, "audit --table").1.contains("Only the newest 100"), is_cut);
     }
 }
+
+#[sqlx::test(migrations = false)]
+async fn audit_log_s_json_says_so_too(db: PgPool) {
+    let url = outbox_with(&db, 0).await;
+    let insert = "insert into tailcar_outbox.operator_action (action, who, why, selection, dry_run, result)
+                  select 'DELETE', 'ada', 'old', '{}', false, '{}' from generate_series(1, 60)";
+
+    for marked in [r#""list_is_capped": false"#, r#""list_is_capped": true"#] {
+        sqlx::query(insert).execute(&db).await.unwrap();
+        let (_, said) = tailcar(&url, "audit");
+        assert_eq!(said.matches(marked).count(), said.matches("action_id").count());
+    }
+}
