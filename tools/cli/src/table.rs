@@ -45,17 +45,19 @@ pub fn status(now: &Value) -> String {
     }
     let destinations = items(&now["destinations"]).iter().map(with_caps).collect();
     parts.push(table(&destinations, &columns, "No destination has been used yet."));
-    parts.extend(items(&now["destinations"]).iter().filter_map(large_backlog));
+    parts.extend(items(&now["destinations"]).iter().filter_map(|each| large_backlog(each, &now["read_at"])));
     parts.join("\n\n")
 }
 
 /// What was measured of a backlog that is too large for the table.
-fn large_backlog(destination: &Value) -> Option<String> {
+fn large_backlog(destination: &Value, read_at: &Value) -> Option<String> {
     let backlog = &destination["backlog"];
     let jobs = backlog["jobs"]
         .as_i64()
         .filter(|jobs| COUNT_MAX <= *jobs.min(&destination["unfinished"].as_i64().unwrap_or(0)))?;
-    let growth = backlog["growth_per_minute"].as_i64().map(|growth| format!(", {growth:+} a minute"));
+    let is_outdated = backlog["is_outdated"] == true;
+    let growth = backlog["growth_per_minute"].as_i64().filter(|_| !is_outdated);
+    let growth = growth.map(|growth| format!(", {growth:+} a minute"));
     let part = |field: &str, noun| {
         let part = Some(&backlog[field]).filter(|part| part.is_object())?;
         Some(format!("; {} % in the {noun} {}", part["percent"], cell("name", &part["name"])))
@@ -63,7 +65,14 @@ fn large_backlog(destination: &Value) -> Option<String> {
     let facts =
         [growth, part("largest_type", "type"), part("largest_group", "group")].map(Option::unwrap_or_default);
     let (name, at) = (cell("name", &destination["destination"]), cell("at", &backlog["measured_at"]));
-    Some(format!("{name} had {jobs} unfinished jobs at {at}{}.", facts.concat()))
+    let plus = if backlog["is_capped"] == true { "+" } else { "" };
+    let measured = format!("{name} had {jobs}{plus} unfinished jobs at {at}{}.", facts.concat());
+    if !is_outdated {
+        return Some(measured);
+    }
+    let time = |value: &Value| value.as_str()?.parse::<DateTime<Utc>>().ok();
+    let minutes = (time(read_at)? - time(&backlog["measured_at"])?).num_minutes();
+    Some(format!("{measured} That was {minutes} min ago, and no worker or reconciler has measured it since."))
 }
 
 pub fn problem(problem: &Value) -> String {

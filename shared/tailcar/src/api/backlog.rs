@@ -28,9 +28,12 @@ const DRAIN_SECONDS_MAX: u64 = 12 * 3_600;
 /// The jobs of a destination that were due and not finished when the reconciler last measured them.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Backlog {
-    /// It stops at 2,000,000.
     pub jobs: u64,
+    /// Counting has stopped at 2,000,000.
+    pub is_capped: bool,
     pub measured_at: DateTime<Utc>,
+    /// No worker or reconciler has measured it for three minutes. It may be larger or smaller by now.
+    pub is_outdated: bool,
     /// By how many jobs it has grown in a minute, over the last three. Null in its first minute.
     pub growth_per_minute: Option<i64>,
     pub largest_type: Option<Part>,
@@ -112,7 +115,9 @@ impl Backlog {
         };
         Self {
             jobs: unsigned(newest.jobs),
+            is_capped: newest.jobs >= SIZE_MAX,
             measured_at: newest.measured_at,
+            is_outdated: false,
             growth_per_minute: (60 * (newest.jobs - earlier.jobs)).checked_div(seconds),
             largest_type: part(&newest.job_type, newest.type_percent),
             largest_group: part(&newest.group_name, newest.group_percent),
@@ -120,31 +125,32 @@ impl Backlog {
         }
     }
 
-    pub fn is_recent(&self, now: DateTime<Utc>) -> bool {
-        now - self.measured_at <= STEP_MAX
+    /// Marks it if it is outdated by `now`.
+    pub fn as_of(&self, now: DateTime<Utc>) -> Self {
+        Self { is_outdated: now - self.measured_at > STEP_MAX, ..self.clone() }
     }
 
-    pub fn is_growing(&self, now: DateTime<Utc>) -> bool {
-        self.trend == Trend::Growing && self.jobs >= GROWING_JOBS_MIN && self.is_recent(now)
+    pub fn is_growing(&self) -> bool {
+        self.trend == Trend::Growing && self.jobs >= GROWING_JOBS_MIN && !self.is_outdated
     }
 
     /// The seconds until it ends at its present pace, if it is draining.
-    pub fn drains_in(&self, now: DateTime<Utc>) -> Option<u64> {
+    pub fn drains_in(&self) -> Option<u64> {
         let seconds = (60 * self.jobs).checked_div(self.growth_per_minute?.unsigned_abs())?;
-        (self.trend == Trend::Shrinking && seconds <= DRAIN_SECONDS_MAX && self.is_recent(now))
+        (self.trend == Trend::Shrinking && seconds <= DRAIN_SECONDS_MAX && !self.is_outdated)
             .then_some(seconds)
     }
 
-    /// `12,000`, with a plus if that is old: while nobody measures the backlog, nobody works it off either.
-    pub fn size(&self, now: DateTime<Utc>) -> String {
-        at_least(self.jobs, self.jobs >= unsigned(SIZE_MAX) || !self.is_recent(now))
+    /// `12,000`. An outdated size is no lower bound: jobs may have been cancelled since.
+    pub fn size(&self) -> String {
+        at_least(self.jobs, self.is_capped)
     }
 
     /// `shrinking by 300 a minute, and done in about 40 min`
-    pub fn pace(&self, now: DateTime<Utc>) -> Option<String> {
-        let growth = self.growth_per_minute.filter(|growth| *growth != 0 && self.is_recent(now))?;
+    pub fn pace(&self) -> Option<String> {
+        let growth = self.growth_per_minute.filter(|growth| *growth != 0 && !self.is_outdated)?;
         let direction = if growth > 0 { "growing" } else { "shrinking" };
-        let end = self.drains_in(now).map(|seconds| format!(", and done in about {}", duration(seconds)));
+        let end = self.drains_in().map(|seconds| format!(", and done in about {}", duration(seconds)));
         Some(format!("{direction} by {} a minute{}", number(growth.unsigned_abs()), end.unwrap_or_default()))
     }
 

@@ -76,7 +76,7 @@ impl Destination {
         self.running - self.lease_ended
     }
 
-    /// The measurement that stands in for a count that has stopped at the cap.
+    /// The measurement of a backlog whose count has stopped at the cap.
     pub fn large_backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref().filter(|backlog| is_capped(self.unfinished) && is_capped(backlog.jobs))
     }
@@ -189,12 +189,10 @@ impl Rows {
         Destination { capped: capped(&destination), ..destination }
     }
 
-    /// A backlog that has become small is no longer measured, so its last measurement is soon outdated.
+    /// An outdated measurement is worth showing only if both it and the present count are beyond the cap.
     fn backlog(&self, name: &str, unfinished: u64) -> Option<Backlog> {
-        self.backlogs
-            .get(name)
-            .filter(|backlog| is_capped(unfinished) || backlog.is_recent(self.read_at))
-            .cloned()
+        let backlog = self.backlogs.get(name)?.as_of(self.read_at);
+        (!backlog.is_outdated || is_capped(unfinished) && is_capped(backlog.jobs)).then_some(backlog)
     }
 }
 

@@ -120,3 +120,28 @@ async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPoo
     assert_eq!(news["capped"], serde_json::json!(["unsent", "unfinished", "running", "retrying", "parked"]));
     assert!(get(&db, "/pipeline").await.1.contains("<dd>2,500</dd>"));
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_size(db: PgPool) {
+    fill(&db, "news", "flood", 2_000, "{}").await.unwrap();
+    // Most of its jobs were cancelled since.
+    let outdated = "insert into tailcar_backlog (destination, jobs, measured_at) values ('news', 9000, now() - interval '10 min');
+                    update job set enqueued_at = now() - interval '20 min'";
+    execute(&db, outdated).await;
+
+    let (page, now) = (get(&db, "/pipeline").await.1, read(&db, "/v1/pipeline").await);
+
+    assert!(page.contains("<dd>2,000+</dd>") && !page.contains("9,000+"), "{page}");
+    assert!(page.contains("No worker or reconciler has measured it since"), "{page}");
+    let advice = now["problems"][0]["advice"].as_str().unwrap();
+    assert!(
+        advice.ends_with("The backlog had 9,000 jobs when it was last measured, 10 min ago."),
+        "{advice}"
+    );
+    assert_eq!(now["destinations"][0]["backlog"]["is_outdated"], true);
+
+    // The count says more than a small measurement from before the flood.
+    execute(&db, "update tailcar_backlog set jobs = 30").await;
+    assert!(!get(&db, "/pipeline").await.1.contains("30+ jobs"));
+    assert!(read(&db, "/v1/pipeline").await["destinations"][0]["backlog"].is_null());
+}

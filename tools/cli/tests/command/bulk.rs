@@ -149,3 +149,19 @@ async fn audit_log_s_json_says_so_too(db: PgPool) {
         assert_eq!(said.matches(marked).count(), said.matches("action_id").count());
     }
 }
+
+#[sqlx::test(migrations = false)]
+async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without_a_trend(db: PgPool) {
+    let url = outbox_with(&db, 2_000).await;
+    let measure = "insert into tailcar_outbox.tailcar_backlog (destination, jobs, measured_at)
+                   values ('mail', 2000000, now()), ('mail', 1999000, now() - interval '1 min')";
+    sqlx::query(measure).execute(&db).await.unwrap();
+    assert_says(tailcar(&url, "status --table"), 0, "mail had 2000000+ unfinished jobs");
+    assert_says(tailcar(&url, "status --table"), 0, "+1000 a minute");
+
+    let age = "update tailcar_outbox.tailcar_backlog set measured_at = measured_at - interval '10 min'";
+    sqlx::query(age).execute(&db).await.unwrap();
+
+    let (_, said) = tailcar(&url, "status --table");
+    assert!(said.contains("That was 10 min ago, and no worker") && !said.contains("a minute"), "{said}");
+}

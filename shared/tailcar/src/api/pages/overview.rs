@@ -9,6 +9,7 @@ use super::chart::Chart;
 use super::parts::{live, relative};
 use super::period::Choice;
 use crate::api::Problem;
+use crate::api::backlog::Backlog;
 use crate::api::destination::Destination;
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, duration, label, number, plural};
@@ -113,22 +114,23 @@ fn card(each: &Destination, pipeline: &Pipeline, chart: &Chart) -> Markup {
                 }
                 form action={ (address("/pipeline/")) (action) } { button.(action) name="destination" value=(name) { (label(action)) "…" } }
             }
-            (counts(each, pipeline.read_at))
+            (counts(each))
             (backlog(each, pipeline.read_at))
             (chart)
         }
     }
 }
 
-fn counts(each: &Destination, now: DateTime<Utc>) -> Markup {
+fn counts(each: &Destination) -> Markup {
     let list = |state| Filter::of(&each.destination, Some(state)).link();
     let count = |count| at_least(count, is_capped(count));
     // Integration events have no jobs.
     let backlog = if each.unfinished > 0 { each.unfinished } else { each.unsent };
+    let measured = each.large_backlog().filter(|measured| !measured.is_outdated);
     let queued = each.unfinished - each.running - each.retrying;
     html! {
         dl.stats {
-            div { dt { "Backlog" } dd { (each.large_backlog().map_or_else(|| count(backlog), |measured| measured.size(now))) } }
+            div { dt { "Backlog" } dd { (measured.map_or_else(|| count(backlog), Backlog::size)) } }
             div { dt { "Oldest" } dd { @if backlog > 0 { (duration(each.oldest_seconds)) } @else { "–" } } }
             div { dt { "Scheduled" } dd { a href=(address(&list(JobState::Scheduled))) { (count(each.scheduled)) } } }
             div { dt { "Dead" } dd.bad[each.dead > 0] { a href=(address(&list(JobState::Dead))) { (count(each.dead)) } } }
@@ -146,12 +148,17 @@ fn counts(each: &Destination, now: DateTime<Utc>) -> Markup {
 
 /// What the reconciler has found out about a backlog that is too large to count, or that is draining.
 fn backlog(each: &Destination, now: DateTime<Utc>) -> Markup {
-    let draining = each.backlog.as_ref().filter(|backlog| backlog.drains_in(now).is_some());
+    let draining = each.backlog.as_ref().filter(|backlog| backlog.drains_in().is_some());
     html! {
         @if let Some(backlog) = each.large_backlog().or(draining) {
             p { small.text {
-                "The backlog was measured " (relative(backlog.measured_at, now))
-                @if let Some(pace) = backlog.pace(now) { ". It is " (pace) }
+                @if backlog.is_outdated {
+                    "The backlog had " (backlog.size()) " jobs " (relative(backlog.measured_at, now))
+                    ". No worker or reconciler has measured it since"
+                } @else {
+                    "The backlog was measured " (relative(backlog.measured_at, now))
+                }
+                @if let Some(pace) = backlog.pace() { ". It is " (pace) }
                 ". " (backlog.composition().unwrap_or_default())
             } }
         }

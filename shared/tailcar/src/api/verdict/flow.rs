@@ -1,6 +1,6 @@
 //! Work that waits too long, or piles up, although no other finding says why.
 
-use super::{Evidence, Finding, LATE, RECENT, Severity, commonest_state, workers};
+use super::{Evidence, Finding, LATE, RECENT, Severity, commonest_state, distance, workers};
 use crate::api::backlog::Backlog;
 use crate::api::destination::Destination;
 use crate::api::format::{duration, number, plural};
@@ -38,13 +38,9 @@ fn stuck(each: &Destination, evidence: &Evidence) -> Option<Finding> {
 
 fn growing(each: &Destination, evidence: &Evidence) -> Option<Finding> {
     let has_waited = each.waits.queued >= GROWING_WAIT_SECONDS_MIN || each.parked > 0;
-    let backlog = each.backlog.as_ref().filter(|backlog| has_waited && backlog.is_growing(evidence.now))?;
+    let backlog = each.backlog.as_ref().filter(|backlog| has_waited && backlog.is_growing())?;
     let name = &each.destination;
-    let summary = format!(
-        "{name} has a backlog of {} jobs, {}",
-        backlog.size(evidence.now),
-        backlog.pace(evidence.now)?
-    );
+    let summary = format!("{name} has a backlog of {} jobs, {}", backlog.size(), backlog.pace()?);
     let remedy = if each.live() + each.recently_succeeded == 0 {
         nothing_takes_it(each, evidence)
     } else if each.parked * 2 > each.unfinished {
@@ -74,7 +70,7 @@ fn late(each: &Destination, evidence: &Evidence) -> Option<Finding> {
     } else {
         (Severity::Warning, "behind", LATE.as_secs())
     };
-    let is_draining = each.backlog.as_ref().is_some_and(|backlog| backlog.drains_in(evidence.now).is_some());
+    let is_draining = each.backlog.as_ref().is_some_and(|backlog| backlog.drains_in().is_some());
     if waited < threshold || is_draining && !is_idle {
         return None;
     }
@@ -94,9 +90,13 @@ fn late(each: &Destination, evidence: &Evidence) -> Option<Finding> {
 }
 
 fn describe(backlog: &Backlog, evidence: &Evidence) -> String {
-    let pace = backlog.pace(evidence.now).map(|pace| format!(", {pace}")).unwrap_or_default();
+    if backlog.is_outdated {
+        let age = distance(backlog.measured_at, evidence.now);
+        return format!(" The backlog had {} jobs when it was last measured, {age} ago.", backlog.size());
+    }
+    let pace = backlog.pace().map(|pace| format!(", {pace}")).unwrap_or_default();
     let composition = backlog.composition().map(|text| format!(" {text}")).unwrap_or_default();
-    format!(" The backlog has {} jobs{pace}.{composition}", backlog.size(evidence.now))
+    format!(" The backlog has {} jobs{pace}.{composition}", backlog.size())
 }
 
 fn is_in_outbox(each: &Destination) -> bool {
