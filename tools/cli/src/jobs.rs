@@ -165,11 +165,12 @@ pub async fn candidates(target: &Target, name: &str) -> Result<Vec<String>, Erro
 
 /// The ids of the jobs that a search has `found`, and that `name` stands for.
 fn named(name: &str, found: &Value) -> Vec<String> {
+    let prefix = name.to_ascii_lowercase();
     let ids = found["jobs"].as_array().into_iter().flatten().filter_map(|job| {
         let id = job["job_id"].as_str()?;
         // Only the start of a long key is stored, but the id was made from all of it.
         let has_key = Identity::new(job["job_type"].as_str()?).text("key", name).job_id().as_str() == id;
-        (has_key || name.len() >= PREFIX_MIN && id.starts_with(name)).then(|| id.to_owned())
+        (has_key || name.len() >= PREFIX_MIN && id.starts_with(&prefix)).then(|| id.to_owned())
     });
     ids.collect()
 }

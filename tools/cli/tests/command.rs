@@ -304,3 +304,13 @@ fn init_has_git_ignore_the_builds_of_sam_once() {
     assert_eq!(fs::read_to_string(folder.join(".gitignore")).unwrap(), "/target\n.aws-sam/\n");
     fs::remove_dir_all(folder).unwrap();
 }
+
+#[sqlx::test(migrations = false)]
+async fn start_of_an_id_names_its_job_in_either_case_as_in_a_search(db: PgPool) {
+    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'first')").await;
+    let id = tailcar::Identity::new("mail").text("key", "first").job_id().to_string().to_uppercase();
+
+    for (length, code, words) in [(7, 2, "no job has"), (8, 0, "first"), (64, 0, "first")] {
+        assert_says(tailcar(&url, &format!("show {}", &id[..length])), code, words);
+    }
+}
