@@ -2,9 +2,11 @@
 
 use std::collections::HashSet;
 
+use chrono::{DateTime, TimeDelta, Utc};
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 use reqwest::StatusCode;
+use serde::Serialize;
 use serde_json::Value;
 use tailcar::repair::operator::inspect;
 use tailcar::{Identity, JobId, JobState};
@@ -20,7 +22,12 @@ use crate::{Error, table};
 const PREFIX_MIN: usize = 8;
 
 /// The longest list that the API gives.
-const LIMIT_MAX: u32 = 1_000;
+pub const LIMIT_MAX: u16 = 1_000;
+
+/// A time before which every finished job has finished.
+const END_OF_TIME: &str = "9999-12-31";
+const UNFINISHED: [JobState; 4] =
+    [JobState::Retrying, JobState::Running, JobState::Queued, JobState::Scheduled];
 
 #[derive(Args, Clone, Default)]
 pub struct Search {
@@ -79,22 +86,56 @@ impl Search {
 
     /// Each step reads a bounded part of the history, so no statement runs for long.
     async fn run_to_the_end(mut self, target: &Target) -> Result<Value, Error> {
-        self.limit = Some(LIMIT_MAX);
-        let (mut jobs, mut seen, mut partial_backlog) = (Vec::new(), HashSet::new(), false);
+        self.limit = Some(LIMIT_MAX.into());
+        let mut all = Matches::default();
         loop {
-            let mut found = self.clone().run(target).await?;
-            partial_backlog |= found["partial_backlog"] == true;
-            let listed = found["jobs"].as_array().into_iter().flatten();
-            jobs.extend(listed.filter(|job| seen.insert(job["job_id"].to_string())).cloned());
-            let Some(time) = found["searched_back_to"].as_str() else {
-                found["partial"] = (partial_backlog || found["partial"] == true).into();
-                found["partial_backlog"] = partial_backlog.into();
-                found["jobs"] = jobs.into();
-                return Ok(found);
-            };
-            eprintln!("{} found back to {}", jobs.len(), table::cell("at", &found["searched_back_to"]));
-            self.before = Some(time.to_owned());
+            let found = self.clone().run(target).await?;
+            all.add(&found);
+            self.before = Some(match (found["searched_back_to"].as_str(), &self.before) {
+                (Some(time), _) => {
+                    eprintln!("{} found back to {}", all.jobs.len(), table::cell("at", &time.into()));
+                    time.to_owned()
+                }
+                (None, _) if found["more"] != true => break,
+                // A full list with unfinished jobs or matches of keys has no time to go on from.
+                (None, None) => {
+                    if !self.add_unfinished(target, &mut all).await? {
+                        break;
+                    }
+                    END_OF_TIME.to_owned()
+                }
+                // Nor has one whose jobs have all finished in the last microsecond before its time.
+                (None, Some(_)) => {
+                    all.more = true;
+                    self.last_instant()?
+                }
+            });
         }
+        all.partial = all.partial_backlog;
+        Ok(serde_json::to_value(all)?)
+    }
+
+    /// Gives each unfinished state a list of its own. Returns whether finished jobs are wanted too.
+    async fn add_unfinished(&self, target: &Target, all: &mut Matches) -> Result<bool, Error> {
+        let states = UNFINISHED.map(JobState::as_str);
+        if let Some(state) = &self.state {
+            let is_unfinished = states.contains(&state.as_str());
+            all.more = is_unfinished;
+            return Ok(!is_unfinished);
+        }
+        for state in states {
+            let found = Self { state: Some(state.to_owned()), ..self.clone() }.run(target).await?;
+            all.add(&found);
+            all.partial_backlog |= found["more"] == true;
+        }
+        Ok(true)
+    }
+
+    /// The last time that `before` includes.
+    fn last_instant(&self) -> Result<String, Error> {
+        let before = self.before.as_deref().unwrap_or_default();
+        let before: DateTime<Utc> = before.parse().or_else(|_| format!("{before}T00:00:00Z").parse())?;
+        Ok((before - TimeDelta::microseconds(1)).to_rfc3339())
     }
 
     fn path(self) -> String {
@@ -112,6 +153,25 @@ impl Search {
         let given = pairs.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let query = Serializer::new(String::new()).extend_pairs(given).finish();
         format!("/v1/pipeline/jobs?{query}")
+    }
+}
+
+/// The lists of several steps as one.
+#[derive(Default, Serialize)]
+struct Matches {
+    jobs: Vec<Value>,
+    more: bool,
+    partial: bool,
+    partial_backlog: bool,
+    #[serde(skip)]
+    seen: HashSet<String>,
+}
+
+impl Matches {
+    fn add(&mut self, found: &Value) {
+        let listed = found["jobs"].as_array().into_iter().flatten();
+        self.jobs.extend(listed.filter(|job| self.seen.insert(job["job_id"].to_string())).cloned());
+        self.partial_backlog |= found["partial_backlog"] == true;
     }
 }
 

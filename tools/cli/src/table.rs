@@ -9,6 +9,7 @@ use tailcar::repair::operator::turn::Turn;
 use tailcar::repair::operator::wire::{Entry, Report};
 use terminal_size::terminal_size;
 
+use crate::jobs::LIMIT_MAX;
 use crate::output::is_obeyed;
 
 /// Enough of an id to name its job in a command.
@@ -123,7 +124,9 @@ pub fn jobs(found: &Value, if_none: &str) -> String {
     let jobs = table(&items(&found["jobs"]).iter().map(with_ended_lease).collect(), &JOB_COLUMNS, if_none);
     let mut lines = vec![jobs];
     if found["more"] == true {
-        lines.push("There are more: narrow the search, or raise --limit.".to_owned());
+        let can_be_longer = items(&found["jobs"]).len() < LIMIT_MAX.into();
+        let longer = if can_be_longer { ", or raise --limit" } else { "" };
+        lines.push(format!("There are more: narrow the search{longer}."));
     } else if found["partial_backlog"] == true {
         lines.push(
             "There may be more: not all unfinished jobs were examined. A whole key or id finds any job."

@@ -151,6 +151,35 @@ async fn audit_log_s_json_says_so_too(db: PgPool) {
 }
 
 #[sqlx::test(migrations = false)]
+async fn all_reaches_every_finished_job_whatever_fills_its_first_list(db: PgPool) {
+    let url = outbox_with(&db, 0).await;
+    let enqueue = "select count(tailcar_outbox.tailcar_enqueue_job('mail', key => 'ada:' || n)) from generate_series(1, 1100) n;
+                   select tailcar_outbox.tailcar_enqueue_job('mail', '{\"to\": \"ada:\"}', key => 'old');
+                   update tailcar_outbox.job set status = 'SUCCEEDED', attempt_count = 1, finished_at = '2026-03-01Z'
+                    where job_key = 'old'";
+    sqlx::raw_sql(enqueue).execute(&db).await.unwrap();
+    let die =
+        "status = 'DEAD', dead_reason = 'NO', finished_at = now() - substr(job_key, 5)::int * interval '1 s'";
+
+    // The jobs are unfinished, dead, and dead since one instant. A list cannot go on among the first and the last.
+    for (change, listed, words) in [
+        ("status = 'PENDING'", 1_001, "not all unfinished jobs"),
+        (die, 1_101, "ada:1100"),
+        ("finished_at = now()", 1_001, "There are more: narrow the search."),
+    ] {
+        let change = format!("update tailcar_outbox.job set {change} where job_key <> 'old'");
+        sqlx::raw_sql(sqlx::AssertSqlSafe(change.clone())).execute(&db).await.unwrap();
+        for search in ["--contains ada:", "--type mail"] {
+            let (_, said) = tailcar(&url, &format!("jobs {search} --all --table"));
+
+            let jobs = said.lines().filter(|line| line.contains(" mail ")).count();
+            assert!(jobs >= listed && said.contains(" old "), "{change}, {search}: {jobs} jobs");
+            assert!(said.contains(words) && !said.contains("--limit"), "{change}, {search}");
+        }
+    }
+}
+
+#[sqlx::test(migrations = false)]
 async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without_a_trend(db: PgPool) {
     let url = outbox_with(&db, 2_000).await;
     let measure = "insert into tailcar_outbox.tailcar_backlog (destination, jobs, measured_at)
