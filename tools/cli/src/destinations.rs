@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::table;
 use crate::target::Target;
 
 pub struct Destinations(Vec<Value>);
@@ -17,6 +18,13 @@ impl Destinations {
     pub fn paused_until(&self, job: &Value) -> Option<&Value> {
         let destination = self.0.iter().find(|each| each["destination"] == job["destination"])?;
         destination.get("paused_until").filter(|until| !until.is_null())
+    }
+
+    /// Says what follows if one of `jobs` is in a paused destination.
+    pub fn warn_if_paused(&self, jobs: &[Value], effect: &str) {
+        if let Some(job) = jobs.iter().find(|job| self.paused_until(job).is_some()) {
+            eprintln!("{} is paused: {effect}.", table::cell("destination", &job["destination"]));
+        }
     }
 
     pub fn warn_if_unknown(&self, name: &str) {

@@ -199,3 +199,15 @@ async fn console_deletes_the_finished_jobs_of_a_search_and_no_others(db: PgPool)
     assert_eq!((count(&db, "job").await, &row(&db, &other).await["status"]), (2, &json!("DEAD")));
     assert_eq!(read(&db, "/v1/pipeline/actions").await[0]["job_ids"], json!([found]));
 }
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn button_that_deletes_a_search_s_jobs_says_if_more_match(db: PgPool) {
+    for _ in 0..2 {
+        dead(&db, "no mailbox for eve").await;
+    }
+
+    for limit in [1, 2] {
+        let list = open(&db, &format!("/pipeline/jobs?contains=eve&limit={limit}")).await;
+        assert_eq!(list.contains("have finished, though more match"), limit == 1);
+    }
+}

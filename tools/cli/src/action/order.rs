@@ -106,11 +106,7 @@ impl Order {
             Action::Redrive | Action::RunNow => "its jobs wait until it resumes",
             _ => return,
         };
-        let destinations = Destinations::read(target).await;
-        if let Some(job) = preview.jobs.iter().flatten().find(|job| destinations.paused_until(job).is_some())
-        {
-            eprintln!("{} is paused: {effect}.", table::cell("destination", &job["destination"]));
-        }
+        Destinations::read(target).await.warn_if_paused(preview.jobs.as_deref().unwrap_or_default(), effect);
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]

@@ -7,6 +7,7 @@ use tailcar::repair::operator::privileged::{Action, Permission, Report, Request}
 
 use super::by_name;
 use super::order::Confirmation;
+use crate::destinations::Destinations;
 use crate::output::Format;
 use crate::stack::checked;
 use crate::target::Target;
@@ -62,6 +63,9 @@ async fn carry_out(
     if preview.done().is_empty() {
         format.print(&preview, outcomes)?;
         return Ok(false);
+    }
+    if preview.action == Action::Copy {
+        Destinations::read(target).await.warn_if_paused(&preview.jobs, "the copy waits until it resumes");
     }
     let shown = table::with_jobs(&preview.jobs, preview.done().len(), &outcomes(&preview));
     if !confirmation.is_given(&shown)? {

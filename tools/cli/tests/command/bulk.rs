@@ -194,3 +194,27 @@ async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without
     let (_, said) = tailcar(&url, "status --table");
     assert!(said.contains("That was 10 min ago, and no worker") && !said.contains("a minute"), "{said}");
 }
+
+#[sqlx::test(migrations = false)]
+async fn copy_and_deletion_say_why_they_do_less_than_was_asked(db: PgPool) {
+    let url = outbox_with(&db, 0).await;
+    let paused = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
+                  insert into tailcar_outbox.lane (destination, pause_count, paused_until) values ('mail', 1, now() + '1 hour')";
+    sqlx::raw_sql(paused).execute(&db).await.unwrap();
+    let deep = format!("{}1{}", r#"{"a":"#.repeat(20_000), "}".repeat(20_000));
+    let copy = |payload: &str| format!("copy order:1 --payload {payload}");
+
+    let cases = [
+        (copy(r#"{"a":"\u0000"}"#), "PostgreSQL cannot store the payload"),
+        (copy(r#"{"a":1e999999}"#), "PostgreSQL cannot store the payload"),
+        (copy(&deep), "PostgreSQL cannot store the payload"),
+        (copy("[]"), "request: payload is missing or not an object"),
+        (copy("{}"), "mail is paused"),
+        (format!("delete {}", "0".repeat(64)), "removed already"),
+    ];
+
+    let said =
+        cases.map(|(arguments, words)| (tailcar(&url, &format!("{arguments} --why test --yes")).1, words));
+    let silent: Vec<_> = said.iter().filter(|(said, words)| !said.contains(words)).collect();
+    assert!(silent.is_empty(), "{silent:#?}");
+}

@@ -108,9 +108,14 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
 fn deletion(list: &JobList) -> Markup {
     let finished = list.jobs.iter().filter(|job| job.is_finished());
     let fields: Vec<_> = finished.map(|job| ("job_id", job.job_id.as_str())).collect();
+    let scope = if list.more {
+        "Only the listed jobs that have finished, though more match:"
+    } else {
+        "The listed jobs that have finished:"
+    };
     html! {
         @if !fields.is_empty() {
-            div.row { small { "The listed jobs that have finished:" } (action_buttons(&["delete"], &fields)) }
+            div.row { small { (scope) } (action_buttons(&["delete"], &fields)) }
         }
     }
 }

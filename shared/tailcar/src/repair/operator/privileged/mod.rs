@@ -100,9 +100,12 @@ async fn copy(
 
 /// SQLSTATE class 22 is invalid data, and 54001 is JSON that is nested too deeply. Repeating such a request cannot help.
 fn refusal(error: sqlx::Error) -> Error {
-    match error.as_database_error() {
-        Some(refused) if refused.code().is_some_and(|code| code.starts_with("22") || code == "54001") => {
-            BadRequest(refused.message().to_owned()).into()
+    let refused = error.as_database_error().and_then(|refused| Some((refused.code()?, refused.message())));
+    match refused {
+        // Our functions raise this one, with a message for a person.
+        Some((code, message)) if code == "22023" => BadRequest(message.to_owned()).into(),
+        Some((code, message)) if code.starts_with("22") || code == "54001" => {
+            BadRequest(format!("PostgreSQL cannot store the payload: {message}")).into()
         }
         _ => Error::Database(error.into()),
     }

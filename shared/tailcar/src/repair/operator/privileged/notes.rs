@@ -5,7 +5,11 @@ use serde_json::Value;
 use super::{Action, Report};
 
 /// What to know about a job that was left alone.
-const ADVICE: [(&str, &str); 4] = [
+const ADVICE: [(&str, &str); 5] = [
+    (
+        "missing",
+        "A missing job has been removed already, or never existed. The audit log shows if somebody deleted it.",
+    ),
     ("not_finished", "Only a finished job can be deleted. Cancel it first."),
     ("changed", "A job that was redriven or enqueued again after the preview needs a new preview."),
     ("not_copyable", "An integration event or a job of the smoke test cannot be copied."),
