@@ -39,8 +39,8 @@ pub enum Action {
     Pause {
         #[command(flatten)]
         lane: Lane,
-        /// When it resumes by itself; at most 7 days.
-        #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=7 * 24 * 60))]
+        /// When it resumes by itself, such as 90, 2h or 1d; at most 7 days.
+        #[arg(long, default_value_t = 60, value_parser = minutes)]
         minutes: u32,
     },
     /// End the pause of a destination.
@@ -182,6 +182,16 @@ async fn by_name(target: &Target, names: &[String]) -> Result<Vec<JobId>, Error>
         job_ids.push(jobs::resolve(target, name).await?.try_into()?);
     }
     Ok(job_ids)
+}
+
+fn minutes(text: &str) -> Result<u32, &'static str> {
+    let units = [("", 1), ("m", 1), ("min", 1), ("h", 60), ("d", 24 * 60)];
+    let minutes = units
+        .into_iter()
+        .find_map(|(unit, minutes)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(minutes));
+    minutes
+        .filter(|minutes| (1..=7 * 24 * 60).contains(minutes))
+        .ok_or("give whole minutes, hours or days, such as 90, 2h or 1d; at most 7d")
 }
 
 #[derive(Args)]

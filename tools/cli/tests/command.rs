@@ -215,6 +215,43 @@ async fn habitual_spellings_are_accepted_or_get_a_suggestion(db: PgPool) {
 }
 
 #[sqlx::test(migrations = false)]
+async fn pause_takes_its_length_with_or_without_a_unit(db: PgPool) {
+    let url = installed(&db, "insert into tailcar_outbox.lane (destination) values ('mail')").await;
+    let left =
+        "select round(extract(epoch from paused_until - now()) / 300)::int * 5 from tailcar_outbox.lane";
+
+    for (length, minutes) in [("45", 45), ("90m", 90), ("95min", 95), ("2h", 120), ("7d", 10_080)] {
+        assert_says(tailcar(&url, &format!("pause mail --minutes {length} --why outage")), 0, "until");
+        assert_eq!(sqlx::query_scalar::<_, i32>(left).fetch_one(&db).await.unwrap(), minutes);
+    }
+    for length in ["0", "0h", "8d", "10081", "2w", "h", "1.5h", "4294967295d"] {
+        assert_says(tailcar(&url, &format!("pause mail --minutes {length} --why outage")), 2, "at most 7d");
+    }
+}
+
+#[sqlx::test(migrations = false)]
+async fn dry_run_prints_the_preview_of_any_action_and_changes_nothing_even_with_yes(db: PgPool) {
+    let jobs = "select tailcar_outbox.tailcar_enqueue_job('mail', key => key, run_at => now() + interval '1 day')
+                  from unnest('{waits, bounced}'::text[]) as key;
+                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BAD', finished_at = now() where job_key = 'bounced'";
+    let url = installed(&db, jobs).await;
+
+    for action in ["redrive", "dismiss", "delete", "copy", "cancel", "run-now"] {
+        let key = if matches!(action, "cancel" | "run-now") { "waits" } else { "bounced" };
+        assert_says(tailcar(&url, &format!("{action} {key} --dry-run --table")), 0, key);
+        assert_says(
+            tailcar(&url, &format!("{action} {key} --dry-run --why test -y")),
+            0,
+            r#""dry_run": true"#,
+        );
+        assert_says(tailcar(&url, &format!("{action} {key} -y")), 2, "--why");
+    }
+    assert_says(tailcar(&url, "delete waits bounced --dry-run"), 1, "not_finished");
+    assert_says(tailcar(&url, "redrive waits bounced --dry-run"), 0, "not_dead");
+    assert!(!tailcar(&url, "audit").1.contains(r#""dry_run": false"#));
+}
+
+#[sqlx::test(migrations = false)]
 async fn pipe_gets_a_line_for_each_job_if_a_table_is_asked_for(db: PgPool) {
     let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:4711')").await;
 

@@ -29,11 +29,14 @@ pub struct Consent {
 #[derive(Args)]
 pub struct Confirmation {
     /// The reason, for the record.
-    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
-    pub why: String,
+    #[arg(long, required_unless_present = "dry_run", value_parser = NonEmptyStringValueParser::new())]
+    pub why: Option<String>,
     /// Do not ask.
     #[arg(long)]
     pub yes: bool,
+    /// Only print the preview.
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
 impl Confirmation {
@@ -78,7 +81,14 @@ impl Order {
         }
         self.warn_of_pause(target, &preview).await;
         let more = if goes_on { "\nand the same for all further jobs that match" } else { "" };
-        if !self.consent.confirmation.is_given(&(table::preview(&preview) + more))? {
+        let shown = table::preview(&preview) + more;
+        if self.consent.confirmation.dry_run {
+            format.print(&preview, |_| shown.clone())?;
+            self.warn_of_limit(&preview);
+            return Ok(preview.with(Outcome::AlreadyFinished).is_empty()
+                && preview.with(Outcome::OverLimit).is_empty());
+        }
+        if !self.consent.confirmation.is_given(&shown)? {
             return Ok(false);
         }
         let (mut report, mut is_whole) = self.apply(target, &preview).await?;
@@ -92,10 +102,16 @@ impl Order {
             eprintln!(
                 "{over_limit} are still dead, because earlier events of their keys came first: run this again"
             );
-        } else if self.may_have_more(&preview) && !goes_on {
-            eprintln!("One action takes at most {JOBS_MAX} jobs: add --all for the rest");
+        } else {
+            self.warn_of_limit(&preview);
         }
         Ok(is_whole && over_limit == 0)
+    }
+
+    fn warn_of_limit(&self, preview: &Report) {
+        if self.may_have_more(preview) && !self.consent.all {
+            eprintln!("One action takes at most {JOBS_MAX} jobs: add --all for the rest");
+        }
     }
 
     async fn warn_of_pause(&self, target: &Target, preview: &Report) {
@@ -124,7 +140,7 @@ impl Order {
     async fn apply(&self, target: &Target, preview: &Report) -> Result<(Report, bool), Error> {
         let request = Request {
             preview: Some(preview.action_id),
-            why: Some(self.consent.confirmation.why.clone()),
+            why: self.consent.confirmation.why.clone(),
             rate_per_second: self.rate,
             ..Request::new(preview.action)
         };

@@ -68,6 +68,10 @@ async fn carry_out(
         Destinations::read(target).await.warn_if_paused(&preview.jobs, "the copy waits until it resumes");
     }
     let shown = table::with_jobs(&preview.jobs, preview.done().len(), &outcomes(&preview));
+    if confirmation.dry_run {
+        format.print(&preview, |_| shown.clone())?;
+        return Ok(preview.left_alone().next().is_none());
+    }
     if !confirmation.is_given(&shown)? {
         return Ok(false);
     }
@@ -75,7 +79,7 @@ async fn carry_out(
         // The report of the confirmation has neither the preview's warnings nor the jobs that it left out.
         eprintln!("{}", details(&preview).join("\n"));
     }
-    (request.job_ids, request.preview, request.why) = (None, Some(preview.action_id), Some(confirmation.why));
+    (request.job_ids, request.preview, request.why) = (None, Some(preview.action_id), confirmation.why);
     let report = send(target, &request).await?;
     format.print(&report, outcomes)?;
     Ok(preview.left_alone().chain(report.left_alone()).next().is_none())
