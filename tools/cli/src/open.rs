@@ -23,6 +23,9 @@ use self::key::Key;
 use crate::target::Target;
 use crate::{Error, output};
 
+const FORM: &str = "application/x-www-form-urlencoded";
+const JSON: &str = "application/json";
+
 /// Headers of an answer that the browser needs.
 const FORWARDED: [header::HeaderName; 6] = [
     header::REFRESH,
@@ -108,13 +111,14 @@ async fn admit(State(proxy): State<Arc<Proxy>>, request: Request, next: Next) ->
 
 async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response {
     let (method, uri) = (request.method().clone(), request.uri().clone());
+    let is_json = text(request.headers(), "content-type").is_some_and(|name| name.starts_with(JSON));
     let answer = match method {
         Method::GET | Method::HEAD => {
             proxy.target.get(uri.path_and_query().map_or("/", |path| path.as_str())).await
         }
         // The extractor has the same limit for a form as the routes behind this proxy.
         Method::POST => match String::from_request(request, &()).await {
-            Ok(form) => proxy.post(uri.path(), &form).await,
+            Ok(body) => proxy.post(uri.path(), if is_json { JSON } else { FORM }, &body).await,
             Err(refusal) => return refusal.into_response(),
         },
         _ => return (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "GET, HEAD, POST")]).into_response(),
@@ -125,12 +129,12 @@ async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response 
 
 impl Proxy {
     /// The client's own query is left out, so that it has no say in the audit log.
-    async fn post(&self, path: &str, form: &str) -> Result<reqwest::Response, Error> {
+    async fn post(&self, path: &str, content_type: &str, body: &str) -> Result<reqwest::Response, Error> {
         let path = match self.key {
             Key::Random(_) => path.to_owned(),
             Key::Shared(_) => format!("{path}?{SHARED_KEY_QUERY}"),
         };
-        self.target.post(&path, "application/x-www-form-urlencoded", form).await
+        self.target.post(&path, content_type, body).await
     }
 }
 

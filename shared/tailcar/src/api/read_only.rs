@@ -13,12 +13,17 @@ use super::Problem;
 const REFUSAL: &str = "This console is read-only.";
 /// In the opening tag of a form that acts, or that leads to one that does.
 const ACTING: [&str; 3] = [r#" method="post""#, r#"/pipeline/pause""#, r#"/pipeline/resume""#];
+/// These pages have nothing but a form that acts.
+const FORM_PAGES: [&str; 2] = ["/pipeline/pause", "/pipeline/resume"];
+/// The opening tag of a caption that tells how to act, and stands beside no button.
+const HINT: &str = r#"<small class="acting">"#;
 const NAVIGATION: &str = r#"<nav aria-label="Sections">"#;
 const BADGE: &str = r#"<span class="badge">read-only</span>"#;
 
 /// The middleware that makes a console read-only.
 pub async fn read_only(request: Request, next: Next) -> Response {
-    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+    if !matches!(*request.method(), Method::GET | Method::HEAD) || FORM_PAGES.contains(&request.uri().path())
+    {
         let problem =
             Problem { status: StatusCode::FORBIDDEN, title: "Not allowed", detail: REFUSAL.to_owned() };
         let is_json = request.uri().path().starts_with("/v1/");
@@ -51,6 +56,9 @@ fn without_actions(page: &str) -> String {
         } else {
             kept.push_str(part);
         }
+    }
+    if let Some((before, rest)) = kept.split_once(HINT) {
+        return [before, rest.split_once("</small>").unwrap_or_default().1].concat();
     }
     kept
 }

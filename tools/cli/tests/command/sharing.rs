@@ -13,7 +13,7 @@ use super::*;
 const KEY: &str = "a key: with + & = % and 32 signs";
 const PAUSE: &str = "action=pause&destination=mail&why=test";
 const JOBS: &str = r#"insert into tailcar_outbox.lane (destination) values ('mail');
-    select tailcar_outbox.tailcar_enqueue_job('mail', key => key) from unnest('{waits, dead}'::text[]) as key;
+    select tailcar_outbox.tailcar_enqueue_in_group('acme', 'mail', key => key) from unnest('{waits, dead}'::text[]) as key;
     update tailcar_outbox.job
        set status = 'DEAD', dead_reason = 'NO', finished_at = now(), last_error = '<form method="post">kept</form>'
      where job_key = 'dead'"#;
@@ -217,27 +217,47 @@ async fn read_only_console_offers_no_action_and_refuses_all_but_reads(db: PgPool
     let console = Console::start(&installed(&db, JOBS).await, Some(KEY), "--port 0 --read-only");
     let dead = tailcar::Identity::new("mail").text("key", "dead").job_id();
 
-    for path in
-        ["", "/jobs?state=dead", "/jobs?state=queued", "/pause?destination=mail", &format!("/jobs/{dead}")]
-    {
+    for path in ["", "/jobs?state=dead", "/jobs?state=queued", "/jobs?group=acme", &format!("/jobs/{dead}")] {
         let page = console.get(&format!("/pipeline{path}")).await;
         assert!(
             page.starts_with("200") && page.contains(">read-only<") && page.contains("</html>"),
             "{page}"
         );
         assert!(
-            !page.replace("<button>Filter", "").contains("<button") && !page.contains("All that match"),
+            !page.replace("<button>Filter", "").contains("<button")
+                && !page.contains("All that match")
+                && !page.contains("to act on"),
             "{page}"
         );
     }
     let page = console.get("/pipeline/jobs?state=dead").await;
     assert!(page.contains("<button>Filter") && page.contains("&gt;kept&lt;/form&gt;"), "{page}");
     assert!(console.get("/v1/pipeline/jobs").await.contains("waits"));
-    for request in
-        ["POST /pipeline/actions", "POST /v1/pipeline/actions", "PUT /pipeline/actions", "POST /later"]
-    {
+    for request in [
+        "POST /pipeline/actions",
+        "POST /v1/pipeline/actions",
+        "PUT /pipeline/actions",
+        "POST /later",
+        "GET /pipeline/pause?destination=mail",
+        "GET /pipeline/resume?destination=mail",
+    ] {
         let response = console.act(request, PAUSE).await;
         assert!(response.starts_with("403") && response.contains("read-only"), "{request}: {response}");
     }
     assert!(callers(&db).await.is_empty());
+}
+
+#[sqlx::test(migrations = false)]
+async fn script_acts_with_json_unless_its_origin_is_another_site(db: PgPool) {
+    let console = Console::start(&installed(&db, JOBS).await, Some(KEY), "--port 0");
+    let pause = r#"{"action": "pause", "destination": "mail", "why": "test"}"#;
+
+    for (origin, status) in [("evil.example", "403"), ("jobs.example", "200")] {
+        let headers = format!(
+            "host: jobs.example | origin: https://{origin} | content-type: application/json; charset=utf-8"
+        );
+        assert_status(&console.logged_in("POST /v1/pipeline/actions", &headers, pause).await, status, origin);
+    }
+
+    assert_eq!(callers(&db).await, ["database user postgres (shared key)"]);
 }

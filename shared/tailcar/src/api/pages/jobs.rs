@@ -84,7 +84,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
 /// The operator's filter knows neither searches, times nor running jobs, so these lists name their jobs.
 fn actions(filter: &Filter, list: &JobList) -> Markup {
     if filter.state.is_none() && filter.group.is_some() && !list.jobs.is_empty() {
-        return html! { small { "Choose a state to act on its jobs." } };
+        return html! { small.acting { "Choose a state to act on its jobs." } };
     }
     let Some(state) = filter.state.filter(|state| !is_history(*state) && !list.jobs.is_empty()) else {
         return html! {};
