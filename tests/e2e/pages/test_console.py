@@ -5,33 +5,7 @@ from playwright.sync_api import expect
 from tools.stack.template import translated
 
 from . import scenes
-from .site import PageTest
-
-HOSTILE = "\"><script>document.title = 'hacked'</script><img src=x onerror=\"document.title = 'hacked'\">&amp;%_" + "W" * 80
-
-
-class ConsoleTest(PageTest):
-    def setUp(self):
-        self.site.sql(scenes.EMPTY)
-        self.addCleanup(self.site.sql, scenes.EMPTY)
-        super().setUp()
-        self.page = self.site.page
-
-    def show(self, path, *statements):
-        for statement in statements:
-            self.site.sql(statement)
-        self.site.open(path)
-
-    def click(self, role, name):
-        with self.page.expect_navigation():
-            self.page.get_by_role(role, name=name).first.click()
-
-    def confirm(self, button, reason):
-        self.page.get_by_label("Reason").fill(reason)
-        self.click("button", button)
-
-    def expect_heading(self, text):
-        expect(self.page.locator("h1")).to_have_text(text)
+from .console import HOSTILE, ConsoleTest
 
 
 class Pages(ConsoleTest):
@@ -116,6 +90,15 @@ class Pages(ConsoleTest):
         expect(self.page.locator(".facts code").get_by_text(HOSTILE)).to_be_visible()
         expect(self.page.locator("h2:text('Payload') + pre")).to_contain_text("<script>")
         self.check("hostile-job")
+
+    def test_long_name_of_a_group_widens_no_page(self):
+        self.show("/pipeline", *scenes.GROUPS)
+        for table in ("job", "tailcar_turn"):
+            self.site.sql(f"update {table} set group_name = $${HOSTILE}$$ where group_name = 'account 1'")
+        for path in ("", "/groups", "/jobs?state=dead"):
+            self.show(f"/pipeline{path}")
+            expect(self.page.get_by_text(HOSTILE).first).to_be_visible()
+            self.check(f"long-group{path.split('?')[0].replace('/', '-')}")
 
     def test_unknown_job_is_said_to_be_unknown(self):
         self.show(f"/pipeline/jobs/{'0' * 64}")
