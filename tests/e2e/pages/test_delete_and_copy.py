@@ -1,0 +1,105 @@
+"""Deleting and copying jobs in the console. The stack has both disabled, so a console on its database serves them."""
+
+import json
+import subprocess
+from unittest.mock import patch
+
+from playwright.sync_api import expect
+
+from tools.stack import deploy
+
+from . import scenes
+from .console import HOSTILE, ConsoleTest
+
+# The first part would end the editor of the payload.
+TEXT = "</textarea></pre>" + HOSTILE
+DIE = "update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now(), last_error = job_key"
+
+
+class DeleteAndCopy(ConsoleTest):
+    def setUp(self):
+        super().setUp()
+        command = [deploy.program("tailcar"), "open", "--database", "--port=0"]
+        variables = self.site.now["aws"] | {"DATABASE_URL": self.site.now["database_url"], "TAILCAR_DELETE_AND_COPY": "enabled"}
+        server = self.enterContext(subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True))
+        self.addCleanup(server.terminate)
+        self.page.goto(server.stdout.readline().strip())
+        self.page.wait_for_selector("main")
+        self.enterContext(patch.object(self.site, "port", self.page.evaluate("location.port")))
+        # Unlike a page that refreshes itself, this one outlives its server without an error.
+        self.addCleanup(self.page.goto, "about:blank")
+
+    def enqueue(self, key, payload="{}", group="acme"):
+        arguments = f"$text${group}$text$, 'booking', $text${payload}$text$, $text${key}$text$, 'bookings'"
+        return self.site.sql(f"select job_id from tailcar_enqueue_in_group({arguments})")[0][0]
+
+    def test_copy_gets_the_typed_payload_once_and_its_text_stays_text(self):
+        job_id = self.enqueue(TEXT, json.dumps({"to": TEXT}))
+        self.show(f"/pipeline/jobs/{job_id}", DIE)
+        self.click("button", "Copy…")
+        editor = self.page.get_by_label("Payload")
+        self.assertEqual(json.loads(editor.input_value()), {"to": TEXT})
+        self.check("copy-editor")
+
+        editor.fill(TEXT)
+        self.click("button", "Preview")
+        expect(self.page.get_by_role("alert")).to_contain_text("not JSON")
+        expect(editor).to_have_value(TEXT)
+        self.check("copy-refused")
+
+        corrected = f'{{\n  "cc": {json.dumps(TEXT)},\n  "cents": 12345678901234567.89\n}}'
+        editor.fill(corrected)
+        self.click("button", "Preview")
+        self.expect_heading("Copy 1 job?")
+        expect(self.page.locator("pre")).to_have_text(corrected)
+        self.check("copy-preview")
+        self.confirm("Copy 1 job", TEXT)
+        self.expect_heading("1 job copied")
+        expect(self.page.locator(".banner")).to_contain_text(f"with the key {TEXT}:copy-")
+        self.check("copy-result")
+
+        self.page.reload()
+        expect(self.page.locator(".banner")).to_contain_text("has been confirmed before")
+        copies = self.site.sql(f"select payload ->> 'cc', payload ->> 'cents' from job where job_id <> '{job_id}'")
+        self.assertEqual(copies, [[TEXT, "12345678901234567.89"]])
+        self.show(f"/pipeline/jobs/{job_id}")
+        expect(self.page.locator(".timeline li").filter(has_text="Copy requested").locator("pre")).to_have_text(TEXT)
+
+    def test_search_leads_to_the_deletion_of_its_finished_jobs_and_names_the_group_that_goes_on(self):
+        self.site.sql(scenes.GROUPS[0])
+        job_id = self.enqueue(TEXT, '{"to": "ada@example.com"}', TEXT)
+        self.enqueue("waits", '{"to": "ada@example.com"}', TEXT)
+        self.enqueue("other", '{"to": "bob@example.com"}')
+        self.show("/pipeline", "select tailcar_admit('bookings')", f"{DIE} where job_key <> 'waits'")
+        self.page.get_by_label("Find a job").fill("ada@example.com")
+        self.page.keyboard.press("Enter")
+        expect(self.page.locator("tbody tr")).to_have_count(2)
+        self.check("delete-search")
+
+        self.click("button", "Delete…")
+        self.expect_heading("Delete 1 job?")
+        expect(self.page.locator("form.card")).to_contain_text("Artifacts, logs and the audit log stay")
+        expect(self.page.locator("form.card")).to_contain_text(f"unblocks the ordered group {TEXT} of bookings")
+        self.check("delete-preview")
+        self.confirm("Delete 1 job", TEXT)
+        self.expect_heading("1 job deleted")
+        self.check("delete-result")
+        self.assertEqual(self.site.sql("select job_key from job order by 1"), [["other"], ["waits"]])
+
+        self.click("link", "Audit log")
+        expect(self.page.get_by_role("row").filter(has_text="1 deleted")).to_contain_text(TEXT)
+        self.check("delete-audit")
+        self.click("link", job_id[:12])
+        expect(self.page.locator(".banner")).to_contain_text("the audit log shows if somebody deleted it")
+        self.assertIn("404", self.site.errors.pop())
+
+    def test_job_that_was_redriven_after_the_preview_stays(self):
+        self.show(f"/pipeline/jobs/{self.enqueue('B-1')}", DIE)
+        self.click("button", "Delete…")
+        self.site.sql("update job set redrive_generation = 1")
+
+        self.confirm("Delete 1 job", "erasure")
+
+        self.expect_heading("No jobs deleted")
+        expect(self.page.locator(".banner")).to_contain_text("needs a new preview")
+        self.assertEqual(self.site.sql("select job_key from job"), [["B-1"]])
