@@ -12,7 +12,12 @@ ROLES = "'{relay, consumer, dead_letter, reconciler, janitor, monitor, operator,
 
 
 @pytest.fixture
-def stack(servers):
+def template():
+    return TEMPLATE
+
+
+@pytest.fixture
+def stack(servers, template):
     """The orders example. Its functions have a login of their own and verify the certificate; the relay runs only if invoked."""
     now = servers.now
     server = now["postgres"]
@@ -21,10 +26,10 @@ def stack(servers):
     del owner["sslmode"]
     now["database_secret"] = aws.keep_secret(now, "owner", owner)
     # As the manual has it: the first deploy creates the roles, of which the functions' user then becomes a member.
-    deploy.deploy(servers.folder, now, {"Profile": "manual"}, TEMPLATE, also=["tailcar"])
+    deploy.deploy(servers.folder, now, {"Profile": "manual"}, template, also=["tailcar"])
     roles = f"select string_agg(tailcar_outbox.tailcar_role(component), ', ') from unnest({ROLES}) as component"
     [[members]] = sql.execute(server, roles, DATABASE)
     sql.execute(server, f"create role functions login password '{server['password']}' in role {members}")
     login = aws.keep_secret(now, "functions", owner | {"username": "functions"})
     parameters = {"Profile": "manual", "FunctionSecretArn": login}
-    return Deployment(deploy.deploy(servers.folder, now, parameters, TEMPLATE), servers.folder)
+    return Deployment(deploy.deploy(servers.folder, now, parameters, template), servers.folder)

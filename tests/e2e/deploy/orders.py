@@ -1,6 +1,10 @@
-"""The orders example: its template, its writer and its jobs."""
+"""The orders example: its template, its writer, its jobs, and the command on its stack."""
+
+import os
+import subprocess
 
 from e2e.support.deployment import Deployment
+from tools.stack import deploy
 from tools.stack.paths import PROJECT
 
 TEMPLATE = PROJECT / "examples/orders/template.yaml"
@@ -19,3 +23,8 @@ def place(stack: Deployment, count: int) -> None:
 def jobs(stack: Deployment) -> dict[str, int]:
     """How many there are, by destination and status."""
     return dict(stack.rows("select destination || ' ' || status, count(*) from tailcar_outbox.job group by 1"))
+
+
+def tailcar(stack: Deployment, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [str(deploy.program("tailcar")), *arguments, "--stack=orders"]
+    return subprocess.run(command, env=os.environ | stack.now["aws"], capture_output=True, text=True, check=False)

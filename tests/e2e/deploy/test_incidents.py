@@ -1,13 +1,11 @@
 """The verdict of a stack, from what its own functions have recorded. Minutes pass by moving timestamps."""
 
 import json
-import os
-import subprocess
 
 from e2e.support import emitted
-from tools.stack import deploy
 
 from . import orders
+from .orders import tailcar
 
 MAIL_IS_DOWN = """
     create function refuse() returns trigger language plpgsql as $$ begin raise exception 'the mail server is down'; end $$;
@@ -16,11 +14,6 @@ FLOOD = """
     select count(tailcar_outbox.tailcar_enqueue_job('receipt')) from generate_series(1, 700);
     update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 min';
     update tailcar_outbox.tailcar_backlog set measured_at = measured_at - interval '1 min'"""
-
-
-def tailcar(stack, *arguments):
-    command = [deploy.program("tailcar"), *arguments, "--stack=orders"]
-    return subprocess.run(command, env=os.environ | stack.now["aws"], capture_output=True, text=True, check=False)
 
 
 def problems(stack):
