@@ -59,9 +59,10 @@ async fn due_jobs_that_are_locked_take_few_statements_and_run_after_a_rollback(d
     add(&db, Call {}, 1).await;
     service.until_called(1).await;
 
-    let statements = statements_a_second(&network).await;
+    let (until_next_job, statements) = (network.round_trips() / 3, statements_a_second(&network).await);
 
-    assert!(statements <= 20, "{statements}");
+    // Taking the locked jobs ten at a time would need 150 exchanges, and their claims.
+    assert!(until_next_job < 150 && statements <= 20, "{until_next_job} {statements}");
     writer.rollback().await.unwrap();
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
