@@ -6,7 +6,7 @@ import re
 import pytest
 import tailcar
 from subject import DRIVERS, WORK, until
-from unruly import CALLS
+from unruly import CALLS, Code
 from worker_site import PRELOAD, Site
 
 HEADING = "\nTraceback (last frames):\n"
@@ -87,6 +87,19 @@ def test_error_can_neither_forge_a_line_of_the_log_nor_steer_a_terminal(site):
     until(lambda: [site.outbox.job(each).status for each in jobs] == ["SUCCEEDED", "DEAD"])
     assert r"ValueError: one\n2030-01-01 ERROR forged\x1b[2J\u202e" in site.log()
     assert not re.search("(?m)^2030|\x1b|\u202e", site.log())
+
+
+@pytest.mark.parametrize("error", ["tailcar.Permanent('REFUSED', 'no')", "ValueError()"])
+def test_death_in_a_worker_is_logged_as_one_error(site, error):
+    job_id = site.add(f"raise {error}", tailcar.JobType(CALLS.name, Code, destination="work", max_attempts=1))
+
+    worker = site.start("--log-format=json")
+
+    until(lambda: site.outbox.job(job_id).status == "DEAD")
+    worker.terminate()
+    worker.wait(60)
+    errors = [record["message"] for record in map(json.loads, site.log().splitlines()) if record["level"] == "ERROR"]
+    assert errors == [f"calls job {job_id} is dead"]
 
 
 def test_json_log_has_one_object_on_each_line_from_the_worker_and_its_processes(site):

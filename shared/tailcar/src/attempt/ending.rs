@@ -175,18 +175,20 @@ impl Ending<'_> {
                 self.release(&with_causes(&*source)).await
             }
             Failure::Transient(source) if source.is::<Logged>() => {
-                self.retry_quietly(stage, &source.to_string()).await
+                self.record(self.count_attempt(stage), &source.to_string()).await
             }
             Failure::Transient(source) => self.retry(stage, &with_causes(&*source)).await,
             Failure::Permanent { reason, source } => {
                 self.host.count(stage);
                 let why = with_causes(&*source);
-                error!(error = why, stage, job.dead_reason = %reason, "the job cannot be done");
-                self.give_back(End::Bury(&reason), &why).await
+                if !source.is::<Logged>() {
+                    error!(error = why, stage, job.dead_reason = %reason, "the job cannot be done");
+                }
+                self.record(End::Bury(&reason), &why).await
             }
             Failure::Stale => {
                 info!("the job's subject has changed");
-                self.give_back(End::Bury(&DeadReason::Stale), "its subject has changed").await
+                self.record(End::Bury(&DeadReason::Stale), "its subject has changed").await
             }
             Failure::Later { after, source } if pauses_group => {
                 let grown = || Backoff::DEFAULT.delay(self.attempt.claim.deferred_count() + 1, 1.0);
@@ -216,13 +218,13 @@ impl Ending<'_> {
 
     async fn retry(&self, stage: &'static str, why: &str) -> Outcome {
         warn!(error = why, stage, "the attempt failed");
-        self.retry_quietly(stage, why).await
+        self.give_back(self.count_attempt(stage), why).await
     }
 
-    async fn retry_quietly(&self, stage: &'static str, why: &str) -> Outcome {
+    fn count_attempt(&self, stage: &'static str) -> End<'static> {
         self.host.count(stage);
         let attempts = u32::try_from(self.attempt.claim.attempt_count()).unwrap_or(1);
-        self.give_back(End::Retry(self.attempt.backoff.delay(attempts, fastrand::f64())), why).await
+        End::Retry(self.attempt.backoff.delay(attempts, fastrand::f64()))
     }
 
     /// Gives back a job that could not be done because of something else.
@@ -256,17 +258,21 @@ impl Ending<'_> {
         }
     }
 
+    /// Records an end after which the job should run again, and logs it if the job has died instead.
     async fn give_back(&self, end: End<'_>, why: &str) -> Outcome {
+        let outcome = self.record(end, why).await;
+        if matches!(outcome, Outcome::Dead) {
+            let reason = DeadReason::AttemptsExhausted;
+            error!(error = why, job.dead_reason = %reason, "that was the last attempt: the job is DEAD");
+        }
+        outcome
+    }
+
+    async fn record(&self, end: End<'_>, why: &str) -> Outcome {
         match self.host.give_back(&self.attempt.claim, end, why).await {
             Ok(ClaimEnd::Waiting { wait }) => Outcome::GivenBack { word: end.word(), wait: Some(wait) },
             Ok(ClaimEnd::InOutbox) => Outcome::GivenBack { word: end.word(), wait: None },
-            Ok(ClaimEnd::Dead) => {
-                if !matches!(end, End::Bury(_)) {
-                    let reason = DeadReason::AttemptsExhausted;
-                    error!(error = why, job.dead_reason = %reason, "that was the last attempt: the job is DEAD");
-                }
-                Outcome::Dead
-            }
+            Ok(ClaimEnd::Dead) => Outcome::Dead,
             Ok(ClaimEnd::Lost) => self.lost(),
             Err(error) => unknown(&Chain(&error).to_string()),
         }

@@ -39,7 +39,7 @@ pub enum Excuse {
     NotStarted,
 }
 
-/// The error of a failed attempt that a worker's process has already logged, with its traceback.
+/// The error of a failed attempt that a worker's process has already logged, with its traceback and the job's death.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Logged(pub String);

@@ -128,7 +128,7 @@ impl From<Failed> for Failure {
         let wait = wait.map(seconds);
         match kind {
             Kind::Transient => Self::transient(Logged(error)),
-            Kind::Permanent => Self::permanent(interned(&reason.unwrap_or_default()), error),
+            Kind::Permanent => Self::permanent(interned(&reason.unwrap_or_default()), Logged(error)),
             Kind::Later => Self::later(wait, error),
             Kind::Busy => Self::busy(wait, error),
             Kind::GroupBusy => Self::group_busy(wait, error),
