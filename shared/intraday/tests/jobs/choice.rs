@@ -6,6 +6,7 @@ use std::time::Duration;
 use chrono::Utc;
 use intraday::config::Config;
 use intraday::config::location::BUNDLED;
+use intraday::explain::relevance::Period;
 use intraday::model::Model;
 use serde_json::{Value, json};
 use sqlx::PgPool;
@@ -216,7 +217,7 @@ mod long {
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
-    async fn cause_in_the_afternoon_is_told_within_minutes_after_a_morning_of_chatter(db: PgPool) {
+    async fn cause_in_the_afternoon_is_told_within_minutes_after_a_day_of_chatter(db: PgPool) {
         const CAUSE: &str = "A tailwind for Apple from Delhi";
         let model =
             judge(|titles| titles.iter().position(|title| title == CAUSE).map_or(0, |index| index + 1));
@@ -225,15 +226,38 @@ mod long {
         pipeline.config.datasets[0].news[0].pace.interval = Utc::now() - at(0);
         found_after(&mut pipeline, 1).await;
 
-        for (chatter, calls) in [("Five stocks to watch", 2), ("Is $AAPL a buy", 4)] {
-            for minute in 40..44 {
+        for (chatter, minutes) in
+            [("Five stocks to watch", 40..44), ("Is $AAPL a buy", 44..48), ("Is $AAPL a buy", 220..221)]
+        {
+            for minute in minutes {
                 read_and_wait(&pipeline, &format!("{chatter}, part {minute}"), minute).await;
             }
-            assert_eq!(model.wait().asked().len(), calls);
         }
-        read_and_wait(&pipeline, CAUSE, 300).await;
+        read_and_wait(&pipeline, CAUSE, 320).await;
 
-        assert!(sent(&pipeline).await[1].to_string().contains(CAUSE));
+        let sent = sent(&pipeline).await;
+        assert!(sent.iter().any(|notice| notice.to_string().contains(CAUSE)), "{sent:?}");
+        assert_eq!(model.wait().asked().len(), 5, "the sixth call is for after the close");
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn last_call_before_the_close_waits_for_the_last_quarter(db: PgPool) {
+        let pipeline = choosing(Pipeline::new(db), judge(|_| 0).wait(), "");
+        let now = (Utc::now() - at(0)).num_minutes();
+        pipeline.collect(now - 30, &[("AAPL", "100")]).await;
+        pipeline.collect(now, &[("AAPL", "102")]).await;
+        pipeline.deliver_all("price").await;
+        let four_calls = r#"update price_trigger set choice = '{"ended": 4, "calls": 4}'"#;
+        sqlx::query(four_calls).execute(&pipeline.db).await.unwrap();
+        let span = Period::around(&pipeline.config.datasets[0], at(now)).published.end - at(now);
+        pipeline.publish("chatter", "Is $AAPL a buy", at(now) + span / 2).await;
+
+        for destination in ["news", "explain"] {
+            pipeline.deliver_all(destination).await;
+        }
+
+        let due = sqlx::query_scalar("select min(enqueued_at) from job where job_type = 'choose'");
+        assert_eq!(due.fetch_one(&pipeline.db).await.ok(), Some(at(now) + span * 3 / 4));
     }
 
     #[sqlx::test(migrator = "testkit::MIGRATOR")]
@@ -284,7 +308,7 @@ mod long {
                       from job where finished_at is null";
         let pass = "update job set enqueued_at = now(), next_attempt_at = now() where finished_at is null";
 
-        for (number, minutes) in (0..).zip([0, 1, 4, 30]) {
+        for (number, minutes) in (0..).zip([0, 10, 20, 30]) {
             let title = format!("{SECTOR}, part {number}");
             pipeline.publish(&title, &title, at(now - 9 + number)).await;
             for destination in DESTINATIONS {

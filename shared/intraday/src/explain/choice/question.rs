@@ -40,8 +40,9 @@ const FEED_DELAY: TimeDelta = TimeDelta::minutes(10);
 
 pub(super) struct Question {
     input: Value,
-    /// Halfway from the move to the end of its period.
+    /// When a half and three quarters of the time from the move to the end of its period have passed.
     pub halftime: DateTime<Utc>,
+    pub last_quarter: DateTime<Utc>,
     /// When all news of the move's period should have been collected, and when any was last read.
     pub news_in_at: DateTime<Utc>,
     pub news_read_at: Option<DateTime<Utc>>,
@@ -102,6 +103,7 @@ impl Question {
         Ok(Self {
             input,
             halftime: key.at + (published.end - key.at) / 2,
+            last_quarter: published.end - (published.end - key.at) / 4,
             news_in_at: published.end + FEED_DELAY + interval,
             news_read_at,
             items,

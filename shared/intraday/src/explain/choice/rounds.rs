@@ -7,9 +7,11 @@ use super::question::{Answer, Question};
 use crate::config::ModelSettings;
 
 /// The least minutes after each call, so that a burst of news does not use up all of them. The last repeats.
-const WAIT_MINUTES: [i64; 4] = [1, 4, 15, 60];
-/// The wait for a headline that names the company is no longer than this.
-const NAMED_WAIT_MINUTES: i64 = 4;
+const WAIT_MINUTES: [i64; 3] = [10, 20, 60];
+/// The same for a headline that names the company. Shorter, so that it takes the call before the market's chatter does.
+const NAMED_WAIT_MINUTES: [i64; 2] = [1, 4];
+/// So many of the calls before the close are kept for the second half of the period.
+const LATE_CALLS: u32 = 2;
 
 /// The choose jobs of one trigger so far, as they are stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -46,8 +48,9 @@ pub(super) struct Due {
 impl Rounds {
     /// When `question` may be asked; `None` if it need not, or no call is left.
     ///
-    /// Of six calls, two are for any change, two for headlines that name the company, one for such a headline in the second
-    /// half of the period, and one for when the news are in.
+    /// Of six calls, two are for any change, one for a headline that names the company, two for such headlines in the second
+    /// half of the period, and one for when the news are in. The later of those two waits for the last quarter, so that
+    /// chatter cannot take both at once.
     pub(super) fn next_call(&self, question: &Question, settings: &ModelSettings) -> Option<Due> {
         if !question.is_open(self.answer.as_ref()) || self.calls >= settings.calls_per_move {
             return None;
@@ -55,17 +58,20 @@ impl Rounds {
         if self.is_last_call(settings) {
             return Some(Due { regular: question.news_in_at, early: None });
         }
-        let minutes = WAIT_MINUTES.into_iter().take(self.calls as usize).next_back().unwrap_or_default();
-        let after = |minutes| {
+        let after = |waits: &[i64]| {
+            let minutes = waits.iter().take(self.calls as usize).next_back().copied().unwrap_or_default();
             (self.called_at.unwrap_or_default() + TimeDelta::minutes(minutes)).min(question.news_in_at)
         };
         let live_calls = settings.calls_per_move - 1;
         let free_calls = (live_calls / 2).max(1);
-        let regular = if self.calls < free_calls { after(minutes) } else { question.news_in_at };
-        let is_kept_for_later = self.calls > free_calls && self.calls + 1 == live_calls;
+        let regular = if self.calls < free_calls { after(&WAIT_MINUTES) } else { question.news_in_at };
+        let first_late_call = live_calls.saturating_sub(LATE_CALLS).max(free_calls + 1);
         let named = question.newest_unseen_named(self.answer.as_ref());
-        let is_urgent = named.is_some_and(|at| !is_kept_for_later || at >= question.halftime);
-        let early = after(minutes.min(NAMED_WAIT_MINUTES));
+        let is_urgent = named.is_some_and(|at| self.calls < first_late_call || at >= question.halftime);
+        let mut early = after(&NAMED_WAIT_MINUTES);
+        if self.calls > first_late_call {
+            early = early.max(question.last_quarter);
+        }
         Some(Due { regular, early: (is_urgent && early < regular).then_some(early) })
     }
 
