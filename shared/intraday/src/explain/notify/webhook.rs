@@ -158,9 +158,14 @@ mod tests {
 
     #[test]
     fn wait_that_may_be_in_milliseconds_is_short_unless_the_limit_repeats() {
-        let waits = |asked| {
-            [0, 1, 2, 6, u32::MAX].map(|deferrals| snooze(Duration::from_secs(asked), deferrals).as_secs())
+        let wait = |asked: u32, deferrals| {
+            let response = axum::http::Response::builder().status(429).header(RETRY_AFTER, asked).body("");
+            match check(&response.unwrap().into(), deferrals) {
+                Err(Failure::Later { after: Some(after), .. }) => after.as_secs(),
+                other => panic!("{other:?}"),
+            }
         };
+        let waits = |asked| [0, 1, 2, 6, u32::MAX].map(|deferrals| wait(asked, deferrals));
         assert_eq!([1_900, 60, 30].map(waits), [[2, 4, 8, 128, 300], [2, 4, 8, 60, 60], [30; 5]]);
     }
 

@@ -49,6 +49,10 @@ async fn provider(open: DateTime<Utc>) -> String {
 }
 
 fn config(provider: &str, open: DateTime<Utc>) -> Config {
+    config_with(provider, &format!("{provider}/news"), open)
+}
+
+fn config_with(provider: &str, news_url: &str, open: DateTime<Utc>) -> Config {
     let text = format!(
         "[datasets.own]
          zone = 'UTC'
@@ -56,7 +60,7 @@ fn config(provider: &str, open: DateTime<Utc>) -> Config {
          triggers = {{ previous_close = '0.05' }}
          instruments = [{{ symbol = 'AAPL' }}]
          sources.bars = [{{ name = 'bars', preset = 'yahoo', url = '{provider}/chart/{{symbol}}?from={{from}}&to={{to}}' }}]
-         sources.news = [{{ name = 'news', preset = 'yahoo', url = '{provider}/news' }}]
+         sources.news = [{{ name = 'news', preset = 'yahoo', url = '{news_url}' }}]
          [datasets.own.session]
          first_window = '12:00'
          last_window = '12:09'
@@ -212,6 +216,39 @@ async fn current_headline_does_not_wait_for_the_jobs_of_a_catch_up(db: PgPool) {
     tokio::select! {
         ended = market.run_until(TcpListener::bind("127.0.0.1:0").await.unwrap(), std::future::pending::<()>()) => panic!("{ended:?}"),
         started = tokio::time::timeout(Duration::from_mins(1), both_run) => started.unwrap(),
+    }
+    let _ = std::fs::remove_dir_all(folder);
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn start_stores_all_headlines_of_a_busy_wire(db: PgPool) {
+    const COUNT: i64 = 1_200;
+    let open = open();
+    let news = async move |Query(span): Query<HashMap<String, DateTime<Utc>>>| {
+        let times = (0..COUNT).map(|number| open - TimeDelta::seconds(number));
+        let item =
+            |at: DateTime<Utc>| json!({"uuid": at, "title": at, "providerPublishTime": at.timestamp()});
+        let items = times.filter(|at| (span["from"]..=span["to"]).contains(at)).map(item);
+        Json(json!({"news": items.collect::<Vec<_>>()}))
+    };
+    let wire = Server::start(Router::new().route("/news", get(news))).await;
+    let url = format!("{}/news?from={{from}}&to={{to}}", wire.url());
+    let mut config = config_with(&provider(open).await, &url, open);
+    // No news job ends while the test runs.
+    config.extraction.rehearsal_delay = Duration::from_hours(1);
+    let (market, folder) = market(&db, config).await;
+
+    let stored = async || {
+        sqlx::query_scalar::<_, i64>("select count(*) from news_revision").fetch_one(&db).await.unwrap()
+    };
+    let all_are_stored = async {
+        while stored().await < COUNT {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        ended = market.run_until(TcpListener::bind("127.0.0.1:0").await.unwrap(), std::future::pending::<()>()) => panic!("{ended:?}"),
+        _ = tokio::time::timeout(Duration::from_mins(2), all_are_stored) => assert_eq!(stored().await, COUNT),
     }
     let _ = std::fs::remove_dir_all(folder);
 }
