@@ -2,10 +2,13 @@
 //!
 //! A news job cannot see a trigger that is not committed yet, nor can that trigger's explain job see uncommitted news.
 //! So both lock the symbol before they read, and whichever comes second sees the other.
+//!
+//! An explain job reads all the news of its period, so one for each headline of a catch-up would take quadratic time. Those
+//! that are read within an [`Interval`] share one.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
@@ -17,6 +20,27 @@ use crate::config::Config;
 
 /// The first key of our advisory locks: "news" in ASCII.
 const LOCK_CLASS: i32 = 0x6e65_7773;
+/// Bounds how late the news of a catch-up reach an explanation.
+const INTERVAL_SECONDS_MAX: i64 = 128;
+
+/// A part of a trigger's life. Each is as long as all before it, so a catch-up's explanations together read its news
+/// about three times.
+///
+/// It is taken under the lock of the news, so a job that is due at its end sees all that were read within it.
+#[derive(Clone, Copy, Debug)]
+pub struct Interval {
+    pub(super) age_at_end: TimeDelta,
+    pub(super) end: DateTime<Utc>,
+}
+
+impl Interval {
+    fn around(now: DateTime<Utc>, found_at: DateTime<Utc>) -> Self {
+        let age = (now - found_at).num_seconds().max(0);
+        let length = 1 << age.clamp(1, INTERVAL_SECONDS_MAX).ilog2();
+        let age_at_end = TimeDelta::seconds((age / length + 1) * length);
+        Self { age_at_end, end: found_at + age_at_end }
+    }
+}
 
 /// A symbol, and when a text about it was published.
 pub type Mention = (String, DateTime<Utc>);
@@ -48,13 +72,14 @@ pub(super) async fn lock_news(
     Ok(())
 }
 
-/// The triggers whose evidence changes because this transaction adds or removes an item's `titles` and `mentions`.
+/// The triggers whose evidence changes because this transaction adds or removes an item's `titles` and `mentions`, each
+/// with its current interval.
 pub async fn affected(
     tx: &mut PgConnection,
     config: &Config,
     titles: &[Title],
     mentions: &[Mention],
-) -> Result<BTreeSet<Subject>, sqlx::Error> {
+) -> Result<BTreeMap<Subject, Interval>, sqlx::Error> {
     if config.chooser().is_none() {
         return of_symbols(tx, config, mentions).await;
     }
@@ -100,9 +125,9 @@ async fn of_symbols(
     tx: &mut PgConnection,
     config: &Config,
     mentions: &[Mention],
-) -> Result<BTreeSet<Subject>, sqlx::Error> {
+) -> Result<BTreeMap<Subject, Interval>, sqlx::Error> {
     if mentions.is_empty() {
-        return Ok(BTreeSet::new());
+        return Ok(BTreeMap::new());
     }
     let datasets: Vec<&str> = config.datasets.iter().map(|dataset| dataset.name.as_str()).collect();
     let (symbols, times): (Vec<&str>, Vec<_>) =
@@ -111,9 +136,10 @@ async fn of_symbols(
     let rows = sqlx::query!(
         r#"
         -- explain::revise::affected
-        select dataset, trigger.symbol, rule, direction, window_start, revision, published_at as "published_at!"
+        select dataset, trigger.symbol, rule, direction, window_start, revision, published_at as "published_at!",
+               created_at, clock_timestamp() as "now!"
           from unnest($2::text[], $3::timestamptz[]) as mention (symbol, published_at)
-         cross join lateral (select dataset, symbol, rule, direction, window_start, revision
+         cross join lateral (select dataset, symbol, rule, direction, window_start, revision, created_at
                                from price_trigger
                               where dataset = any ($1)
                                 and symbol = mention.symbol
@@ -133,11 +159,25 @@ async fn of_symbols(
     let subjects = rows.into_iter().filter_map(|row| {
         let period = Period::around(config.dataset(&row.dataset)?, row.window_start);
         let key = TriggerKey::read(row.symbol, &row.rule, &row.direction, row.window_start)?;
-        period.published.contains(&row.published_at).then_some(Subject {
-            dataset: row.dataset,
-            key,
-            revision: row.revision,
-        })
+        let subject = Subject { dataset: row.dataset, key, revision: row.revision };
+        period
+            .published
+            .contains(&row.published_at)
+            .then(|| (subject, Interval::around(row.now, row.created_at)))
     });
     Ok(subjects.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn intervals_double_up_to_two_minutes_and_end_after_the_present() {
+        let found_at = DateTime::UNIX_EPOCH;
+        let end =
+            |age_ms| Interval::around(found_at + TimeDelta::milliseconds(age_ms), found_at).end.timestamp();
+        let ages_ms = [-5_000, 999, 1_000, 3_999, 4_000, 100_000, 128_000, 256_000, 1_000_000];
+        assert_eq!(ages_ms.map(end), [1, 1, 2, 4, 8, 128, 256, 384, 1_024]);
+    }
 }

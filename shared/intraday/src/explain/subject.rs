@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tailcar::{Identity, JobId, JobType, NewJob, WindowRef};
+use tailcar::{Identity, JobId, JobRequest, JobType, NewJob, WindowRef};
 
+use crate::explain::revise::Interval;
 use crate::explain::trigger::{Rule, TriggerKey};
 use crate::instant;
 use crate::job_types::EXPLAIN;
@@ -26,6 +27,12 @@ impl Subject {
     /// A job that explains it again, since the job `changed_by` has changed its evidence.
     pub fn revision_job(&self, changed_by: &JobId, job_type: &JobType, trace_header: Option<&str>) -> NewJob {
         self.new_job(self.fields().text("changed_by", changed_by.as_str()), job_type, trace_header)
+    }
+
+    /// The job that explains it again for all the bulk news that are read within `interval`.
+    pub fn bulk_job(&self, interval: Interval, job_type: &JobType) -> JobRequest {
+        let identity = self.fields().integer("bulk_until_age", interval.age_at_end.num_seconds());
+        JobRequest::from(self.new_job(identity, job_type, None)).run_at(interval.end)
     }
 
     /// A job that explains it again once the news that were collected before it are read.

@@ -7,6 +7,7 @@
 
 use std::future::Future;
 
+use serde::Deserialize;
 use sqlx::PgConnection;
 use tailcar::artifact::objects::{Artifacts, GetError};
 use tailcar::{DeadReason, Failure, Handler, Job, JobType, Part};
@@ -38,6 +39,16 @@ impl Documents for Artifacts {
     async fn get(&self, part: &Part) -> Result<Vec<u8>, GetError> {
         Self::get(self, part).await
     }
+}
+
+/// The payload of a news job.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Text {
+    #[serde(flatten)]
+    pub of: RevisionRef,
+    /// It is one of many that a catch-up or a range has stored at once.
+    #[serde(default)]
+    pub is_bulk: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -96,17 +107,17 @@ impl<D: Documents> NewsHandler<D> {
 }
 
 impl<D: Documents> Handler for NewsHandler<D> {
-    type Payload = RevisionRef;
+    type Payload = Text;
     type Prepared = (Vec<String>, Vec<Finding>);
 
     fn job_type(&self) -> JobType {
         self.config.limits(NEWS)
     }
 
-    async fn prepare(&self, job: &Job<RevisionRef>) -> Result<Self::Prepared, Failure> {
+    async fn prepare(&self, job: &Job<Text>) -> Result<Self::Prepared, Failure> {
         let no_document = || Failure::permanent("BAD_PAYLOAD", "the job has no document");
         let document = self.document(job.artifact().ok_or_else(no_document)?).await?;
-        if (&document.item_id, &document.revision) != (&job.payload.item_id, &job.payload.revision) {
+        if (&document.item_id, &document.revision) != (&job.payload.of.item_id, &job.payload.of.revision) {
             return Err(Failure::permanent("UNKNOWN_REVISION", "the document is of another revision"));
         }
         // Checked first: without the dataset its instruments are unknown, and the text would be read in vain.
@@ -121,10 +132,10 @@ impl<D: Documents> Handler for NewsHandler<D> {
     async fn apply(
         &self,
         tx: &mut PgConnection,
-        job: &Job<RevisionRef>,
+        job: &Job<Text>,
         (segments, findings): Self::Prepared,
     ) -> Result<(), Failure> {
-        let revision = &job.payload;
+        let revision = &job.payload.of;
         let unknown = || Failure::permanent("UNKNOWN_REVISION", "the revision was never collected");
         let collected = rows::collected(tx, revision).await?.ok_or_else(unknown)?;
         if !rows::insert_segments(tx, revision, &segments).await? {
@@ -140,9 +151,14 @@ impl<D: Documents> Handler for NewsHandler<D> {
         }
         let affected = revise::affected(tx, &self.config, &titles, &mentions).await?;
         let explain = self.config.limits(EXPLAIN);
-        let jobs =
-            affected.iter().map(|subject| subject.revision_job(job.id(), &explain, job.trace_header()));
-        enqueue_all(tx, &jobs.collect::<Vec<_>>()).await?;
+        if job.payload.is_bulk {
+            let jobs = affected.iter().map(|(subject, interval)| subject.bulk_job(*interval, &explain));
+            tailcar::enqueue_all(tx, jobs.collect::<Vec<_>>()).await?;
+        } else {
+            let jobs =
+                affected.keys().map(|subject| subject.revision_job(job.id(), &explain, job.trace_header()));
+            enqueue_all(tx, &jobs.collect::<Vec<_>>()).await?;
+        }
         info!(findings = findings.len(), ?head, "read the revision");
         Ok(())
     }

@@ -2,16 +2,20 @@
 //!
 //! Only the rules read them.
 
+use std::collections::BTreeMap;
+use std::future::ready;
+
 use chrono::{DateTime, Utc};
+use futures::TryStreamExt;
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Failure, FaultPoint, Identity};
+use tailcar::{Failure, FaultPoint, Identity, NewJob};
 
 use super::extraction::Finding;
 use super::extraction::rules::RulesExtractor;
 use super::{RevisionRef, mentions, rows};
 use crate::config::Config;
 use crate::explain::evidence::TAGGED;
-use crate::explain::revise;
+use crate::explain::{Subject, revise};
 use crate::job_types::{EXPLAIN, enqueue_all};
 
 /// The head of an item.
@@ -33,25 +37,30 @@ struct Stored {
 pub(crate) async fn reread(db: &PgPool, config: &Config, since: DateTime<Utc>) -> Result<(), Failure> {
     let rules = RulesExtractor::new(config);
     let mut tx = db.begin().await?;
-    for item in stored(&mut tx, since).await? {
+    let further = |item: Stored| {
         let mut findings = rules.findings(&item.segments, &item.tags);
         findings.retain(|finding| {
             let known = if finding.matched.starts_with(TAGGED) { &item.found } else { &item.named };
             !known.contains(&finding.symbol)
         });
-        if !findings.is_empty() {
-            add(&mut tx, config, item, findings).await?;
-        }
+        (!findings.is_empty()).then_some((item, findings))
+    };
+    // All commit together, so one job for each trigger sees them all.
+    let mut jobs = BTreeMap::new();
+    for (item, findings) in stored(&mut tx, since, further).await? {
+        jobs.extend(add(&mut tx, config, item, findings).await?);
     }
+    enqueue_all(&mut tx, &jobs.into_values().collect::<Vec<_>>()).await?;
     Ok(tx.commit().fault_point("news::reread::commit").await?)
 }
 
+/// Returns the jobs that would revise the explanations.
 async fn add(
     tx: &mut PgConnection,
     config: &Config,
     item: Stored,
     findings: Vec<Finding>,
-) -> Result<(), Failure> {
+) -> Result<Vec<(Subject, NewJob)>, Failure> {
     let Stored { item_id, revision, title, published_at, found, .. } = item;
     // One start may find a symbol by its tag, and the next by its name.
     let change = Identity::new("reread")
@@ -65,11 +74,18 @@ async fn add(
     rows::insert_findings(tx, &head, &findings).await?;
     let (affected, explain) =
         (revise::affected(tx, config, &[(title, published_at)], &added).await?, config.limits(EXPLAIN));
-    let jobs: Vec<_> = affected.iter().map(|subject| subject.revision_job(&change, &explain, None)).collect();
-    enqueue_all(tx, &jobs).await
+    Ok(affected
+        .keys()
+        .map(|subject| (subject.clone(), subject.revision_job(&change, &explain, None)))
+        .collect())
 }
 
-async fn stored(tx: &mut PgConnection, since: DateTime<Utc>) -> Result<Vec<Stored>, sqlx::Error> {
+/// Holds only what `keep` returns, since a busy wire's texts would fill the memory.
+async fn stored<T>(
+    tx: &mut PgConnection,
+    since: DateTime<Utc>,
+    keep: impl Fn(Stored) -> Option<T>,
+) -> Result<Vec<T>, sqlx::Error> {
     sqlx::query_as!(
         Stored,
         r#"
@@ -92,7 +108,9 @@ async fn stored(tx: &mut PgConnection, since: DateTime<Utc>) -> Result<Vec<Store
         since,
         TAGGED,
     )
-    .fetch_all(tx)
+    .fetch(tx)
+    .try_filter_map(|item| ready(Ok(keep(item))))
+    .try_collect()
     .fault_point("news::reread::stored")
     .await
 }

@@ -8,7 +8,7 @@ use tailcar::FaultPoint;
 
 use crate::news::extraction::Finding;
 
-/// One revision of one item: the payload of a news job.
+/// One revision of one item.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct RevisionRef {
     pub item_id: String,

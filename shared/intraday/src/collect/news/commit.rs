@@ -23,6 +23,8 @@ use crate::job_types::{NEWS, news_identity};
 const CATCH_UP: &str = "catch-up";
 /// A headline of this age is current, whichever run finds it.
 const CURRENT: TimeDelta = TimeDelta::minutes(5);
+/// From so many texts on, a batch of a catch-up or a range is bulk: its texts share the jobs that revise explanations.
+const BULK_MIN: usize = 100;
 
 /// A new text and its place in the artifact.
 type Draft = (ItemDocument, Part);
@@ -104,21 +106,25 @@ impl<A: ObjectWriter> Run<'_, A> {
     async fn insert_news(&self, tx: &mut PgConnection, drafts: &[Draft]) -> Result<usize, CollectError> {
         let new = news_revision::insert(tx, drafts, self.sender).await?;
         let drafts = drafts.iter().filter(|(document, _)| new.contains(&document.item_id));
-        let jobs: Vec<_> = drafts.map(|(document, part)| self.news_job(document, part)).collect();
+        let jobs: Vec<_> = drafts.map(|(document, part)| self.news_job(document, part, new.len())).collect();
         enqueue_all(tx, jobs).await?;
         Ok(new.len())
     }
 
-    /// The job that reads `document`, which is `part` of an artifact.
-    fn news_job(&self, document: &ItemDocument, part: &Part) -> JobRequest {
-        let payload = json!({ "item_id": document.item_id, "revision": document.revision });
+    /// The job that reads `document`, which is `part` of an artifact with so many new `texts`.
+    fn news_job(&self, document: &ItemDocument, part: &Part, texts: usize) -> JobRequest {
+        let is_scheduled = self.plan.purpose == Purpose::Schedule && !self.is_catch_up;
+        let is_current = is_scheduled || self.clock - document.published_at <= CURRENT;
+        let mut payload = json!({ "item_id": document.item_id, "revision": document.revision });
+        if !is_current && texts >= BULK_MIN {
+            payload["is_bulk"] = json!(true);
+        }
         let identity = news_identity(&document.item_id, &document.revision);
         let job = NewJob::new(&self.collector.config.limits(NEWS), identity, payload);
         let job = JobRequest::from(NewJob { artifact: Some(part.clone()), ..job })
             .trace_header(self.trace)
             .ignore_conflict();
-        let is_scheduled = self.plan.purpose == Purpose::Schedule && !self.is_catch_up;
-        if is_scheduled || self.clock - document.published_at <= CURRENT {
+        if is_current {
             job
         } else if self.is_catch_up || self.collector.config.rate(NEWS.destination).is_some() {
             job.group(CATCH_UP)

@@ -1,4 +1,4 @@
-//! How the work of the jobs grows with the symbols. Counts, never time.
+//! How the work of the jobs grows with the symbols and the headlines. Counts, never time.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,6 +8,8 @@ use intraday::config::Instrument;
 use serde_json::json;
 use sqlx::PgPool;
 
+use crate::choice::{causes, choosing, judge};
+use crate::notify::found_after;
 use crate::pipeline::{Pipeline, at};
 use crate::probe::{Probe, Reads};
 
@@ -116,4 +118,59 @@ async fn price_job_costs_the_same_whatever_the_history(db: PgPool) {
     let (_, rows) = market.work().await;
 
     assert!(rows < 200, "{rows} rows");
+}
+
+/// The rows that a catch-up's jobs read for so many `headlines` about a move, four a second. The last is its cause.
+async fn cost_of_catch_up(mut pipeline: Pipeline, headlines: i32) -> i64 {
+    const CAUSE: &str = "Apple raises its guidance";
+    pipeline.clear().await;
+    found_after(&mut pipeline, 1).await;
+    pipeline.settle().await;
+    sqlx::query("update price_trigger set created_at = now()").execute(&pipeline.db).await.unwrap();
+    let reads = Arc::new(Reads::default());
+    let probed = pipeline.probed(Probe::Count(Arc::clone(&reads)));
+    let bulk = r#"update job set payload = payload || '{"is_bulk": true}' where job_type = 'news' and finished_at is null"#;
+    // An interval has ended when the next has a job.
+    let ended = "update job set enqueued_at = now(), next_attempt_at = now()
+                  where job_type = 'explain' and finished_at is null
+                    and ($1 or created_at < (select max(created_at) from job where job_type = 'explain'))";
+    let due = "select to_jsonb(body) from outbox_event join job using (job_id)
+                where job_type = 'explain' and finished_at is null and job.enqueued_at <= now()";
+
+    for number in 1..=headlines {
+        let is_last = number == headlines;
+        let title = if is_last { CAUSE.to_owned() } else { format!("Is $AAPL a buy, part {number}") };
+        pipeline.publish(&title, &title, at(20)).await;
+        sqlx::query(bulk).execute(&pipeline.db).await.unwrap();
+        let age = sqlx::query(
+            "update price_trigger set created_at = least(created_at, now() - $1 * interval '250 ms')",
+        );
+        age.bind(number).execute(&pipeline.db).await.unwrap();
+        probed.deliver("news", &pipeline.waiting("news").await).await;
+        sqlx::query(ended).bind(is_last).execute(&pipeline.db).await.unwrap();
+        let due = pipeline.rows(due).await;
+        probed
+            .deliver("explain", &Vec::from_iter(due.iter().map(|body| body.as_str().unwrap().to_owned())))
+            .await;
+    }
+
+    let jobs = pipeline.jobs("explain").await;
+    assert_eq!(causes(&pipeline).await, [CAUSE], "{jobs:?}");
+    reads.rows.load(Relaxed)
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn cost_of_a_catch_up_grows_with_its_headlines_and_not_with_their_square(db: PgPool) {
+    // Tables of this size are scanned or not, by whether they have been analysed yet.
+    let options = db.connect_options().as_ref().clone().options([("enable_seqscan", "off"), ("jit", "off")]);
+    let db = PgPool::connect_with(options).await.unwrap();
+    let model = judge(|_| 0);
+    for pipeline in [Pipeline::new(db.clone()), choosing(Pipeline::new(db.clone()), model.wait(), "")] {
+        let (few, many) =
+            (cost_of_catch_up(pipeline.clone(), 20).await, cost_of_catch_up(pipeline, 200).await);
+
+        // Tenfold, or up to half more by where in its interval a catch-up ends. The square would be a hundredfold.
+        assert!(many <= 20 * few, "{few} and {many} rows");
+    }
+    db.close().await;
 }
