@@ -90,11 +90,14 @@ impl Question {
         let key = &evidence.subject.key;
         let (scope, published) =
             (Scope::new(dataset, &key.symbol), Period::around(dataset, key.at).published);
-        let all = rows::items(db, &dataset.name, key, &published).await?;
-        let news_read_at = all.iter().map(|item| item.extracted_at).max();
-        let in_scope = all.into_iter().filter(|item| scope.relation(&item.title, &item.symbols).is_some());
+        let mut news_read_at = None;
+        let is_in_scope = |item: &Item| {
+            news_read_at = news_read_at.max(Some(item.extracted_at));
+            scope.relation(&item.title, &item.symbols).is_some()
+        };
+        let in_scope = rows::items(db, &dataset.name, key, &published, is_in_scope).await?;
         // Of a headline's copies the oldest stays.
-        let items = in_scope.map(|item| (fingerprint(&item.title), item)).collect();
+        let items = in_scope.into_iter().map(|item| (fingerprint(&item.title), item)).collect();
         let offered = offered(&items, &scope, evidence);
         let input = input(evidence, &scope, dataset.zone, offered.iter().map(|one| &items[one]));
         let interval = dataset.news.iter().map(|source| source.pace.interval).max().unwrap_or_default();

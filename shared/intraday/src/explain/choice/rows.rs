@@ -1,8 +1,10 @@
 //! A trigger's rounds, and the headlines of its period.
 
+use std::future::ready;
 use std::ops::Range;
 
 use chrono::{DateTime, Utc};
+use futures::{StreamExt, TryStreamExt};
 use sqlx::PgConnection;
 use sqlx::types::Json;
 use tailcar::FaultPoint;
@@ -11,8 +13,8 @@ use super::Round;
 use super::rounds::Rounds;
 use crate::explain::trigger::TriggerKey;
 
-/// Bounds the memory. A session of a busy wire has a tenth of it.
-const ITEMS_MAX: i64 = 20_000;
+/// Bounds the memory. It counts only the items that are kept, or a busy wire would crowd out the evening's.
+const ITEMS_MAX: usize = 20_000;
 
 pub(super) struct State {
     pub revision: i32,
@@ -88,12 +90,13 @@ pub(super) async fn end_round(
     Ok((ended.rows_affected() == 1).then_some(()))
 }
 
-/// The items of the dataset's own feeds, and those of any feed about the company. Newest first.
+/// Those to `keep` of the items of the dataset's own feeds, and of any feed about the company. Newest first.
 pub(super) async fn items(
     tx: &mut PgConnection,
     dataset: &str,
     key: &TriggerKey,
     published: &Range<DateTime<Utc>>,
+    mut keep: impl FnMut(&Item) -> bool,
 ) -> Result<Vec<Item>, sqlx::Error> {
     sqlx::query_as!(
         Item,
@@ -109,15 +112,16 @@ pub(super) async fn items(
            and text.published_at < $4
            and (dataset = $1 or $2 = any (symbols))
          order by text.published_at desc, item_id
-         limit $5
         "#,
         dataset,
         (!key.is_market()).then_some(&key.symbol),
         published.start,
         published.end,
-        ITEMS_MAX,
     )
-    .fetch_all(tx)
+    .fetch(tx)
+    .try_filter(|item| ready(keep(item)))
+    .take(ITEMS_MAX)
+    .try_collect()
     .fault_point("explain::choice::items")
     .await
 }
