@@ -135,15 +135,11 @@ async fn no_transaction_is_open_while_a_message_is_sent(db: PgPool) {
 async fn relay_whose_time_is_up_marks_what_it_sent_and_leaves_the_rest(db: PgPool) {
     fill(&db, NEWS, "a", 2_000, "{}").await.unwrap();
     let slow = Settings { in_flight: 1, ..settings(&[NEWS]) };
-    let relay = Relay::new(db.clone(), Queues::with_latency(Duration::from_millis(20)), slow.clone());
+    let relay = Relay::new(db.clone(), Queues::with_latency(Duration::from_millis(50)), slow.clone());
 
-    let report = relay
-        .run(slow.margin() + Duration::from_millis(300))
-        .await
-        .unwrap()
-        .destinations
-        .remove(NEWS)
-        .unwrap();
+    // Enough for a busy machine to send some. All would take ten seconds.
+    let report =
+        relay.run(slow.margin() + Duration::from_secs(3)).await.unwrap().destinations.remove(NEWS).unwrap();
 
     assert_eq!(report.ending, Ending::OutOfTime);
     assert!(report.published > 0 && report.published < 2_000, "{report:?}");
