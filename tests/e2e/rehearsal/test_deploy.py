@@ -83,7 +83,8 @@ class Smoke(unittest.TestCase):
     def traces(self):
         """Everything that a run could leave: rows, messages, and versions of objects."""
         tables = [name for (name,) in STACK.rows("select tablename::text from pg_tables where schemaname = 'public'")]
-        tables.remove("tailcar_throughput")  # the charts get a row each minute, with or without jobs
+        # The reconciler adds to the charts each minute.
+        tables = set(tables) - {"tailcar_throughput", "tailcar_type_throughput", "tailcar_backlog"}
         versions = STACK.client("s3").list_object_versions(Bucket=STACK.now["bucket"])
         rows = {table: STACK.count(f"select count(*) from {table}") for table in tables}
         return rows, STACK.waiting(), len(versions.get("Versions", [])) + len(versions.get("DeleteMarkers", []))
