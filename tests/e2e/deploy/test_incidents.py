@@ -3,6 +3,7 @@
 import json
 
 from e2e.support import emitted
+from tools.stack import servers, sql
 
 from . import orders
 from .orders import tailcar
@@ -14,6 +15,13 @@ FLOOD = """
     select count(tailcar_outbox.tailcar_enqueue_job('receipt')) from generate_series(1, 700);
     update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 min';
     update tailcar_outbox.tailcar_backlog set measured_at = measured_at - interval '1 min'"""
+BACKDATED_CLAIMS = """
+    select replace(pg_get_functiondef('tailcar_outbox.tailcar_claim_token'::regproc), 'now()', $$now() - interval '20 min'$$)"""
+# The example has no schedule, so these are the rows that its migrator and its reconciler would write.
+SKIPPED_TICK = """
+    update tailcar_outbox.tailcar_job_type set schedules = array['CRON_TZ=UTC 0 * * * *'] where job_type = 'receipt';
+    insert into tailcar_outbox.tailcar_schedule (job_type, enqueued_until, skipped_tick, skipped_at)
+    values ('receipt', now(), date_trunc('hour', now(), 'UTC'), now())"""
 
 
 def problems(stack):
@@ -49,6 +57,30 @@ def test_stack_names_a_failing_type_and_a_growing_backlog_and_deletes_nothing_by
         stack.do("reconciler")
     growing = problems(stack)["growing"]
     assert all(words in growing for words in ("receipts has a backlog of 2,800 jobs, growing by", "of the type receipt"))
+
+
+def test_stack_names_a_long_job_a_skipped_tick_and_the_holder_of_a_lock(stack):
+    orders.place(stack, 1)
+    stack.until("one job of each type is done", lambda: stack.do("relay") and "webhooks SUCCEEDED" in orders.jobs(stack))
+    stack.do("reconciler")
+    assert problems(stack) == {}
+
+    with sql.session(stack.now["postgres"], servers.DATABASE) as holder:
+        [[process]] = holder.run("select pg_backend_pid()")
+        holder.run("begin; lock tailcar_outbox.job")
+        locked = tailcar(stack, "status", "--check")
+        assert locked.returncode == 1 and f"pg_terminate_backend({process})" in locked.stdout + locked.stderr
+        holder.run("rollback")
+
+        stack.rows(stack.count(BACKDATED_CLAIMS))
+        job_id = stack.count("""select job_id from tailcar_outbox.tailcar_enqueue_job('receipt', '{"order_id": "A-1"}')""")
+        holder.run("begin; lock purchase")
+        stack.do("relay")
+        stack.until("the job runs", lambda: "receipts CLAIMED" in orders.jobs(stack))
+        assert f"The receipt job {job_id[:12]} has run for 20 min" in problems(stack)["long_running"]
+
+    stack.rows(SKIPPED_TICK)
+    assert "The schedule `0 * * * *` of receipt skipped its tick" in problems(stack)["skipped_tick"]
 
 
 def failing_destinations(stack):
