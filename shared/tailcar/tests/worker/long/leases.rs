@@ -159,7 +159,7 @@ async fn new_worker_shares_its_slots_between_crashed_jobs_and_a_backlog_of_long_
     first.task.abort();
     until_true(&db, "select max(next_attempt_at) < now() - interval '1 s' from outbox_event").await;
 
-    let second = Running::spawn(other.worker(&db).lease(4 * LEASE));
+    let second = Running::spawn(other.worker(&db).lease(8 * LEASE));
 
     other.until_called(10).await;
     assert_eq!(text(&db, "select count(*) from job where attempt_count = 2").await, "5");
