@@ -10,7 +10,7 @@ use crate::config::ModelSettings;
 const WAIT_MINUTES: [i64; 3] = [10, 20, 60];
 /// The same for a headline that names the company. Shorter, so that it takes the call before the market's chatter does.
 const NAMED_WAIT_MINUTES: [i64; 2] = [1, 4];
-/// So many of the calls before the close are kept for the second half of the period.
+/// How many calls are kept for the second half of the period, besides the one after the close.
 const LATE_CALLS: u32 = 2;
 
 /// The choose jobs of one trigger so far, as they are stored.

@@ -90,7 +90,7 @@ pub(super) async fn end_round(
     Ok((ended.rows_affected() == 1).then_some(()))
 }
 
-/// Those to `keep` of the items of the dataset's own feeds, and of any feed about the company. Newest first.
+/// Reads the items of the dataset's own feeds and any about the company, newest first. Returns those that `keep` accepts.
 pub(super) async fn items(
     tx: &mut PgConnection,
     dataset: &str,

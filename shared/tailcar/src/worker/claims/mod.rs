@@ -30,7 +30,7 @@ pub(super) struct Claims {
     worker: Arc<Context>,
     destination: &'static str,
     router: Arc<Router>,
-    /// The slots in which crashed jobs may wait for a new worker's first takeover. New jobs get the other half.
+    /// The slots in which crashed jobs may wait for a new worker's first takeover. New jobs get the rest.
     takeover_slots: Semaphore,
 }
 
