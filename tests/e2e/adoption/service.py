@@ -12,6 +12,16 @@ from tools.stack.paths import PROJECT
 
 TUTORIAL = PROJECT / "docs/extending.md"
 TARGET = PROJECT / "target/adoption"
+QUICK_BUILD = {
+    "CARGO_INCREMENTAL": "0",
+    "CARGO_PROFILE_DEV_CODEGEN_UNITS": "1",
+    "CARGO_PROFILE_DEV_DEBUG": "false",
+    "CARGO_PROFILE_DEV_DEBUG_ASSERTIONS": "false",
+    "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "1",
+    "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
+}
+"""Most of these tests' time is compiling. `make test` has debug assertions, and `make rehearse` has optimised functions."""
+
 FILES = {
     "Cargo.toml": """\
 [package]
@@ -50,9 +60,7 @@ class Service:
             "TAILCAR": clone.as_uri(),
             "TAILCAR_PORT": "0",
             "CARGO_TARGET_DIR": str(TARGET),
-            "CARGO_PROFILE_DEV_DEBUG": "false",
-            # `make rehearse` runs optimised functions.
-            "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
+            **QUICK_BUILD,
             # Nothing listens there: a local run needs no AWS.
             "AWS_ENDPOINT_URL": "http://127.0.0.1:1",
             "AWS_EC2_METADATA_DISABLED": "true",
