@@ -37,6 +37,7 @@ READERS = {
     "tests/chaos/*": "chaos",
     "tests/faults/*": "faults",
     "tests/e2e/adoption/*": "test-adoption",
+    "tests/e2e/compat/workspace.py": "compat rehearse",
     "tests/e2e/compat/*": "compat",
     "tests/e2e/crate/*": "test-oldest-rust",
     "tests/e2e/database/*": "test-postgres database-pooler",

@@ -1,13 +1,16 @@
 """An upgrade from the last release with messages in flight, a failed deploy, a rollback, and the deletion of the stack."""
 
 import json
+import shlex
 import unittest
 
 import pytest
+from samtranslator.yaml_helper import yaml_parse
 
+from e2e.compat.workspace import released
 from e2e.support.deployment import Deployment
 from e2e.support.release import LAST
-from tools.stack import aws, sam, servers
+from tools.stack import aws, deploy, sam, servers
 from tools.stack.paths import PROJECT
 from tools.stack.rehearsal import session
 from tools.stack.say import Failed
@@ -15,10 +18,25 @@ from tools.stack.say import Failed
 UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", "port": 1}
 
 
+@pytest.fixture
+def last_built(tmp_path):
+    """The last release as `sam build` would leave it, but with the programs of `make compat`, which saves an optimised build."""
+    code, described = released(LAST), yaml_parse((LAST.source() / "template.yaml").read_text())
+    functions = list(deploy._functions(described))
+    code.build(*(name for _, name in functions))
+    for function, name in functions:
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "bootstrap").write_text(f"#!/bin/sh\nexec {shlex.quote(str(code.program(name)))}\n")
+        (tmp_path / name / "bootstrap").chmod(0o755)
+        function["Properties"]["CodeUri"] = name
+    (tmp_path / "template.yaml").write_text(json.dumps(described))
+    return tmp_path
+
+
 class Upgrade(unittest.TestCase):
     @pytest.fixture(autouse=True)
-    def build(self, built):
-        self.today = built
+    def build(self, built, last_built):
+        self.today, self.last = built, last_built
 
     def test_upgrade_and_rollback_lose_nothing_and_do_nothing_twice(self):
         with servers.temporary() as (now, path):
@@ -35,7 +53,7 @@ class Upgrade(unittest.TestCase):
             self.deleting_keeps_the_artifacts_and_nothing_else(stack)
 
     def last_release_leaves_messages_in_flight(self, stack):
-        stack.deploy(LAST.build(), log="last-release")
+        stack.deploy(self.last, log="last-release")
         self.schema_is_that_of(stack, LAST.source())
         stack.listen(False)
         stack.do("collector", session.replay(0, 19))
@@ -70,7 +88,7 @@ class Upgrade(unittest.TestCase):
         stack.do("collector", session.replay(20, session.LENGTH_MIN - 1))
         stack.do("relay")
         self.assertGreaterEqual(stack.waiting(), 20)
-        stack.deploy(LAST.build(), log="rollback")
+        stack.deploy(self.last, log="rollback")
         self.assertEqual(json.loads(stack.do("migrator"))["applied"], [])
         stack.listen(True)
         stack.finish()

@@ -1,4 +1,4 @@
-"""The releases, taken from git and built once, to test upgrades from them."""
+"""The releases, taken from git, to test upgrades from them."""
 
 import re
 import shutil
@@ -6,10 +6,9 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.stack import sam
 from tools.stack.locks import locked
 from tools.stack.paths import HOME, PROJECT
-from tools.stack.say import Failed, step
+from tools.stack.say import Failed
 
 DEBUG_PROFILE = re.compile(r"(?m)^\[profile\.dev\b.*\n(?:(?!\[).*\n)*")
 
@@ -30,14 +29,6 @@ class Release:
                 self._unpack(draft := self.folder / "source.new")
                 draft.rename(root)
         return root
-
-    def build(self) -> Path:
-        """Builds the release with SAM if necessary; returns the folder with its template and functions."""
-        built = self.folder / "build"
-        if not (built / "template.yaml").exists():
-            with step(f"Building the release {self.commit}"):
-                sam.build(self.source() / "template.yaml", built, HOME / "logs/release.log")
-        return built
 
     def _unpack(self, folder: Path) -> None:
         archive = subprocess.run(["git", "archive", self.commit], cwd=PROJECT, capture_output=True, check=False)
