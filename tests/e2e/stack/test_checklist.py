@@ -58,6 +58,24 @@ def test_targets_run_side_by_side():
     assert run(FAULTS="timeout 60 sh -c 'until [ -e .tailcar/test-adoption ]; do sleep 0.05; done'")[0] == 0
 
 
+@pytest.mark.parametrize(
+    ("script", "result"),
+    [
+        ("kill -KILL 0", "FAILED"),
+        ("seq 200000 >&2", "passed"),
+        ("printf '\\377' >&2", "passed"),
+        ("read answer || true", "passed"),
+    ],
+)
+def test_target_that_is_killed_fails_and_one_that_writes_much_or_reads_passes(script, result):
+    assert run(FAULTS=script)[2] == ["passed", result, "passed"]
+
+
+def test_child_that_keeps_the_output_open_does_not_hold_up_the_run():
+    assert run(FAULTS="sleep 600 & echo $! >.tailcar/pid")[0] == 0
+    psutil.Process(int(Path(".tailcar/pid").read_text())).kill()
+
+
 def test_table_has_the_commit_and_the_cpu_seconds_of_grandchildren():
     burn = f"{sys.executable} -c 'import time\nwhile time.process_time() < 0.6: pass'"
     printed = subprocess.check_output(COMMAND, env=os.environ | {"FAULTS": burn}, text=True)
@@ -70,6 +88,7 @@ def test_table_has_the_commit_and_the_cpu_seconds_of_grandchildren():
         ("echo >>docs/periodic.md", []),
         ("echo >>docs/extending.md", ["test-adoption"]),
         ("echo >>python/a.py", ["compat"]),
+        ("rm python/a.py", ["compat"]),
         ("git mv python/a.py a.md", ["compat"]),
         ("echo >'néw file'", ALL),
     ],
