@@ -73,6 +73,12 @@ impl Scenario {
         &self.bars
     }
 
+    /// That file as it is when `minute` has ended.
+    pub fn bars_until(&self, minute: u32) -> String {
+        let rows = (minute as usize + 1) * COMPANIES.len();
+        self.bars.split_inclusive('\n').take(1 + rows).collect()
+    }
+
     pub fn shocks(&self) -> &[Shock] {
         &self.shocks
     }
@@ -117,6 +123,15 @@ mod tests {
             let bars = scenario.bars().lines().filter(|line| line.contains(company.symbol)).count();
             assert_eq!(bars, MINUTES as usize, "{}", company.symbol);
         }
+    }
+
+    #[test]
+    fn file_of_bars_grows_by_a_minute_until_it_is_whole() {
+        let scenario = Scenario::new(1);
+        let second = scenario.bars_until(1);
+        assert_eq!(second.matches(" 09:31:00,").count(), COMPANIES.len());
+        assert!(!second.contains(" 09:32:00,"));
+        assert_eq!(scenario.bars_until(MINUTES - 1), scenario.bars());
     }
 
     #[test]

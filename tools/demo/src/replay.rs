@@ -32,7 +32,7 @@ pub struct Replayed {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the feeds cannot be written")]
+    #[error("the bars or feeds cannot be written")]
     Publish(#[from] std::io::Error),
     #[error("the stack is not complete")]
     Stack(#[from] stack::Error),
