@@ -84,7 +84,7 @@ async fn bring_up_to_date(session: &mut Session, if_new: Option<Layout>) -> Resu
     };
     let pending = session.pending(layout.migrations(), &layout.record()).await.map_err(explain_denial)?;
     if is_new_schema || (pending.is_empty() && !session.has_invalid_index(&layout).await?) {
-        session.run(Script::new(&layout).apply(&pending).renew()).await?;
+        session.run_unlogged(Script::new(&layout).apply(&pending).renew()).await?;
         session.commit().await?;
     } else {
         upgrade(session, &layout, &pending).await?;

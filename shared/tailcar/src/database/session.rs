@@ -7,6 +7,9 @@ use std::time::Duration;
 use crc::{CRC_32_ISO_HDLC, Crc};
 use sqlx::migrate::{Migrate, MigrateError, Migration};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
+use tracing::{Dispatch, dispatcher};
 
 use super::index_build::IndexBuild;
 use super::layout::Layout;
@@ -100,6 +103,15 @@ impl Session {
 
     pub async fn run(&mut self, script: Script<'_>) -> sqlx::Result<()> {
         sqlx::raw_sql(AssertSqlSafe(script.sql())).execute(&mut self.connection).await.map(drop)
+    }
+
+    /// sqlx logs the text of any statement that takes a second, and an installation's has half a megabyte.
+    pub async fn run_unlogged(&mut self, script: Script<'_>) -> sqlx::Result<()> {
+        // Once any subscriber has been set, `tracing` stops passing records on to a service's logger of the crate `log`.
+        if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+            return self.run(script).await;
+        }
+        self.run(script).with_subscriber(NoSubscriber::new()).await
     }
 
     /// Applies a migration exactly as sqlx does.

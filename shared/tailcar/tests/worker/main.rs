@@ -5,6 +5,7 @@
 mod beside_stack;
 mod hook;
 mod log;
+mod migrating;
 mod refusals;
 mod routes;
 mod sharing;
