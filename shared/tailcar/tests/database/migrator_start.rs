@@ -60,6 +60,7 @@ async fn migrator_that_cannot_start_fails_a_deploy_with_the_cause_and_lets_a_del
     for (variable, cause) in [
         (("DATABASE_CONNECTIONS_MAX", "many"), "DATABASE_CONNECTIONS_MAX"),
         (("DATABASE_URL", "postgres://127.0.0.1:port"), "invalid port"),
+        (("FUNCTION_POOLER_HOST", "postgres://shop@pooler/shop"), "PoolerHost is a URL"),
         (("NO_QUEUE", "true"), "the pipeline is empty"),
     ] {
         let created = response("Create", &[variable]).await;

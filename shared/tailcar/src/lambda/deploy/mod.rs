@@ -30,6 +30,10 @@ use crate::process::settings::{Reader, environment};
 use crate::process::telemetry::{self, Chain, failed};
 use crate::process::time_left::TimeLeft;
 
+/// A deploy does not connect to the pooler, so nothing else would notice.
+const URL_AS_POOLER: &str =
+    "PoolerHost is a URL: give only the host, and change the password if the URL has one";
+
 /// What differs between the migrators of pipelines.
 pub struct Plan<'a> {
     pub tables: Tables,
@@ -103,8 +107,9 @@ async fn start(plan: Plan<'_>) -> Result<(Migration<'_>, Duration), Failed> {
         env.require(is_direct || plan.tables == Tables::Shared, rule);
         let logins = env.is_set_to("DATABASE_LOGINS", "iam", "none");
         let secret = env.optional("FUNCTION_SECRET_ARN");
-        let login = (logins || secret.is_some())
-            .then(|| (env.database(), secret, env.optional("FUNCTION_POOLER_HOST")));
+        let pooler = env.optional("FUNCTION_POOLER_HOST");
+        env.require(!pooler.as_ref().is_some_and(|host| host.contains(['/', '@'])), URL_AS_POOLER);
+        let login = (logins || secret.is_some()).then(|| (env.database(), secret, pooler));
         let timeout = env.seconds_or("FUNCTION_TIMEOUT_SECONDS", Duration::from_mins(15));
         let is_stacks_cluster = env.is_set_to("TAILCAR_NEW_DATABASE", "aurora", "none");
         let open_port = env.port("SECURITY_GROUP_PORT");
