@@ -1,6 +1,6 @@
 //! Which ticks of a schedule get a job: after outages, changes, a wrong clock and a panic.
 
-use chrono::{Datelike, TimeDelta};
+use chrono::{Datelike, TimeDelta, Timelike, Utc};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use sqlx::PgPool;
@@ -35,11 +35,12 @@ async fn pass(db: &PgPool, time: &str) {
 
 #[sqlx::test(migrator = "testkit::MIGRATOR")]
 async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
-    let (both, other) = (&[MONTHLY, "0 4 15 * *"][..], &["0 4 15 * *"][..]);
-    for (meanwhile, then, ticks) in
-        [(&[][..], &[MONTHLY][..], 0), (&[MONTHLY], other, 0), (&[MONTHLY], both, 1)]
-    {
-        run(&db, &[MONTHLY]).await;
+    // A tick of the last hour would get a job beside the latest of the earlier ones.
+    let hour = (Utc::now().hour() + 12) % 24;
+    let [first, other] = [1, 15].map(|day| format!("0 {hour} {day} * *"));
+    let (first, other, both) = (&[&*first][..], &[&*other][..], &[&*first, &*other][..]);
+    for (meanwhile, then, ticks) in [(&[][..], first, 0), (first, other, 0), (first, both, 1)] {
+        run(&db, first).await;
         run(&db, meanwhile).await;
         pass(&db, "70 days").await;
 
