@@ -37,9 +37,10 @@ async fn pass(db: &PgPool, time: &str) {
 async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
     // A tick of the last hour would get a job beside the latest of the earlier ones.
     let hour = (Utc::now().hour() + 12) % 24;
-    let [first, other] = [1, 15].map(|day| format!("0 {hour} {day} * *"));
-    let (first, other, both) = (&[&*first][..], &[&*other][..], &[&*first, &*other][..]);
-    for (meanwhile, then, ticks) in [(&[][..], first, 0), (first, other, 0), (first, both, 1)] {
+    let schedules = [1, 15].map(|day| format!("0 {hour} {day} * *"));
+    let both = schedules.each_ref().map(String::as_str);
+    let (first, other) = both.split_at(1);
+    for (meanwhile, then, ticks) in [(&[][..], first, 0), (first, other, 0), (first, &both[..], 1)] {
         run(&db, first).await;
         run(&db, meanwhile).await;
         pass(&db, "70 days").await;
