@@ -70,6 +70,9 @@ async fn claim_whose_commit_stalls_keeps_its_connection_and_its_jobs_run_at_thei
     const STALLED: &str = "select count(*) from pg_stat_activity where wait_event = 'SyncRep'";
     let (primary, service) = (Primary::start().await, Service::quick());
     let (db, (_, worker)) = (&primary.db, primary.worker(&service, 3 * LEASE).await);
+    // A worker's first round also writes before it claims, so the stall must begin after that round.
+    add(db, Call {}, 1).await;
+    until_true(db, ALL_DONE).await;
     primary.wait_for_standby("away").await;
     until_true(db, &format!("({STALLED}) > 0")).await;
 
@@ -87,5 +90,5 @@ async fn claim_whose_commit_stalls_keeps_its_connection_and_its_jobs_run_at_thei
     until_true(db, ALL_DONE).await;
     worker.until_health("200").await;
     worker.stop().await;
-    assert_eq!((text(db, "select max(attempt_count) from job").await.as_str(), service.calls()), ("1", 30));
+    assert_eq!((text(db, "select max(attempt_count) from job").await.as_str(), service.calls()), ("1", 31));
 }
