@@ -12,7 +12,7 @@ use self::order::{Consent, Order};
 use self::privileged::{Copying, Deletion};
 use crate::output::Format;
 use crate::target::Target;
-use crate::{Error, jobs, table};
+use crate::{Error, job_types, jobs, table};
 
 #[derive(Subcommand)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
@@ -210,10 +210,13 @@ impl Lane {
             .act(&Request { destination: Some(destination.clone()), why: Some(why), ..request })
             .await?;
         if !report.with(Outcome::Missing).is_empty() {
-            return Err(format!(
-                "no pipeline has run the destination {destination:?}; `tailcar status` lists them"
-            )
-            .into());
+            let hint = match job_types::destination_of(target, &destination).await {
+                Some(own) if own != destination => {
+                    format!("that is a job type, which pauses only with all of its destination {own:?}")
+                }
+                _ => "`tailcar status` lists them".to_owned(),
+            };
+            return Err(format!("no pipeline has run the destination {destination:?}; {hint}").into());
         }
         format.print(&report, |report| match report.done() {
             [] => format!("{destination} was not paused"),

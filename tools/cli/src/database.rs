@@ -111,7 +111,12 @@ impl Database {
     /// What a stack's functions `api` and `operator` serve.
     pub async fn pages(self) -> Result<Router, Error> {
         self.connect().await.map_err(|error| self.cannot_connect(&error))?;
-        migrate::require(&self.0).await?;
+        let required = migrate::require(&self.0).await;
+        if required.is_err() && matches!(self.layout().await, Ok(None)) {
+            let advice = "check DATABASE_URL, and if that is right, install one with `tailcar migrate`";
+            return Err(format!("{self} has no outbox: {advice}").into());
+        }
+        required?;
         Ok(self.unchecked_pages())
     }
 

@@ -16,7 +16,7 @@ use crate::destinations::Destinations;
 use crate::output::{self, Format};
 use crate::stack::checked;
 use crate::target::Target;
-use crate::{Error, table};
+use crate::{Error, job_types, table};
 
 /// A shorter start of an id could be a mistyped key.
 const PREFIX_MIN: usize = 8;
@@ -60,6 +60,10 @@ pub struct Search {
 }
 
 impl Search {
+    pub fn one_of_type(job_type: &str) -> Self {
+        Self { job_type: Some(job_type.to_owned()), limit: Some(1), ..Self::default() }
+    }
+
     pub async fn print(self, target: &Target, format: Format) -> Result<(), Error> {
         let if_none = match self.search {
             Some(_) => {
@@ -67,20 +71,20 @@ impl Search {
             }
             None => "No such jobs.",
         };
-        let (destination, is_by_text) = (self.destination.clone(), self.contains.is_some());
+        let Self { destination, job_type, contains, .. } = self.clone();
         let found = if self.all { self.run_to_the_end(target).await? } else { self.run(target).await? };
         let if_none = if found["searched_back_to"].is_null() { if_none } else { "No such jobs so far." };
-        if let Some(name) = destination.filter(|_| found["jobs"][0].is_null()) {
-            Destinations::read(target).await.warn_if_unknown(&name);
+        if found["jobs"][0].is_null() {
+            warn_of_unknown_names(target, destination, job_type).await;
         }
         format.print(&found, |found| table::jobs(found, if_none))?;
-        if is_by_text {
+        if contains.is_some() {
             eprintln!("Not searched: payloads over 2 kB, and the errors of earlier attempts.");
         }
         Ok(())
     }
 
-    async fn run(self, target: &Target) -> Result<Value, Error> {
+    pub async fn run(self, target: &Target) -> Result<Value, Error> {
         target.read(&self.path()).await
     }
 
@@ -172,6 +176,16 @@ impl Matches {
         let listed = found["jobs"].as_array().into_iter().flatten();
         self.jobs.extend(listed.filter(|job| self.seen.insert(job["job_id"].to_string())).cloned());
         self.partial_backlog |= found["partial_backlog"] == true;
+    }
+}
+
+/// For a filter that has matched nothing: a misspelt name must not look like an empty queue.
+pub async fn warn_of_unknown_names(target: &Target, destination: Option<String>, job_type: Option<String>) {
+    if let Some(name) = destination {
+        Destinations::read(target).await.warn_if_unknown(&name);
+    }
+    if let Some(name) = job_type {
+        job_types::warn_if_unknown(target, &name).await;
     }
 }
 

@@ -10,6 +10,7 @@ mod destinations;
 mod endpoint;
 mod function;
 mod init;
+mod job_types;
 mod jobs;
 mod open;
 mod output;

@@ -93,7 +93,7 @@ fn with_caps(destination: &Value) -> Value {
 }
 
 pub fn causes(causes: &Value) -> String {
-    let marked = items(causes).iter().cloned().map(|mut cause| {
+    let marked = items(causes).iter().map(with_short_error).map(|mut cause| {
         if cause["is_capped"] == true {
             cause["jobs"] = format!("{}+", cause["jobs"]).into();
         }
@@ -121,8 +121,7 @@ pub fn workers(found: &Value) -> String {
 }
 
 pub fn jobs(found: &Value, if_none: &str) -> String {
-    let jobs = table(&items(&found["jobs"]).iter().map(with_ended_lease).collect(), &JOB_COLUMNS, if_none);
-    let mut lines = vec![jobs];
+    let mut lines = vec![job_list(items(&found["jobs"]), if_none)];
     if found["more"] == true {
         let can_be_longer = items(&found["jobs"]).len() < LIMIT_MAX.into();
         let longer = if can_be_longer { ", or raise --limit" } else { "" };
@@ -146,6 +145,19 @@ pub fn jobs(found: &Value, if_none: &str) -> String {
     lines.join("\n")
 }
 
+fn job_list(jobs: &[Value], if_none: &str) -> String {
+    table(&jobs.iter().map(|job| with_short_error(&with_ended_lease(job))).collect(), &JOB_COLUMNS, if_none)
+}
+
+/// In a list, a traceback would bury the line that names the cause. `tailcar show` prints it.
+fn with_short_error(row: &Value) -> Value {
+    let mut short = row.clone();
+    if let Some((first, _)) = row["error"].as_str().and_then(|error| error.trim().split_once('\n')) {
+        short["error"] = format!("{} …", first.trim_end()).into();
+    }
+    short
+}
+
 fn with_ended_lease(job: &Value) -> Value {
     let mut marked = job.clone();
     if job["lease_ended"] == true {
@@ -163,7 +175,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
-        "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "wait_ends_at": seen["turn"]["until"],
+        "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "next_turn_at": seen["turn"]["until"],
         "waiting_ahead": seen["turn"]["ahead"].as_i64().map(|jobs| format!("{jobs}{}", if jobs >= COUNT_MAX { "+" } else { "" })),
         "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
@@ -208,9 +220,8 @@ pub fn preview(report: &Report) -> String {
 
 /// A preview of `wanted` jobs, of which the first are `described`.
 pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
-    let described = json!(described);
-    let jobs = table(&described, &JOB_COLUMNS, "");
-    let jobs = match items(&described).len() {
+    let jobs = job_list(described, "");
+    let jobs = match described.len() {
         0 => jobs,
         shown if shown < wanted => format!("{jobs}\nand {} more\n\n", wanted - shown),
         _ => format!("{jobs}\n\n"),
@@ -346,6 +357,17 @@ mod tests {
             assert!(shown.contains("nada@") && shown.contains("more: "), "{shown}");
             assert_eq!(shown.contains("--limit"), more);
         }
+    }
+
+    #[test]
+    fn lists_have_the_first_line_of_an_error_and_the_job_has_all_of_it() {
+        let error = "\nOSError\r\nTraceback";
+        let rows = json!([{ "error": error }]);
+
+        for list in [causes(&rows), jobs(&json!({ "jobs": rows }), ""), with_jobs(items(&rows), 1, "")] {
+            assert!(list.contains("OSError …") && !list.contains("Traceback"), "{list}");
+        }
+        assert!(job(&json!({ "job": { "last_error": error } }), None).contains("Traceback"));
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn assert_says((code, said): (i32, String), expected: i32, words: &str) {
 async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPool) {
     testkit::pools::empty(&db).await;
     let url = db.connect_options().to_url_lossy().to_string();
-    assert_says(tailcar(&url, "status"), 2, "`tailcar migrate`");
+    assert_says(tailcar(&url, "status"), 2, "check DATABASE_URL, and if that is right, install one");
     assert_says(tailcar(&url, "migrate"), 0, "_writer to that_user");
     let job = testkit::jobs::queued_job(&db).await;
     let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";

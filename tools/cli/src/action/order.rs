@@ -11,7 +11,7 @@ use tailcar::repair::operator::wire::{Action, Outcome, Report, Request};
 use crate::destinations::Destinations;
 use crate::output::Format;
 use crate::target::Target;
-use crate::{Error, table};
+use crate::{Error, jobs, table};
 
 /// With `--all` and a rate, one action takes the jobs of this many seconds. So an interruption leaves few of them
 /// scheduled, and the repeated command does not add its rate to theirs.
@@ -73,8 +73,8 @@ impl Order {
             eprintln!(
                 "Nothing to {action}. `tailcar jobs` lists the jobs, and `tailcar dead` why some are dead."
             );
-            if let Some(name) = self.selection.filter.and_then(|filter| filter.destination) {
-                Destinations::read(target).await.warn_if_unknown(&name);
+            if let Some(filter) = self.selection.filter {
+                jobs::warn_of_unknown_names(target, filter.destination, filter.job_type).await;
             }
             format.print(&preview, table::outcomes)?;
             return Ok(false);

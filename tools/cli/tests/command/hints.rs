@@ -40,6 +40,22 @@ async fn misspelt_destination_is_named_and_keeps_its_exit_code(db: PgPool) {
 }
 
 #[sqlx::test(migrations = false)]
+async fn misspelt_type_is_named_and_keeps_its_exit_code(db: PgPool) {
+    let url = two_dead_mails(&db).await;
+    assert_says(tailcar(&url, "jobs --type mial"), 0, "has the type \"mial\"");
+    assert_says(tailcar(&url, "redrive --type mial --why back --yes"), 1, "has the type \"mial\"");
+    assert!(!tailcar(&url, "jobs --type mail --state running").1.contains("has the type"));
+}
+
+#[sqlx::test(migrations = false)]
+async fn pause_of_a_job_type_names_its_destination(db: PgPool) {
+    let url =
+        installed(&db, "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')").await;
+    assert_says(tailcar(&url, "pause invoice --why outage"), 2, "all of its destination \"mail\"");
+    assert_says(tailcar(&url, "pause invoize --why outage"), 2, "`tailcar status` lists them");
+}
+
+#[sqlx::test(migrations = false)]
 async fn reason_in_place_of_a_key_leads_to_its_flag(db: PgPool) {
     let url = two_dead_mails(&db).await;
     assert_says(tailcar(&url, "redrive BOUNCED --why back --yes"), 1, "use --reason");
