@@ -41,7 +41,8 @@ def run(job, db):
     if "flaky" in name and job.attempt < 3:
         raise OSError("not yet")
     if "snoozing" in name and not db.execute("select 1 from effect where name = 'repair'").fetchone():
-        raise tailcar.Later("not yet")
+        # A growing wait would, after slow deploys, be left to the schedule that is off.
+        raise tailcar.Later("not yet", after=timedelta(seconds=5))
     if "broken" in name and not db.execute("select 1 from effect where name = 'repair'").fetchone():
         raise tailcar.Permanent("BROKEN", "on purpose")
     if "parent" in name:
