@@ -47,7 +47,7 @@ impl Target {
         };
         let layout = layout.await.map_err(|error: Error| {
             let error = without_server_line(&Chain(&*error).to_string()).to_owned();
-            format!("{error}. Nothing was done; if you mean the stack, add --stack {DEFAULT_STACK}")
+            format!("{error}. Nothing was done; if you have a stack on AWS and mean that, add --stack {DEFAULT_STACK} or its name")
         })?;
         if layout == Some(Layout::Own) {
             return Self::database(Database::from_environment()?).await;

@@ -45,7 +45,9 @@ impl Confirmation {
             return Ok(true);
         }
         if !stdin().is_terminal() {
-            return Err("there is no terminal on which to ask you: add --yes".into());
+            return Err(
+                "there is no terminal on which to ask you: add --yes, or --dry-run for a preview".into()
+            );
         }
         eprint!("{preview}\nGo ahead? [y/N] ");
         let mut answer = String::new();

@@ -5,19 +5,23 @@
 use std::path::Path;
 use std::{env, fmt, fs};
 
-use url::Url;
+use url::{Host, Url};
 use yaml_rust2::YamlLoader;
 
 use super::TEMPLATE;
 use super::template_file::TemplateFile;
 
 const DEPLOY: &str = "sam deploy --no-confirm-changeset --parameter-overrides";
+const LOCAL: &str =
+    ".\nThe present one is on this machine, so first export another, and give its name as DatabaseName";
 
 pub(super) struct NextSteps {
     build: String,
     stack: String,
     /// The name in `DATABASE_URL`.
     database: Option<String>,
+    /// `DATABASE_URL` leads to this machine, and so is for development.
+    is_local: bool,
     /// The parameters that only the user can answer, as `NAME=…`.
     required: Vec<String>,
     /// The same for the template that was there before, whose stack may be deployed.
@@ -26,10 +30,12 @@ pub(super) struct NextSteps {
 
 impl NextSteps {
     pub fn new(path: &Path, new: &TemplateFile, old: Option<&TemplateFile>) -> Self {
+        let url = env::var("DATABASE_URL").unwrap_or_default();
         Self {
             build: build_command(path, new.description().python.is_some()),
             stack: stack_name(path).unwrap_or_else(|| new.description().name.clone()),
-            database: env::var("DATABASE_URL").ok().and_then(|url| database_name(&url)),
+            database: database_name(&url),
+            is_local: is_local(&url),
             required: required(new),
             answered: old.map(required),
         }
@@ -39,9 +45,10 @@ impl NextSteps {
         let (stack, others) = (&self.stack, self.required.concat());
         let new = stack.trim_end_matches("-jobs").replace('-', "_");
         let existing = self.database.as_deref().unwrap_or("…");
+        let warning = if self.is_local { LOCAL } else { "" };
         writeln!(
             f,
-            "either on the database in DATABASE_URL, which Lambda must be able to reach:
+            "either on the database in DATABASE_URL, which Lambda must be able to reach{warning}:
 
     SECRET=$(aws secretsmanager create-secret --name {stack}-database --secret-string \"$DATABASE_URL\" --query ARN --output text)
     {DEPLOY} DatabaseSecretArn=\"$SECRET\" DatabaseName={existing}{others}
@@ -83,6 +90,17 @@ fn database_name(url: &str) -> Option<String> {
     let url = Url::parse(url).ok().filter(|url| !url[url::Position::BeforePath..].contains('@'))?;
     let name = url.path().strip_prefix('/').filter(|name| !name.is_empty())?;
     name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte)).then(|| name.to_owned())
+}
+
+fn is_local(url: &str) -> bool {
+    let Ok(url) = Url::parse(url) else { return false };
+    // The scheme is not one that `url` knows, so it leaves the host unparsed.
+    match url.host_str().map(Host::parse) {
+        Some(Ok(Host::Ipv4(address))) => address.is_loopback(),
+        Some(Ok(Host::Ipv6(address))) => address.is_loopback(),
+        Some(Ok(Host::Domain(name))) => name == "localhost",
+        _ => false,
+    }
 }
 
 fn required(template: &TemplateFile) -> Vec<String> {
@@ -156,6 +174,17 @@ mod tests {
         ] {
             let steps = NextSteps::new(Path::new(TEMPLATE), new, old).to_string();
             assert!(steps.contains(command), "{steps}");
+        }
+    }
+
+    #[test]
+    fn only_a_database_on_this_machine_is_taken_for_a_development_database() {
+        for host in ["localhost", "LOCALHOST:5433", "127.0.0.1:5432", "[::1]"] {
+            assert!(is_local(&format!("postgres://ada@{host}/shop")), "{host}");
+        }
+        for url in ["postgres://localhost.example.com/shop", "postgres://localhost:secret@10.0.0.1/shop", ""]
+        {
+            assert!(!is_local(url), "{url}");
         }
     }
 

@@ -79,7 +79,7 @@ fn waiting(turn: &Turn, now: DateTime<Utc>) -> Markup {
             p {
                 @if let Some(holder) = &turn.holder { "Job " (job_link(holder)) " holds the group. " }
                 @if turn.is_held_by_dead_job() { "Redrive, dismiss or cancel that one. " }
-                @if let Some(until) = turn.until { "The wait ends " (relative(until, now)) ". " }
+                @if let Some(until) = turn.until { "The next turn is " (relative(until, now)) ". " }
                 @if turn.ahead > 0 { "It is behind " (plural(at_least(turn.ahead, is_capped(turn.ahead)), "waiting job")) "." }
             }
         }
