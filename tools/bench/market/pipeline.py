@@ -24,7 +24,7 @@ class Pipeline:
         self._file = HOME / f"bench-market-{server['port']}.toml"
         self._file.write_text(configuration)
         url, settings = postgres.url(server, database), {"TAILCAR_CONFIG": str(self._file)}
-        self.functions = {name: Function(PROJECT / "target/market" / name, url, settings) for name in FUNCTIONS}
+        self.functions = {name: Function(PROJECT / "target/release" / name, url, settings) for name in FUNCTIONS}
 
     def close(self) -> None:
         for function in self.functions.values():

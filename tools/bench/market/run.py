@@ -21,7 +21,7 @@ Figures = dict[str, str]
 
 def run(sizes: list[int]) -> None:
     with step("Compiling the functions") as compiling:
-        build = ["cargo", "build", "--profile", "market", *(f"--bin={name}" for name in FUNCTIONS)]
+        build = ["cargo", "build", "--release", *(f"--bin={name}" for name in FUNCTIONS)]
         run_logged(build, HOME / "logs/bench.log", compiling, cwd=PROJECT, env={**os.environ, **CARGO_COUNTS})
     columns = []
     for size in sizes:
