@@ -192,7 +192,7 @@ BENCH_GOALS := drain- latency finish-recommended/graphile $(foreach queue,tailca
 	$(foreach queue,tailcar graphile,enqueue-bulk/$(queue) finish-100/$(queue) finish-1000/$(queue))
 
 .PHONY: bench-short
-bench-short: ## Measure only the main comparisons, in about eight minutes once built (ONLY="words" for others)
+bench-short: ## Measure only the main comparisons, in 8 to 15 minutes once built (ONLY="words" for others)
 	python3 -m tools.bench $(or $(ONLY),$(BENCH_GOALS))
 
 ##@ Release

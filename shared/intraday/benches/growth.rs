@@ -1,4 +1,4 @@
-//! Times repair, retention, gauges, pages and the price job on millions of rows. Results: docs/performance.md.
+//! Times repair, retention, gauges, pages and the price job on millions of rows.
 //!
 //! ```text
 //! make bench-growth
