@@ -18,6 +18,8 @@ pub async fn destination_of(target: &Target, name: &str) -> Option<String> {
     job["destination"].as_str().map(str::to_owned)
 }
 
+/// Null if there is none, and `None` if that is unknown: one may wait behind a backlog that was too long to search.
 async fn any_job(target: &Target, job_type: &str) -> Option<Value> {
-    Some(Search::one_of_type(job_type).run(target).await.ok()?["jobs"][0].clone())
+    let found = Search::one_of_type(job_type).run(target).await.ok()?;
+    Some(found["jobs"][0].clone()).filter(|job| !job.is_null() || found["partial_backlog"] != true)
 }

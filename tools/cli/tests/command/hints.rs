@@ -48,6 +48,19 @@ async fn misspelt_type_is_named_and_keeps_its_exit_code(db: PgPool) {
 }
 
 #[sqlx::test(migrations = false)]
+async fn type_behind_a_large_backlog_is_not_called_misspelt(db: PgPool) {
+    let backlog = "select count(tailcar_outbox.tailcar_enqueue_job('mail')) from generate_series(1, 5100)";
+    let url = installed(&db, backlog).await;
+    let last = "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')";
+    sqlx::raw_sql(last).execute(&db).await.unwrap();
+
+    let (code, said) = tailcar(&url, "jobs --type invoice --state dead");
+
+    assert!(code == 0 && !said.contains("has the type"), "{said}");
+    assert_says(tailcar(&url, "jobs --type invoice"), 0, r#""partial_backlog": true"#);
+}
+
+#[sqlx::test(migrations = false)]
 async fn pause_of_a_job_type_names_its_destination(db: PgPool) {
     let url =
         installed(&db, "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')").await;
