@@ -27,4 +27,6 @@ class Names(unittest.TestCase):
     def test_maximum_length_of_the_stack_s_name_is_documented(self):
         names = [(part[by], longest) for kind, (by, longest) in LONGEST.items() for part in properties(kind).values()]
         left = min(longest - len(name.removeprefix("STACK")) for name, longest in names)
-        self.assertIn(f"at most {left} characters", (PROJECT / "docs/deploy.md").read_text())
+        consumers = [name for name, _ in names if name.endswith("-consumer")]
+        destination = max(map(len, consumers)) - len("STACK--consumer")
+        self.assertIn(f"{left + destination} characters together", (PROJECT / "docs/deploy.md").read_text())
