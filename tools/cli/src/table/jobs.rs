@@ -1,0 +1,133 @@
+//! One job, lists of jobs, and the causes of dead ones.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tailcar::monitor::gauges::COUNT_MAX;
+use tailcar::repair::operator::turn::Turn;
+
+use super::layout::{cell, items, plain, record, table, width};
+use crate::jobs::LIMIT_MAX;
+
+const JOB_COLUMNS: [&str; 8] = ["job_id", "job_type", "key", "group", "state", "at", "error", "excerpt"];
+
+pub fn causes(causes: &Value) -> String {
+    let marked = items(causes).iter().map(with_short_error).map(|mut cause| {
+        if cause["is_capped"] == true {
+            cause["jobs"] = format!("{}+", cause["jobs"]).into();
+        }
+        cause
+    });
+    let columns = ["cause", "destination", "job_type", "reason", "jobs", "last", "error", "advice"];
+    table(&marked.collect(), &columns, "No dead jobs.")
+}
+
+pub fn jobs(found: &Value, if_none: &str) -> String {
+    let mut lines = vec![job_list(items(&found["jobs"]), if_none)];
+    if found["more"] == true {
+        let can_be_longer = items(&found["jobs"]).len() < LIMIT_MAX.into();
+        let longer = if can_be_longer { ", or raise --limit" } else { "" };
+        lines.push(format!("There are more: narrow the search{longer}."));
+    } else if found["partial_backlog"] == true {
+        lines.push(
+            "There may be more: not all unfinished jobs were examined. A whole key or id finds any job."
+                .to_owned(),
+        );
+    } else if found["partial"] == true && found["searched_back_to"].is_null() {
+        lines.push(
+            "There may be more: not all jobs were examined. A whole key or id finds any job.".to_owned(),
+        );
+    }
+    if let Some(time) = found["searched_back_to"].as_str().map(plain) {
+        let shown = cell("at", &found["searched_back_to"]);
+        lines.push(format!(
+            "Finished jobs were searched back to {shown}. To go on, use --before {time} or --all."
+        ));
+    }
+    lines.join("\n")
+}
+
+pub(super) fn job_list(jobs: &[Value], if_none: &str) -> String {
+    table(&jobs.iter().map(|job| with_short_error(&with_ended_lease(job))).collect(), &JOB_COLUMNS, if_none)
+}
+
+/// In a list, a traceback would bury the line that names the cause. `tailcar show` prints it.
+fn with_short_error(row: &Value) -> Value {
+    let mut short = row.clone();
+    if let Some((first, _)) = row["error"].as_str().and_then(|error| error.trim().split_once('\n')) {
+        short["error"] = format!("{} …", first.trim_end()).into();
+    }
+    short
+}
+
+fn with_ended_lease(job: &Value) -> Value {
+    let mut marked = job.clone();
+    if job["lease_ended"] == true {
+        marked["state"] = "running, lease ended".into();
+    }
+    marked
+}
+
+/// `pause` is when that of its destination ends.
+pub fn job(seen: &Value, pause: Option<&Value>) -> String {
+    let seen = &with_ended_lease(seen);
+    let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
+    let turn = Turn::deserialize(&seen["turn"]).ok();
+    let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
+    let job = json!({
+        "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
+        "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
+        "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "next_turn_at": seen["turn"]["until"],
+        "waiting_ahead": seen["turn"]["ahead"].as_i64().map(|jobs| format!("{jobs}{}", if jobs >= COUNT_MAX { "+" } else { "" })),
+        "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
+        "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
+        "due_at": row["finished_at"].is_null().then_some(due_at), "started_at": seen["started_at"],
+        "finished_at": row["finished_at"], "ran_ms": row["ran_ms"],
+        "error": row["last_error"], "payload": row["payload"],
+    });
+    let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();
+    let failures = table(
+        &seen["failures"],
+        &["redrive_generation", "attempt", "failed_at", "error"],
+        "No failed attempts.",
+    );
+    format!("{}\n\n{failures}", record(&job, &fields, width()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::with_jobs;
+
+    #[test]
+    fn search_shows_its_excerpts_and_advises_a_higher_limit_only_if_that_helps() {
+        for more in [false, true] {
+            let shown = jobs(&json!({ "jobs": [{ "excerpt": "nada@" }], "more": more, "partial": true }), "");
+
+            assert!(shown.contains("nada@") && shown.contains("more: "), "{shown}");
+            assert_eq!(shown.contains("--limit"), more);
+        }
+    }
+
+    #[test]
+    fn lists_have_the_first_line_of_an_error_and_the_job_has_all_of_it() {
+        let error = "\nOSError\r\nTraceback";
+        let rows = json!([{ "error": error }]);
+
+        for list in [causes(&rows), jobs(&json!({ "jobs": rows }), ""), with_jobs(items(&rows), 1, "")] {
+            assert!(list.contains("OSError …") && !list.contains("Traceback"), "{list}");
+        }
+        assert!(job(&json!({ "job": { "last_error": error } }), None).contains("Traceback"));
+    }
+
+    #[test]
+    fn job_is_shown_with_its_whole_id_and_its_exact_payload() {
+        let (id, payload) = ("7".repeat(64), r#"{"a": 1e400}"#);
+        let json = format!(r#"{{"job": {{"job_id": "{id}", "payload": {payload}}}}}"#);
+
+        let shown = job(&tailcar::repair::operator::inspect::with_payload_as_text(&json).unwrap(), None);
+
+        // A narrow terminal breaks lines.
+        let shown: String = shown.split_whitespace().collect();
+        assert!(shown.contains(&id) && shown.contains(r#"{"a":1e400}"#), "{shown}");
+    }
+}
