@@ -1,0 +1,77 @@
+//! Backlogs that grow, drain or wait for a rate.
+
+use tailcar::Limit;
+
+use super::*;
+
+const A_MINUTE_PASSES: &str = "update tailcar_backlog set measured_at = measured_at - interval '1 min'";
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db: PgPool) {
+    let service = Service::silent();
+    let calls = service.pipeline();
+    let jobs = || calls().limit("calls", Limit::concurrency(2));
+    let worker = Running::spawn(Worker::new(pool(&db, 4), jobs).grace(Duration::ZERO));
+    worker.until_health("200").await;
+    let flood = "select count(tailcar_enqueue_in_group('<acme>', 'call')) from generate_series(1, 900);
+                 select count(tailcar_enqueue_in_group('globex', 'call')) from generate_series(1, 100)";
+    for _ in 0..4 {
+        assert_eq!(problems(&db).await, [""; 0]);
+        execute(&db, &format!("{flood}; {A_MINUTE_PASSES}")).await;
+        throughput::record(&db).await.unwrap();
+        until_true(&db, "select count(*) = 4 from job where status = 'CLAIMED'").await;
+    }
+
+    let summary = "growing: calls has a backlog of 4,000 jobs, growing by ";
+    expect_problem(&db, &[summary, "100 % of its jobs are of the type call", "in the group \"<acme>\""])
+        .await;
+    let destination = json(&db, "/v1/pipeline").await["destinations"][0].take();
+    assert!(destination["capped"].as_array().unwrap().contains(&"unfinished".into()), "{destination}");
+    assert!(
+        get(&worker.router, "/pipeline/metrics")
+            .await
+            .contains("tailcar_backlog_jobs{destination=\"calls\"} 4000\n")
+    );
+    assert!(!get(&worker.router, "/pipeline").await.contains("<acme>"));
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgPool) {
+    add(&db, Call {}, 200).await;
+    execute(&db, HAVE_WAITED).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
+    let minute = async |jobs: usize, left: u32| {
+        service.answers.add_permits(jobs);
+        until_true(&db, &format!("select count(*) = {left} from job where finished_at is null")).await;
+        execute(&db, A_MINUTE_PASSES).await;
+        throughput::record(&db).await.unwrap();
+    };
+
+    for left in [180, 160, 140, 120] {
+        minute(20, left).await;
+    }
+    assert_healthy(&db).await;
+    assert!(get(&worker.router, "/pipeline").await.contains("a minute, and done in about "));
+
+    minute(0, 120).await;
+    expect_problem(&db, &["behind: calls is behind", "The backlog has 120 jobs"]).await;
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn jobs_that_pile_up_behind_a_rate_are_healthy(db: PgPool) {
+    let calls = Service::quick().pipeline();
+    let jobs = || calls().limit("calls", Limit::destination_rate(5, Duration::from_hours(1)));
+    let worker = Running::spawn(Worker::new(pool(&db, 4), jobs));
+    worker.until_health("200").await;
+
+    for _ in 0..6 {
+        add(&db, Call {}, 100).await;
+        until_true(&db, "select count(*) = 0 from job where finished_at is null and ready_at is null").await;
+        execute(&db, &format!("{HAVE_WAITED}; {A_MINUTE_PASSES}")).await;
+        assert_healthy(&db).await;
+    }
+    worker.stop().await;
+}

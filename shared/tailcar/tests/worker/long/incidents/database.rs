@@ -1,0 +1,68 @@
+//! A database that is locked or read-only.
+
+use super::*;
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn migration_that_waits_for_its_lock_is_named_with_the_transaction_that_it_waits_for(db: PgPool) {
+    let mut forgotten = db.begin_with("begin; select from job").await.unwrap();
+    let pid: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut *forgotten).await.unwrap();
+
+    tokio::join!(execute(&db, "begin; lock job; commit"), async {
+        until_true(&db, "select count(*) = 1 from pg_locks where relation = 'job'::regclass and not granted")
+            .await;
+        let response = get(&tailcar::api::direct(pool(&db, 2)), "/v1/pipeline").await;
+        assert!(
+            response.contains(&format!("wants to lock the table job and waits for process {pid} ")),
+            "{response}"
+        );
+        forgotten.rollback().await.unwrap();
+    });
+}
+
+/// A pooler would have no connection left beside those that wait for the lock, and would keep sessions that may write.
+mod needs_session {
+    use super::*;
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn holder_of_a_lock_on_the_outbox_is_named_although_the_pool_is_waiting_for_it(db: PgPool) {
+        let service_pool = pool(&db, 3);
+        let worker = Running::spawn(Worker::new(service_pool.clone(), Service::quick().pipeline()));
+        worker.until_health("200").await;
+        let mut holder = db.begin_with("begin; set local application_name = '<vacuum>'").await.unwrap();
+        let pid: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut *holder).await.unwrap();
+        let named = format!("pg_terminate_backend({pid})");
+
+        sqlx::raw_sql("lock job in share mode").execute(&mut *holder).await.unwrap();
+        expect_problem(&db, &["locked: The outbox is locked", "\"<vacuum>\"", "the table job", &named]).await;
+
+        // Asking for more while the worker waits would be a deadlock.
+        sqlx::raw_sql("commit; begin; lock job").execute(&mut *holder).await.unwrap();
+        let requests = futures::future::join_all([(); 3].map(|()| add(&service_pool, Call {}, 1)));
+        tokio::join!(requests, async {
+            for path in ["/pipeline", "/pipeline/jobs", "/v1/pipeline"] {
+                let response = get(&worker.router, path).await;
+                assert!(response.starts_with("503 ") && response.contains(&named), "{response}");
+            }
+            holder.rollback().await.unwrap();
+        });
+
+        until_true(&db, ALL_DONE).await;
+        assert_healthy(&db).await;
+        worker.stop().await;
+    }
+
+    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    async fn read_only_database_is_named_in_place_of_its_silent_worker(db: PgPool) {
+        add(&db, Call {}, 2).await;
+        execute(&db, HAVE_WAITED).await;
+        let worker = Running::spawn(Service::silent().worker(&db).concurrency("calls", 1).lease(LEASE));
+        until_true(&db, "select running = 1 from tailcar_worker").await;
+        kill(worker).await;
+        until_true(&db, "select seen_at < now() - interval '1 s' from tailcar_worker").await;
+
+        let name = text(&db, "select quote_ident(current_database())").await;
+        execute(&db, &format!("alter database {name} set default_transaction_read_only = on")).await;
+
+        expect_problem(&pool(&db, 2), &["database: The database is read-only"]).await;
+    }
+}

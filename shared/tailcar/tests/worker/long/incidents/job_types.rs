@@ -1,0 +1,153 @@
+//! Job types that fail, hang or have no handler.
+
+use super::*;
+
+/// Shares its destination with [`Call`].
+#[derive(Clone, Serialize, Deserialize)]
+struct Reset {}
+
+impl Payload for Reset {
+    const TYPE: JobType = JobType::new("<reset>").destination("calls").max_attempts(50);
+}
+
+fn with_resets(service: &Arc<Service>, db: &PgPool) -> Worker {
+    let calls = service.pipeline();
+    let reset = async |_: Job<Reset>| Err::<(), _>(Failure::transient("KeyError: '<name>'\n  in mail.py"));
+    Worker::new(pool(db, 4), move || calls().external(reset))
+}
+
+/// Makes each claim from now on look as if it had been made so many minutes earlier.
+async fn backdate_claims(db: &PgPool, minutes: u32) {
+    let earlier = format!(
+        "select replace(pg_get_functiondef('tailcar_claim_token'::regproc), 'now()', $$now() - interval '{minutes} min'$$)"
+    );
+    execute(db, &text(db, &earlier).await).await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn type_that_fails_among_good_ones_is_named_with_its_error_and_fires_the_alarm(db: PgPool) {
+    let worker = Running::spawn(with_resets(&Service::quick(), &db));
+    add(&db, Call {}, 100).await;
+    until_true(&db, ALL_DONE).await;
+    throughput::record(&db).await.unwrap();
+
+    add(&db, Reset {}, 5).await;
+
+    let problem = expect_problem(&db, &["failing: <reset> is failing: ", "ago: KeyError: '<name>'"]).await;
+    assert!(!problem.contains("pause the destination") && !problem.contains("mail.py"), "{problem}");
+    let metrics = get(&worker.router, "/pipeline/metrics").await;
+    for line in [
+        "tailcar_failing{destination=\"calls\"} 1\n",
+        "tailcar_worker_type_attempts_total{destination=\"calls\",job_type=\"call\",outcome=\"done\"} 100\n",
+        "tailcar_worker_attempt_seconds_bucket{destination=\"calls\",job_type=\"call\",le=\"+Inf\"} 100\n",
+    ] {
+        assert!(metrics.contains(line), "{line} in {metrics}");
+    }
+    throughput::record(&db).await.unwrap();
+    for path in ["/pipeline", "/pipeline/types", "/pipeline/types?job_type=%3Creset%3E&hours=168"] {
+        let page = get(&worker.router, path).await;
+        assert!(
+            page.contains("&lt;reset&gt;") && !page.contains("<reset>") && !page.contains("<name>"),
+            "{page}"
+        );
+    }
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn type_with_long_backoffs_stays_failing_between_its_attempts(db: PgPool) {
+    let worker = Running::spawn(with_resets(&Service::quick(), &db));
+    add(&db, Reset {}, 5).await;
+    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    worker.stop().await;
+    execute(&db, "update job set next_attempt_at = now() + interval '1 hour'").await;
+    execute(&db, "update job_failure set failed_at = failed_at - interval '10 min'").await;
+    execute(&db, "truncate tailcar_throughput, tailcar_type_throughput").await;
+
+    throughput::record(&db).await.unwrap();
+
+    expect_problem(&db, &["failing: <reset> is failing: ", "The most common error: KeyError"]).await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn one_bad_job_among_good_ones_is_a_problem_only_once_it_is_dead(db: PgPool) {
+    let worker = Running::spawn(with_resets(&Service::quick(), &db));
+    add(&db, Call {}, 50).await;
+    until_true(&db, ALL_DONE).await;
+    add(&db, Reset {}, 1).await;
+    execute(&db, HAVE_WAITED).await;
+    let retry_now = "update job set next_attempt_at = now() where status = 'RETRY';
+                     update outbox_event set next_attempt_at = now() where status = 'NEW'";
+    until(async || {
+        execute(&db, retry_now).await;
+        text(&db, "select count(*) >= 6 from job_failure").await == "true"
+    })
+    .await;
+    add(&db, Call {}, 50).await;
+    until_true(&db, "select count(*) = 1 from job where finished_at is null").await;
+    assert_healthy(&db).await;
+
+    execute(&db, "update job set max_attempts = attempt_count + 1 where finished_at is null").await;
+    until(async || {
+        execute(&db, retry_now).await;
+        text(&db, "select bool_or(status = 'DEAD') from job").await == "true"
+    })
+    .await;
+
+    expect_problem(&db, &["dead_jobs: 1 dead job in calls, of the type <reset>"]).await;
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn type_without_a_handler_is_a_problem_once_a_deploy_should_be_over(db: PgPool) {
+    let worker = Running::spawn(Service::quick().worker(&db));
+    add(&db, Reset {}, 2).await;
+    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    assert_healthy(&db).await;
+
+    execute(&db, HAVE_WAITED).await;
+
+    expect_problem(&db, &["no_handler: calls has no handler for the type <reset>"]).await;
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_worker(db: PgPool) {
+    let service = Service::silent();
+    service.answers.add_permits(10);
+    let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
+    add(&db, Call {}, 10).await;
+    until_true(&db, ALL_DONE).await;
+    assert_healthy(&db).await;
+
+    backdate_claims(&db, 3).await;
+    add(&db, Call {}, 1).await;
+    until_true(&db, "select job_ids <> '{}' from tailcar_worker").await;
+
+    let id = text(&db, "select job_id from job where finished_at is null").await;
+    let summary = format!("long_running: The call job {id:.12} has run for 3 min on ");
+    let process = format!("(process {})", std::process::id());
+    expect_problem(&db, &[&summary, &process]).await;
+    let page = get(&worker.router, &format!("/pipeline/jobs/{id}")).await;
+    assert!(page.contains("Attempt 1 started") && page.contains(&process), "{page}");
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn jobs_of_an_hour_are_healthy_from_the_first_on(db: PgPool) {
+    backdate_claims(&db, 60).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
+
+    for round in 1..=2 {
+        add(&db, Call {}, 10).await;
+        service.until_called(10 * round).await;
+        execute(&db, "update job set enqueued_at = now() - interval '1 hour'").await;
+        assert_healthy(&db).await;
+        service.answers.add_permits(10);
+        until_true(&db, ALL_DONE).await;
+    }
+
+    assert_eq!(text(&db, "select min(ran_ms) / 60000 from job").await, "60");
+    worker.stop().await;
+}

@@ -1,0 +1,92 @@
+//! Workers that are killed, replaced or crash.
+
+use super::*;
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPool) {
+    add(&db, Call {}, 3).await;
+    execute(&db, HAVE_WAITED).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).concurrency("calls", 2).lease(LEASE));
+    until_true(&db, "select running = 2 from tailcar_worker").await;
+
+    kill(worker).await;
+    until_true(
+        &db,
+        "select max(lease_until) < now() and max(seen_at) < now() - interval '1 s' from job, tailcar_worker",
+    )
+    .await;
+
+    let process = format!("(process {}), was seen", std::process::id());
+    let problem =
+        expect_problem(&db, &["no_worker: No worker runs calls, and work has been due", &process]).await;
+    assert!(!problem.contains("cancel"), "{problem}");
+    assert_eq!(json(&db, "/v1/pipeline").await["destinations"][0]["lease_ended"], 2);
+    assert_eq!(json(&db, "/v1/pipeline/jobs?state=running").await["jobs"][0]["lease_ended"], true);
+    assert_eq!(json(&db, "/v1/pipeline/workers").await["workers"][0]["state"], "silent");
+
+    service.answer();
+    let next = Running::spawn(service.worker(&db).lease(LEASE));
+    until_true(&db, ALL_DONE).await;
+    assert_healthy(&db).await;
+    next.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db: PgPool) {
+    let service = Service::silent();
+    let old = Running::spawn(service.worker(&db).lease(LEASE).grace(Duration::ZERO));
+    let new = Running::spawn(service.worker(&db).concurrency("calls", 1).lease(Duration::from_secs(30)));
+    until_true(&db, "select count(*) = 2 from tailcar_worker").await;
+    old.stop().await;
+    add(&db, Call {}, 5).await;
+    execute(&db, "update job set enqueued_at = enqueued_at - interval '2 min'").await;
+    service.until_called(1).await;
+    assert_healthy(&db).await;
+
+    // A worker of 0.1.2 writes no row.
+    let no_row = "create function no_row() returns trigger language plpgsql as 'begin return null; end';
+                  create trigger no_row before insert on tailcar_worker for each row execute function no_row();
+                  delete from tailcar_worker where not has_stopped";
+    execute(&db, no_row).await;
+    assert_healthy(&db).await;
+    service.answer();
+    new.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn wait_behind_the_suspects_of_a_crash_is_shown_with_its_bound(db: PgPool) {
+    add(&db, Call {}, 2).await;
+    let crashed_twice = "update job set status = 'CLAIMED', attempt_count = 2, claimed_by = gen_random_uuid(), lease_until = now()";
+    execute(&db, crashed_twice).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).lease(LEASE));
+    until_true(&db, "select suspect_id is not null from tailcar_worker").await;
+
+    let id = text(&db, "select left(job_id, 12) from job where attempt_count = 3").await;
+    expect_problem(&db, &["suspects: Jobs on ", &id, "for at most 1 min"]).await;
+
+    service.answer();
+    until_true(&db, &format!("select ({ALL_DONE}) and suspect_id is null from tailcar_worker")).await;
+    assert_healthy(&db).await;
+    worker.stop().await;
+}
+
+#[sqlx::test(migrator = "testkit::MIGRATOR")]
+async fn workers_that_die_one_after_another_are_a_problem_while_the_next_one_runs(db: PgPool) {
+    let service = Service::quick();
+    for killed in 1..=3 {
+        assert_eq!(problems(&db).await, [""; 0]);
+        let worker = Running::spawn(service.worker(&db).lease(LEASE));
+        until_true(&db, &format!("select count(*) = {killed} from tailcar_worker")).await;
+        kill(worker).await;
+        until_true(&db, "select max(seen_at) < now() - interval '1 s' from tailcar_worker").await;
+    }
+    let next = Running::spawn(service.worker(&db));
+
+    expect_problem(&db, &["crashing: 3 workers have started and died"]).await;
+
+    execute(&db, "update tailcar_worker set started_at = started_at - interval '15 min'").await;
+    assert_healthy(&db).await;
+    next.stop().await;
+}
