@@ -6,7 +6,8 @@
 use std::collections::HashMap;
 use std::env;
 use std::fs::OpenOptions;
-use std::io::Write;
+use std::io::{self, Write};
+use std::path::Path;
 use std::pin::Pin;
 use std::process::abort;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -65,11 +66,15 @@ fn pass(name: &str) {
 
 fn log(name: &str) {
     let Ok(path) = env::var("TAILCAR_FAULT_LOG") else { return };
-    let file = OpenOptions::new().create(true).append(true).open(&path);
-    if file.and_then(|mut file| writeln!(file, "{name}")).is_err() {
+    if append_line(Path::new(&path), name).is_err() {
         eprintln!("{path} cannot be written");
         abort();
     }
+}
+
+/// Makes one write. `writeln!` would make two, between which another thread could append its line.
+fn append_line(path: &Path, line: &str) -> io::Result<()> {
+    OpenOptions::new().create(true).append(true).open(path)?.write_all(format!("{line}\n").as_bytes())
 }
 
 /// A future with a passage before and one after it.
@@ -98,5 +103,27 @@ impl<F: Future> Future for Guarded<F> {
             pass(&format!("{}.after", self.name));
         }
         polled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, process, thread};
+
+    use super::*;
+
+    #[test]
+    fn lines_of_threads_that_log_at_once_stay_apart() {
+        let path = env::temp_dir().join(format!("tailcar-passages-{}", process::id()));
+
+        thread::scope(|threads| {
+            for _ in 0..4 {
+                threads.spawn(|| (0..5_000).for_each(|_| append_line(&path, "point").unwrap()));
+            }
+        });
+
+        let log = fs::read_to_string(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        assert_eq!(log.lines().filter(|line| *line == "point").count(), 20_000);
     }
 }
