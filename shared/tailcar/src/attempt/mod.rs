@@ -100,7 +100,7 @@ impl Attempt {
     /// Returns a job that only has to be applied, or how it has already ended.
     pub(crate) async fn prepare<'d>(
         self,
-        handlers: &Arc<impl Dispatch + 'd>,
+        handlers: &Arc<impl Dispatch + ?Sized + 'd>,
         job: ClaimedJob,
         host: &dyn Host,
     ) -> Result<Ready<'d>, Ended> {
@@ -136,7 +136,7 @@ impl Attempt {
 
     async fn run_handler<'d>(
         mut self,
-        handlers: &Arc<impl Dispatch + 'd>,
+        handlers: &Arc<impl Dispatch + ?Sized + 'd>,
         claimed: ClaimedJob,
         host: &dyn Host,
     ) -> Result<Ready<'d>, (Self, Unfinished)> {

@@ -10,14 +10,12 @@ use tracing::warn;
 
 use super::batch::{Batch, Decided};
 use super::delivery::{Delivery, Next};
-use super::queue::Queue;
 use crate::attempt::answer::MessageAction;
 use crate::attempt::claim;
 use crate::attempt::host::Host;
-use crate::handler::dispatch::Dispatch;
 use crate::process::telemetry::Chain;
 
-impl<'d, H: Dispatch, Q: Queue> Batch<'d, H, Q> {
+impl<'d> Batch<'d> {
     /// `needed` is the time that the rest of the batch has taken.
     pub(super) async fn run_each_alone(
         &self,

@@ -49,11 +49,17 @@ impl Default for Limits {
 /// A consumer's engine: the database, the queue of its messages, and the handler of their jobs.
 #[derive(Debug)]
 pub struct Engine<H, Q> {
+    pub(super) queue: Q,
+    pub(super) handler: Arc<H>,
+    pub(super) state: State,
+}
+
+/// The part of an engine that depends on the type of neither its handler nor its queue.
+#[derive(Debug)]
+pub(super) struct State {
     pub(super) db: PgPool,
     /// `db`, and those that handlers have been given.
     pub(super) pools: Pools,
-    pub(super) queue: Q,
-    pub(super) handler: Arc<H>,
     pub(super) limits: Limits,
     pub(super) unrecorded: Unrecorded,
     /// A batch had no time for any job that must run alone, so the next such jobs go first.
@@ -67,15 +73,14 @@ impl<H: Dispatch, Q> Engine<H, Q> {
     }
 
     pub(crate) fn with_pools(pools: Pools, queue: Q, handler: H, limits: Limits) -> Self {
-        Self {
+        let state = State {
             db: pools.main.clone(),
             pools,
-            queue,
-            handler: Arc::new(handler),
             limits,
             unrecorded: Unrecorded::default(),
             owes_turn: AtomicBool::new(false),
-        }
+        };
+        Self { queue, handler: Arc::new(handler), state }
     }
 
     /// The queue that it was made with.

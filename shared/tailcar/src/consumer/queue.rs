@@ -6,6 +6,7 @@
 use std::error::Error;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tracing::warn;
 
 use crate::process::telemetry::Chain;
@@ -39,6 +40,18 @@ pub trait Queue: Send + Sync {
         &self,
         changes: &[VisibilityChange],
     ) -> impl Future<Output = Result<Vec<String>, Box<dyn Error + Send + Sync>>> + Send;
+}
+
+/// A [`Queue`] of any type. That trait cannot be a trait object, since it returns `impl Future`.
+pub(super) trait AnyQueue: Sync {
+    /// Calls [`change_visibility`] with this queue.
+    fn change_all<'a>(&'a self, changes: &'a [VisibilityChange]) -> BoxFuture<'a, usize>;
+}
+
+impl<Q: Queue> AnyQueue for Q {
+    fn change_all<'a>(&'a self, changes: &'a [VisibilityChange]) -> BoxFuture<'a, usize> {
+        Box::pin(change_visibility(self, changes))
+    }
 }
 
 /// Sets when messages come back; returns the number of refusals and errors.
