@@ -19,6 +19,7 @@ from . import aws, say, scaffold, state
 from .paths import PROJECT, TEMPLATE
 from .say import Failed, run_logged, step
 
+ALL_FUNCTIONS = "all-functions"
 BUCKET = "tailcar-deployments"
 POLLING = {"Delay": 1, "MaxAttempts": 300}
 MODEL_TIMES = {"ConsumerTimeout": 45, "Visibility": 50, "ReconcilerDelay": 55}
@@ -32,12 +33,14 @@ def deploy(folder, now, parameters, template=TEMPLATE, also=()):
     """
     stack, described = scaffold.stack_of(template), yaml_parse(template.read_text())
     elsewhere = any("CodeUri" in function["Properties"] for function, _ in _functions(described))
-    build(sorted({*(name for _, name in _functions(described)), *also}), folder / "logs/build.log", elsewhere)
+    in_one = template == TEMPLATE
+    programs = [ALL_FUNCTIONS] if in_one else [name for _, name in _functions(described)]
+    build(sorted({*programs, *also}), folder / "logs/build.log", elsewhere)
     if template == TEMPLATE and (now["emulator"].get("has_model") or _has_model_server(parameters)):
         for profile in ("local", "manual"):
             described["Mappings"]["Times"][profile].update(MODEL_TIMES)
     with step(f"Deploying {stack}"):
-        put(now, stack, _with_code(now, described), {"Profile": "local", **where(now, described), **parameters})
+        put(now, stack, _with_code(now, described, in_one), {"Profile": "local", **where(now, described), **parameters})
     now = {**now, **describe(now, parameters, stack), "emulator_pid": now["emulator"]["pid"]}
     state.save(now, folder / "stack.json")
     with step("Migrating the database"):  # template.yaml does it during its deploy, other templates may not
@@ -122,25 +125,26 @@ def _functions(described):
             yield resource, resource["Metadata"]["BuildProperties"]["Binary"]
 
 
-def _with_code(now, described):
-    """Returns the template with each function's code uploaded."""
+def _with_code(now, described, in_one=False):
+    """Returns the template with each function's code uploaded. With `in_one`, they all run from ALL_FUNCTIONS."""
     s3 = aws.client(now, "s3")
     region = now["aws"]["AWS_REGION"]
     located = {} if region == "us-east-1" else {"CreateBucketConfiguration": {"LocationConstraint": region}}
     with suppress(s3.exceptions.BucketAlreadyOwnedByYou):  # the emulator says so after it was interrupted
         s3.create_bucket(Bucket=BUCKET, **located)
     for resource, name in _functions(described):
-        key = _upload(now, _package(program(name)), name).rpartition("/")[2]
+        package = _package(program(ALL_FUNCTIONS), name) if in_one else _package(program(name))
+        key = _upload(now, package, name).rpartition("/")[2]
         resource["Properties"]["CodeUri"] = {"Bucket": BUCKET, "Key": key}
     return described
 
 
-def _package(built):
+def _package(built, *arguments):
     """Zips a script that starts the built program in place, since the emulator runs functions as processes of this machine.
 
     The script changes with the program, otherwise CloudFormation would not update the function.
     """
-    script = f"#!/bin/sh\n# built at {built.stat().st_mtime_ns}\nexec {shlex.quote(str(built))}\n"
+    script = f"#!/bin/sh\n# built at {built.stat().st_mtime_ns}\nexec {shlex.join([str(built), *arguments])}\n"
     packed, entry = io.BytesIO(), zipfile.ZipInfo("bootstrap")  # without a time, so that the same script gives the same bytes
     entry.external_attr = 0o755 << 16
     with zipfile.ZipFile(packed, "w") as archive:

@@ -9,7 +9,7 @@ use tailcar::lambda::telemetry::failed;
 use tailcar::serve::Failed;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     let config = location::load().await.map_err(failed)?;
     api::link_home("Market");
     api::serve(api::routes().merge(pages::routes(config))).await

@@ -15,7 +15,7 @@ use tailcar::lambda::{aws, metrics};
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     if std::env::args().any(|argument| argument == "--try") {
         std::process::exit(i32::from(!trial::run().await));
     }

@@ -7,6 +7,6 @@ use intraday::job_types;
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     serve::dead_letter(&job_types::ALL).await
 }

@@ -9,7 +9,7 @@ use intraday::job_types::EXPLAIN;
 use tailcar::{Failed, Pipeline};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     Pipeline::serve_consumer(EXPLAIN.destination, async || Ok(explain::pipeline(&location::load().await?)))
         .await
 }

@@ -12,7 +12,7 @@ use tailcar::lambda::telemetry::failed;
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     let (bucket, aws, postgres) = serve::start(|env| env.text("ARTIFACT_BUCKET")).await?;
     let s3 = aws::s3(&aws);
     let collector = Collector {

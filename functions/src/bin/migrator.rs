@@ -8,7 +8,7 @@ use tailcar::deploy::{self, Error, Plan, Tables};
 use tailcar::serve::Failed;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     deploy::serve(Plan { check: Some(|| Box::pin(check_configuration())), ..Plan::new(Tables::Market) }).await
 }
 

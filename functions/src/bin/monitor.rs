@@ -9,7 +9,7 @@ use tailcar::lambda::telemetry;
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     telemetry::init();
     let config = location::load().await.map_err(telemetry::failed)?;
     serve::monitor_with(&job_types::ALL, async |db| lag::lines(db, &config.datasets).await).await

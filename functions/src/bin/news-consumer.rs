@@ -10,7 +10,7 @@ use intraday::news::extraction::score;
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [option, file, prices @ ..] = &arguments[..]
         && option == "--score"

@@ -7,7 +7,7 @@ use tailcar::api;
 use tailcar::serve::Failed;
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     api::link_home("Market");
     api::operator().await
 }

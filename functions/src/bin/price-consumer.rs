@@ -8,6 +8,6 @@ use intraday::price::PriceHandler;
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     serve::consumer(async |_| Ok(PriceHandler(location::load().await?))).await
 }

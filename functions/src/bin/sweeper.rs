@@ -5,6 +5,6 @@
 use tailcar::serve::{self, Failed};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Failed> {
+pub async fn main() -> Result<(), Failed> {
     serve::sweeper().await
 }
