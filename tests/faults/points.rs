@@ -60,6 +60,7 @@ const NOT_PASSED: [(&str, &str); 32] = [
     ("explain::split::", "only reads, in a transaction that is struck just before and after it"),
     ("local::missed_news::", "only reads, and only in a watch list"),
     ("select::previewed.", "only reads, and what it reads never changes"),
+    ("copies::", "only reads or takes a lock"),
     ("select::dismissed.", "only reads"),
     ("permission::is_owner.", "only reads"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),

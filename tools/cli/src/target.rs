@@ -9,6 +9,7 @@ use reqwest::Response;
 use serde_json::Value;
 use tailcar::database::Layout;
 use tailcar::lambda::telemetry::Chain;
+use tailcar::repair::operator::ReportWithNotes;
 use tailcar::repair::operator::wire::{self, Report};
 use tower::ServiceExt;
 use tracing::Level;
@@ -95,6 +96,10 @@ impl Target {
     }
 
     pub async fn act(&self, request: &wire::Request) -> Result<Report, Error> {
+        Ok(self.act_with_notes(request).await?.report)
+    }
+
+    pub async fn act_with_notes(&self, request: &wire::Request) -> Result<ReportWithNotes, Error> {
         let response =
             self.post("/v1/pipeline/actions", "application/json", &serde_json::to_string(request)?).await?;
         Ok(serde_json::from_str(&checked(response).await?.text().await?)?)

@@ -25,7 +25,7 @@ use crate::job::JobId;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::privileged::Permission;
 use crate::repair::operator::wire::{Action, Entry, Report, Request, RequestFilter};
-use crate::repair::operator::{self, Error};
+use crate::repair::operator::{self, Error, ReportWithNotes};
 
 /// How many of its jobs a preview in JSON describes: about one screen of a terminal.
 const DESCRIBED_MAX: usize = 20;
@@ -48,7 +48,8 @@ pub fn actions() -> OpenApiRouter<PgPool> {
 /// Preview an action on jobs, carry out a preview, or pause or resume a destination
 ///
 /// Where they are enabled, the actions `delete` and `copy` are accepted too. They take `job_ids` or `preview`, and `why`.
-/// A copy also takes `payload`, a string with JSON.
+/// A copy also takes `payload`, a string with JSON. If a redrive meets jobs that have been copied, its report
+/// also has `notes`, a list of sentences that name the copies.
 #[utoipa::path(post, path = "/v1/pipeline/actions", request_body = Request, responses((status = 200, body = Report), (status = 400)))]
 async fn act_json(
     State(db): State<PgPool>,
@@ -63,14 +64,15 @@ async fn act_json(
     if request.action == Action::Inspect {
         return Ok(Json(operator::answer(&db, &json!(request)).await?).into_response());
     }
-    let mut report = operator::act(&db, request).await?;
+    let mut answer = operator::act_with_notes(&db, request).await?;
+    let report = &mut answer.report;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(Entry::name).collect();
         // The preview is complete without them, so a failure here must not prevent a repair.
         let list = JobList::of_ids(&db, &first).await.ok();
         report.jobs = list.map(|list| list.jobs.iter().map(|job| json!(job)).collect());
     }
-    Ok(Json(report).into_response())
+    Ok(Json(answer).into_response())
 }
 
 /// Adds the caller, and makes an action on jobs a preview unless it names one.
@@ -165,10 +167,11 @@ async fn act_page(
     if let Ok(action) = operator::privileged::Action::deserialize(json!(fields.get("action"))) {
         return privileged::page(&db, permission, caller, action, &fields).await;
     }
-    let report = operator::act(&db, signed(fields.request()?, caller)?).await?;
+    let ReportWithNotes { report, notes } =
+        operator::act_with_notes(&db, signed(fields.request()?, caller)?).await?;
     if report.action.is_about_destination() {
         action::of_destination(fields.get("destination").unwrap_or_default(), &report)
     } else {
-        Ok(action::of_jobs(&db, &report).await)
+        Ok(action::of_jobs(&db, &report, &notes).await)
     }
 }

@@ -68,7 +68,7 @@ impl Order {
         if self.selection.filter.is_some() {
             self.selection.limit = Some(self.limit().try_into()?);
         }
-        let preview = target.act(&self.selection).await?;
+        let preview = act_and_print_notes(target, &self.selection).await?;
         let (wanted, goes_on) = (preview.done().len(), self.consent.all && self.may_have_more(&preview));
         if wanted == 0 && !goes_on {
             let action = preview.action.as_str().replace('_', " ");
@@ -146,7 +146,7 @@ impl Order {
             rate_per_second: self.rate,
             ..Request::new(preview.action)
         };
-        let report = target.act(&request).await?;
+        let report = act_and_print_notes(target, &request).await?;
         let refused = table::left_alone(preview);
         if !refused.is_empty() {
             eprintln!("{refused}");
@@ -177,4 +177,13 @@ impl Order {
             }
         }
     }
+}
+
+/// The notes go to standard error, so that a person sees them with `--yes` and with JSON too.
+async fn act_and_print_notes(target: &Target, request: &Request) -> Result<Report, Error> {
+    let answer = target.act_with_notes(request).await?;
+    for note in &answer.notes {
+        eprintln!("{}", table::plain(note));
+    }
+    Ok(answer.report)
 }

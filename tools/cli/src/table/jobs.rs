@@ -73,6 +73,10 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
     let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
+    let copies = items(&seen["copies"]).iter();
+    let copies: Vec<_> = copies
+        .map(|copy| format!("{} ({})", cell("job_id", &copy["job_id"]), cell("state", &copy["state"])))
+        .collect();
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
@@ -81,7 +85,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
         "due_at": row["finished_at"].is_null().then_some(due_at), "started_at": seen["started_at"],
-        "finished_at": row["finished_at"], "ran_ms": row["ran_ms"],
+        "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": (!copies.is_empty()).then(|| copies.join(", ")),
         "error": row["last_error"], "payload": row["payload"],
     });
     let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();

@@ -41,7 +41,7 @@ fn effect(action: Action) -> &'static str {
 }
 
 /// The page for the operator's `report` on jobs.
-pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
+pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
     let (action, done, affected) = (report.action.as_str(), report.action.done(), report.done());
     let jobs = plural(affected.len(), "job");
     let command = if report.action == Action::RunNow {
@@ -49,7 +49,10 @@ pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
     } else {
         format!("{} {jobs}", label(action))
     };
-    let limit = html! { @if affected.len() >= JOBS_MAX { p { "That is the most for one action. Repeat it for the rest." } } };
+    let notes = html! {
+        @for note in notes { p.text { (note) } }
+        @if affected.len() >= JOBS_MAX { p { "That is the most for one action. Repeat it for the rest." } }
+    };
     let mut skipped = Vec::new();
     for (outcome, entries) in report.left_alone() {
         skipped.push((
@@ -60,12 +63,12 @@ pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
     let listing = listing(db, affected.iter().map(Entry::name).collect()).await;
     let body = html! {
         @if affected.is_empty() {
-            (result("info", &format!("No jobs {done}"), &html! { p { "The action would change none of the selected jobs." } }))
+            (result("info", &format!("No jobs {done}"), &html! { p { "The action would change none of the selected jobs." } (notes) }))
         } @else if report.dry_run {
             h1 { (command) "?" }
             (confirmation(action, &command, &html! {
                 p { (effect(report.action)) " Nothing has happened yet. Only the jobs in the list below are affected." }
-                (limit)
+                (notes)
                 @if report.action == Action::Redrive && affected.len() > 1 {
                     label.field {
                         span { "Jobs a second " small { "to spare a service that has just come back; if empty, all at once. Resume a paused destination first." } }
@@ -75,7 +78,7 @@ pub async fn of_jobs(db: &PgPool, report: &Report) -> Markup {
                 input type="hidden" name="preview" value=(report.action_id);
             }))
         } @else {
-            (result("good", &format!("{jobs} {done}"), &limit))
+            (result("good", &format!("{jobs} {done}"), &notes))
         }
         (listing)
         @for (outcome, listing) in skipped { h2 { "Skipped: " (outcome) } (listing) }

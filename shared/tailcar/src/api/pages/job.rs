@@ -99,6 +99,9 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
                 @if is_paused { " " span.badge.warn { "paused" } }
             }
             dt { "Attempts" } dd { (job.attempts) " of " (job.max_attempts) }
+            @for copy in list(&rows["copies"]) {
+                dt { "Copy" } dd { (job_link(text(&copy["job_id"]))) " (" (text(&copy["state"])) ")" }
+            }
             @if let Some(worker) = worker {
                 dt { "Worker" } dd { a.text href={ (address("/pipeline/workers#worker-")) (worker.worker_id) } { (worker.name()) } }
             }

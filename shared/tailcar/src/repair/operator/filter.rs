@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use sqlx::PgConnection;
+use sqlx::{PgConnection, PgExecutor};
 
 use crate::fault::FaultPoint;
 use crate::{Error, JobState};
@@ -42,8 +42,14 @@ impl Filter {
         })
     }
 
-    /// DEAD jobs that are neither dismissed nor STALE, longest dead first.
-    pub(super) async fn dead_jobs(&self, db: &mut PgConnection, limit: i64) -> Result<Vec<String>, Error> {
+    /// DEAD jobs that are neither dismissed nor STALE, longest dead first. `among` and `except` are ids of jobs.
+    pub(super) async fn dead_jobs(
+        &self,
+        db: impl PgExecutor<'_>,
+        among: Option<&[String]>,
+        except: &[String],
+        limit: i64,
+    ) -> Result<Vec<String>, Error> {
         let found = sqlx::query_scalar!(
             r#"
             -- filter::dead_jobs
@@ -59,6 +65,8 @@ impl Filter {
                and ($5::double precision is null or finished_at >= now() - make_interval(secs => $5))
                and ($6::text is null or tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) = $6)
                and ($8::bigint is null or finished_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $8))
+               and ($10::text[] is null or job_id = any($10))
+               and job_id <> all($11)
              order by finished_at, job_id
              limit $7
             "#,
@@ -71,6 +79,8 @@ impl Filter {
             limit,
             self.as_of,
             self.group,
+            among,
+            except,
         )
         .fetch_all(db)
         .fault_point("filter::dead_jobs")

@@ -15,11 +15,12 @@ use crate::job::JobId;
 /// Deeper levels stay on one line, or a payload of 64 KiB could take hundreds of megabytes.
 const INDENT_MAX: usize = 32;
 
-/// Returns a job's row, its window's, its failed attempts and its events in order, and the newest 20 operator
+/// Returns a job's row, its window's, its failed attempts, events and copies in order, and the newest 20 operator
 /// actions on it; `None` if the job is unknown.
 ///
 /// The fields are named like the columns:
-/// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "actions": […]}`.
+/// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "copies": […],
+/// "actions": […]}`.
 /// JSON that Rust cannot read is returned as text.
 pub async fn job(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<Value>, Error> {
     Ok(text(db, job_id)
@@ -43,6 +44,13 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                 or result @> jsonb_build_object('copied', jsonb_build_array($1))
                 or result @> jsonb_build_object('created', jsonb_build_array($1))
                 or result @> jsonb_build_object('deleted', jsonb_build_array($1))
+        ), copies as (
+            select action_id, acted_at, result #>> '{created, 0}' as copy_id,
+                   (select tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at)
+                      from tailcar_outbox.job
+                     where job_id = result #>> '{created, 0}') as state
+              from tailcar_outbox.operator_action
+             where result @> jsonb_build_object('copied', jsonb_build_array($1)) and not dry_run
         )
         select json_build_object(
                    'job', to_json(job),
@@ -61,6 +69,10 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                                                        order by e.redrive_generation, e.sequence), '[]')
                                 from tailcar_outbox.outbox_event e
                                where e.event_id = any(tailcar_outbox.tailcar_event_ids(job.job_type, job.job_id, job.redrive_generation))),
+                   'copies', (select coalesce(json_agg(json_build_object('job_id', copy_id, 'state', coalesce(state, 'removed'))
+                                                       order by action_id), '[]')
+                                from copies
+                               where acted_at >= job.created_at),
                    'actions', (select coalesce(json_agg(a order by a.action_id), '[]')
                                  from (select * from acted order by action_id desc limit 20) a)
                )::text as "found!"

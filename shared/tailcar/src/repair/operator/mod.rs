@@ -4,6 +4,7 @@
 //! Each change is one transaction with the record of who and why.
 
 pub mod cancel;
+mod copies;
 pub mod dismiss;
 mod filter;
 pub mod inspect;
@@ -28,6 +29,7 @@ use self::order::Selection;
 use self::smoke::SmokeRequest;
 use self::wire::{Action, Report, Request};
 
+pub use copies::ReportWithNotes;
 pub use request::{BadRequest, OperatorRequest, read};
 
 /// Why a request failed.
@@ -53,12 +55,16 @@ pub async fn answer(db: &PgPool, request: &Value) -> Result<Value, Error> {
     let request = read(request)?;
     match OperatorRequest::of(request.clone())? {
         OperatorRequest::Inspect { job_ids } => inspect_jobs(db, &job_ids).await,
-        _ => Ok(json!(act(db, request).await?)),
+        _ => Ok(json!(act_with_notes(db, request).await?)),
     }
 }
 
 /// Carries out a request that changes something, or previews it.
 pub async fn act(db: &PgPool, request: Request) -> Result<Report, Error> {
+    Ok(act_with_notes(db, request).await?.report)
+}
+
+pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<ReportWithNotes, Error> {
     let (action, who) = (request.action, request.who.clone());
     let request = OperatorRequest::of(request)?;
     refuse_unknown_preview(db, &request).await?;
@@ -78,7 +84,13 @@ pub async fn act(db: &PgPool, request: Request) -> Result<Report, Error> {
     }
     let noun = if action == Action::Dismiss { "dismissal" } else { action.as_str() };
     info!(action.id = report.action_id, dry_run = report.dry_run, who, "{noun} ordered");
-    Ok(report)
+    let notes = match &request {
+        OperatorRequest::Redrive { order, .. } => copies::notes_on_redrive(db, order, &report).await,
+        _ => Ok(vec![]),
+    };
+    // A preview must not lack its warnings. But once the jobs have been changed, an error would deny that.
+    let notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
+    Ok(ReportWithNotes { report, notes })
 }
 
 async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Result<(), Error> {

@@ -13,7 +13,7 @@ use tracing::info;
 
 pub use self::permission::Permission;
 pub use self::wire::{Action, Report, Request};
-use super::{BadRequest, Error};
+use super::{BadRequest, Error, copies};
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
@@ -46,6 +46,10 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) 
         serde_json::from_value(result).map_err(|error| refusal(sqlx::Error::Decode(error.into())))?;
     let mut report = Report { action, action_id, dry_run, result, notes: vec![], jobs: vec![] };
     report.notes = notes::of(&report, &facts, request.payload.is_some());
+    if dry_run && action == Action::Copy {
+        let earlier = copies::notes(db, report.done(), "Another copy does the job's work once more.").await?;
+        report.notes.extend(earlier);
+    }
     Ok(report)
 }
 
@@ -85,13 +89,18 @@ async fn copy(
         r#"
         -- privileged::copy
         select action_id as "action_id!", result as "result!", facts as "facts!"
-          from tailcar_outbox.tailcar_copy_job($1, $2::text::jsonb, $3, $4, $5)
+          from tailcar_outbox.tailcar_copy_job(
+                   $1, $2::text::jsonb,
+                   -- As an argument, the lock is taken before the function reads the job. A preview takes none.
+                   (select $3::bigint from pg_advisory_xact_lock($6) where $3 is not null),
+                   $4, $5)
         "#,
         job_id,
         request.payload,
         request.preview,
         who,
         why,
+        copies::LOCK,
     )
     .fetch_one(db)
     .fault_point("privileged::copy")
