@@ -60,17 +60,10 @@ def temporary(names=tuple(SERVERS)):
 
 def run(command):
     """Runs `command` with temporary servers and returns its exit code."""
-    with shared_layout() as (_, environment):
-        return subprocess.call(command, env=environment)
-
-
-@contextmanager
-def shared_layout():
-    """Yields temporary servers whose new databases have the market's layout, and the environment of a test."""
     with temporary() as (now, path):
         # New databases are copies of template1, so the migrations need not run for each test.
         migrations.apply(now["postgres"], "template1")
-        yield now, {**os.environ, **variables(now, path), "TAILCAR_FUNCTION_KEYS": identities.create(now)}
+        return subprocess.call(command, env={**os.environ, **variables(now, path), "TAILCAR_FUNCTION_KEYS": identities.create(now)})
 
 
 def variables(now, path=STATE):

@@ -1,8 +1,6 @@
 //! Pools for tests with concurrent statements, and databases for examples.
 
-use std::str::FromStr;
-
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::postgres::PgPoolOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, PgPool};
 use tailcar::database::migrate::migrate;
 use uuid::Uuid;
@@ -16,7 +14,7 @@ pub async fn crowd(db: &PgPool, size: u32) -> PgPool {
     PgPoolOptions::new().min_connections(size).max_connections(size).connect_with(options).await.unwrap()
 }
 
-/// Removes everything from a test's database. `make test` creates the tables in each one.
+/// Removes everything from a test's database.
 pub async fn empty(db: &PgPool) {
     let anew = "drop schema if exists public, tailcar_outbox cascade;
                 create schema public; grant usage on schema public to public";
@@ -24,10 +22,9 @@ pub async fn empty(db: &PgPool) {
 }
 
 /// Runs an example of the documentation in a new, migrated database on the server of `DATABASE_URL`.
-/// Tests use `#[sqlx::test]`.
+/// Tests use `#[testkit::test]`.
 pub async fn scratch(example: impl AsyncFnOnce(PgPool)) {
-    let url = std::env::var("DATABASE_URL").expect("run it with `make test`, which starts a PostgreSQL");
-    let options = PgConnectOptions::from_str(&url).unwrap();
+    let options = crate::harness::server();
     let mut server = options.connect().await.unwrap();
     // Only letters, digits and `_`, so it needs no quotes.
     let name = format!("scratch_{}", Uuid::new_v4().simple());

@@ -19,23 +19,26 @@ def test_only_trusted_certificates_are_accepted_and_a_changed_secret_is_read_aga
         "TAILCAR_TLS_ROOT": str(root),
         "TAILCAR_TLS_STRANGER": str(certificates.make(root.parent, "stranger", "localhost")),
     }
-    cargo_test.run(["--test=database"], ["--ignored", "--skip=citus::"], os.environ | environment)
+    cargo_test.run(["--test=store"], ["--ignored", "database::", "--skip=citus::"], os.environ | environment)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", VERSIONS)
 def test_store_works_on_another_version(version, monkeypatch):
     monkeypatch.setenv("POSTGRES_BIN", os.path.abspath(postgres.from_conda_forge(version) if version.isdigit() else version))
-    cargo_test.main(*cargo_test.store_targets(), "--test=database")
+    cargo_test.main("--store")
 
 
 @pytest.mark.slow
-def test_store_works_through_a_pooler(scratch):
+def test_store_works_through_a_pooler(servers, scratch):
     """Except in the modules `needs_session`: a pooler keeps neither the migrator's lock nor what SET has set."""
-    store = cargo_test.store_targets()
-    with cargo_test.own_schema() as (now, environment), pgbouncer.running(pgbouncer.find(), now["postgres"], scratch()) as port:
-        pooled = {"DATABASE_URL": postgres.url(now["postgres"] | {"port": port}, DATABASE)}
-        cargo_test.run(store, [f"--skip={cargo_test.SHARED_ONLY}", "--skip=needs_session::"], environment | pooled)
+    environment, server = os.environ | servers.variables, servers.now["postgres"]
+    # These tests leave the migrated templates behind for the others.
+    cargo_test.run(cargo_test.STORE, ["harness::"], environment)
+    subjects = [f"{name}::" for name in cargo_test.SUBJECTS if name not in ("database", "harness")]
+    with pgbouncer.running(pgbouncer.find(), server, scratch()) as port:
+        pooled = {"DATABASE_URL": postgres.url(server | {"port": port}, DATABASE)}
+        cargo_test.run(cargo_test.STORE, [*subjects, "--skip=shared_only::", "--skip=needs_session::"], environment | pooled)
 
 
 @pytest.mark.slow
@@ -47,4 +50,4 @@ def test_citus_loses_nothing_when_its_nodes_crash():
         "and name the bin folder of its PostgreSQL: make test-citus POSTGRES_BIN=folder"
     )
     words = os.environ.get("ONLY", "").split() or ["citus::"]
-    cargo_test.main("--test=database", "--", "--ignored", "--test-threads=2", *words)
+    cargo_test.main("--test=store", "--", "--ignored", "--test-threads=2", *words)

@@ -47,9 +47,8 @@ fn assert_says((code, said): (i32, String), expected: i32, words: &str) {
     assert!(code == expected && said.contains(words), "exit code {code}: {said}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let url = db.connect_options().to_url_lossy().to_string();
     assert_says(tailcar(&url, "status"), 2, "check DATABASE_URL, and if that is right, install one");
     assert_says(tailcar(&url, "migrate"), 0, "_writer to that_user");
@@ -77,10 +76,8 @@ async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPoo
     assert_says(tailcar(&url, "status --stack other"), 2, "does not exist");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db: PgPool) {
-    testkit::pools::empty(&db).await;
-    tailcar::migrate(&db).await.unwrap();
     tailcar::relay::lease::declare(&db, &["mail".to_owned()]).await.unwrap();
     let schedule = "select tailcar_outbox.tailcar_enqueue_job(job_type, key => key, run_at => now() + interval '1 day')
                       from (values ('mail', 'a&b#1'), ('mail', 'a&b#10'), ('mail', 'both'), ('fax', 'both')) as job (job_type, key)";
@@ -117,10 +114,8 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: PgPool) {
-    testkit::pools::empty(&db).await;
-    tailcar::migrate(&db).await.unwrap();
     let job = testkit::jobs::queued_job(&db).await;
     let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()
                returning tailcar_outbox.tailcar_cause(destination, dead_reason, last_error)";
@@ -134,21 +129,42 @@ async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: Pg
     assert_says(tailcar(&url, &format!("redrive {cause} --why fixed --yes")), 0, job.as_str());
 }
 
-async fn installed(db: &PgPool, statements: &str) -> String {
-    testkit::pools::empty(db).await;
-    tailcar::migrate(db).await.unwrap();
+#[testkit::test(OwnSchema)]
+async fn copy_is_named_wherever_its_original_could_be_run_again(db: PgPool) {
+    let dead = "select tailcar_enqueue_job('payout', key => 'payout:' || n) from generate_series(1, 3) as n;
+                update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now()";
+    let url = url_after(&db, dead).await;
+    assert_says(tailcar(&url, "copy payout:2 --why urgent --yes"), 0, "copied");
+    let copy = sqlx::query_scalar("select left(job_id, 12) || ' (queued)' from job where status = 'PENDING'");
+    let copy: String = copy.fetch_one(&db).await.unwrap();
+
+    for arguments in [
+        "show payout:2",
+        "copy payout:2 --dry-run",
+        "redrive payout:2 --dry-run",
+        "redrive --type payout --why fixed --yes",
+    ] {
+        assert_says(tailcar(&url, &format!("{arguments} --table")), 0, &copy);
+    }
+
+    let still_dead = sqlx::query_scalar::<_, String>("select job_key from job where status = 'DEAD'");
+    assert_eq!(still_dead.fetch_all(&db).await.unwrap(), ["payout:2"]);
+}
+
+/// Runs the statements, and returns the database's URL.
+async fn url_after(db: &PgPool, statements: &str) -> String {
     sqlx::raw_sql(sqlx::AssertSqlSafe(statements)).execute(db).await.unwrap();
     db.connect_options().to_url_lossy().to_string()
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn key_that_looks_like_an_id_names_its_job_unless_a_job_has_that_id(db: PgPool) {
     let id = |job_type, key| tailcar::Identity::new(job_type).text("key", key).job_id().to_string();
     let (digest, first) = (tailcar::sha256_hex(b"content"), id("mail", "first"));
     let enqueue = format!(
         "select tailcar_outbox.tailcar_enqueue_job('mail', key => key) from unnest('{{{digest}, first, {first}}}'::text[]) as key"
     );
-    let url = installed(&db, &enqueue).await;
+    let url = url_after(&db, &enqueue).await;
 
     assert_says(tailcar(&url, &format!("show {digest}")), 0, &id("mail", &digest));
     assert_says(tailcar(&url, &format!("cancel {digest} --why unwanted --yes")), 0, &id("mail", &digest));
@@ -157,9 +173,9 @@ async fn key_that_looks_like_an_id_names_its_job_unless_a_job_has_that_id(db: Pg
     assert_says(tailcar(&url, &format!("cancel {} --why unwanted --yes", "0".repeat(64))), 1, "missing");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn job_is_shown_with_the_payload_that_is_stored(db: PgPool) {
-    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'odd')").await;
+    let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'odd')").await;
     let deep = format!("{}7{}", r#"{"a":"#.repeat(200), "}".repeat(200));
     for (payload, shown) in [
         (r#"{"a": 1e400}"#, format!(r#""a": 1{}"#, "0".repeat(400))),
@@ -173,9 +189,9 @@ async fn job_is_shown_with_the_payload_that_is_stored(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn change_gives_up_on_a_job_that_a_writer_keeps_locked(db: PgPool) {
-    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'held')").await;
+    let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'held')").await;
     let mut writer = db.begin().await.unwrap();
     // The timeout ends the test if the command does not.
     let hold =
@@ -185,9 +201,8 @@ async fn change_gives_up_on_a_job_that_a_writer_keeps_locked(db: PgPool) {
     assert_says(tailcar(&url, "cancel held --why unwanted --yes"), 2, "keeps a job or a table locked");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn error_of_the_database_ends_with_its_message(db: PgPool) {
-    testkit::pools::empty(&db).await;
     sqlx::raw_sql("create schema tailcar_outbox; create table tailcar_outbox.job_failure ()")
         .execute(&db)
         .await
@@ -196,11 +211,11 @@ async fn error_of_the_database_ends_with_its_message(db: PgPool) {
     assert_says(tailcar(db.connect_options().to_url_lossy().as_str(), "migrate"), 2, "already exists\n");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn habitual_spellings_are_accepted_or_get_a_suggestion(db: PgPool) {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'bounced');
                 update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BAD', finished_at = now()";
-    let url = installed(&db, dead).await;
+    let url = url_after(&db, dead).await;
 
     for (arguments, code, words) in [
         ("stats", 2, "'status'"),
@@ -214,9 +229,9 @@ async fn habitual_spellings_are_accepted_or_get_a_suggestion(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn pause_takes_its_length_with_or_without_a_unit(db: PgPool) {
-    let url = installed(&db, "insert into tailcar_outbox.lane (destination) values ('mail')").await;
+    let url = url_after(&db, "insert into tailcar_outbox.lane (destination) values ('mail')").await;
     let left =
         "select round(extract(epoch from paused_until - now()) / 300)::int * 5 from tailcar_outbox.lane";
 
@@ -229,12 +244,12 @@ async fn pause_takes_its_length_with_or_without_a_unit(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn dry_run_prints_the_preview_of_any_action_and_changes_nothing_even_with_yes(db: PgPool) {
     let jobs = "select tailcar_outbox.tailcar_enqueue_job('mail', key => key, run_at => now() + interval '1 day')
                   from unnest('{waits, bounced}'::text[]) as key;
                 update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BAD', finished_at = now() where job_key = 'bounced'";
-    let url = installed(&db, jobs).await;
+    let url = url_after(&db, jobs).await;
 
     for action in ["redrive", "dismiss", "delete", "copy", "cancel", "run-now"] {
         let key = if matches!(action, "cancel" | "run-now") { "waits" } else { "bounced" };
@@ -251,9 +266,9 @@ async fn dry_run_prints_the_preview_of_any_action_and_changes_nothing_even_with_
     assert!(!tailcar(&url, "audit").1.contains(r#""dry_run": false"#));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn pipe_gets_a_line_for_each_job_if_a_table_is_asked_for(db: PgPool) {
-    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:4711')").await;
+    let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:4711')").await;
 
     let (_, said) = tailcar(&url, "jobs --table");
 
@@ -342,9 +357,9 @@ fn init_has_git_ignore_the_builds_of_sam_once() {
     fs::remove_dir_all(folder).unwrap();
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn start_of_an_id_names_its_job_in_either_case_as_in_a_search(db: PgPool) {
-    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'first')").await;
+    let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'first')").await;
     let id = tailcar::Identity::new("mail").text("key", "first").job_id().to_string().to_uppercase();
 
     for (length, code, words) in [(7, 2, "no job has"), (8, 0, "first"), (64, 0, "first")] {

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
     use crate::input::location::BUNDLED;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn database_has_the_rates_of_the_last_configuration(db: PgPool) {
         let rates = "select destination || ' ' || rate || ' ' || period from tailcar_limit where is_limited";
         let without = Config::load(BUNDLED).unwrap();

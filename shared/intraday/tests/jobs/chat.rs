@@ -84,7 +84,7 @@ async fn start(pipeline: &Pipeline) -> Result<(), String> {
     market.map(drop).map_err(|error| error.to_string())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn server_reads_and_chooses_and_is_sent_no_option_that_it_has_refused(db: PgPool) {
     let chat = ChatServer::start(|_, request| {
         let refusals = [
@@ -114,7 +114,7 @@ async fn server_reads_and_chooses_and_is_sent_no_option_that_it_has_refused(db: 
     assert!(only.starts_with(CHOICE) && only.contains(HEADLINE), "{only}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn wrong_url_or_key_stops_the_start(db: PgPool) {
     let chat = ChatServer::start(|_, _| None).await;
     for (path, entries, expected) in [
@@ -127,7 +127,7 @@ async fn wrong_url_or_key_stops_the_start(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn other_trouble_shows_on_the_page_until_a_call_works(db: PgPool) {
     let chat =
         ChatServer::start(|number, _| [(503, "Loading <b>"), (500, "No memory")].get(number).copied()).await;
@@ -145,7 +145,7 @@ async fn other_trouble_shows_on_the_page_until_a_call_works(db: PgPool) {
     assert!(!get(&pipeline, "/").await.1.contains("Causes may be missing"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
     let cases: [(Script, &str); 4] = [
         (|_, _| Some((200, r#"{"content": "Hello!"}"#)), "not the JSON that was asked for"),
@@ -166,7 +166,7 @@ async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn result_that_the_server_takes_for_reasoning_is_used(db: PgPool) {
     const MESSAGE: &str =
         r#"{"content": "", "reasoning_content": "{\"first_words\": \"Apple sues Intel\", \"cause\": 1}"}"#;
@@ -180,7 +180,7 @@ async fn result_that_the_server_takes_for_reasoning_is_used(db: PgPool) {
     assert_eq!(causes(&pipeline).await, [HEADLINE, "small"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn rules_read_a_text_that_moderation_refuses(db: PgPool) {
     let chat =
         ChatServer::start(|_, _| Some((403, "small requires moderation. Your input was flagged"))).await;

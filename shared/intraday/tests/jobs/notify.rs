@@ -38,7 +38,7 @@ async fn eventful_day(pipeline: &Pipeline) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn move_its_first_cause_and_its_withdrawal_are_told_once_as_in_the_manual(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 16).await;
@@ -52,7 +52,7 @@ async fn move_its_first_cause_and_its_withdrawal_are_told_once_as_in_the_manual(
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn nothing_is_told_of_a_move_that_was_found_late(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 17).await;
@@ -62,7 +62,7 @@ async fn nothing_is_told_of_a_move_that_was_found_late(db: PgPool) {
     assert_eq!(sent(&pipeline).await.len(), 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn move_that_a_correction_shifts_or_brings_back_is_told_again(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 1).await;
@@ -76,7 +76,7 @@ async fn move_that_a_correction_shifts_or_brings_back_is_told_again(db: PgPool) 
     assert_eq!(pipeline.rows(told).await, [json!([3, "MOVE"]), json!([2, "WITHDRAWAL"])]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.config.notifications.webhook = Key::named("env:NO_SUCH_WEBHOOK");
@@ -96,7 +96,7 @@ async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn move_that_shows_only_while_a_correction_is_stored_is_not_told(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 1).await;

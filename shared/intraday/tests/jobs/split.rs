@@ -29,7 +29,7 @@ async fn explanation(pipeline: &Pipeline) -> String {
     pipeline.rows("select to_jsonb(body) from explanation").await[0].to_string()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn split_is_mentioned_without_another_cause_or_if_a_headline_tells_of_it(db: PgPool) {
     for (price, headline, ratio, is_mentioned) in [
         ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false),
@@ -50,7 +50,7 @@ async fn split_is_mentioned_without_another_cause_or_if_a_headline_tells_of_it(d
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn move_is_told_at_once_but_a_split_only_when_the_news_are_read(db: PgPool) {
     let pipeline = open_at(&db, "25", "A headline about nobody").await;
     for _ in 0..3 {

@@ -9,7 +9,7 @@ use testkit::jobs::{claimed, put_in_state, queued_job, redrive, row};
 use super::privileged::{admitted, confirmation, count, keyed, limit, report};
 use super::{dead, execute};
 
-async fn preview(db: &PgPool, id: &JobId) -> Value {
+pub async fn preview(db: &PgPool, id: &JobId) -> Value {
     report(db, &json!({ "action": "copy", "job_ids": [id] })).await
 }
 
@@ -17,11 +17,11 @@ fn created(report: &Value) -> JobId {
     serde_json::from_value(report["result"]["created"][0].clone()).unwrap()
 }
 
-async fn copy(db: &PgPool, id: &JobId) -> JobId {
+pub async fn copy(db: &PgPool, id: &JobId) -> JobId {
     created(&report(db, &confirmation(&preview(db, id).await)).await)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(db: PgPool) {
     for status in JobStatus::ALL {
         let id = queued_job(&db).await;
@@ -45,7 +45,7 @@ async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(d
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn copy_has_the_corrected_payload_and_a_new_key_and_keeps_the_rest(db: PgPool) {
     let id = keyed(&db, "order:4711", Some("acme")).await;
     let details = "insert into artifact (key, state, sha256, size_bytes, owner) values ('a', 'REFERENCED', repeat('0', 64), 9, 'x');
@@ -71,7 +71,7 @@ async fn copy_has_the_corrected_payload_and_a_new_key_and_keeps_the_rest(db: PgP
     assert_eq!(count(&db, "operator_action as a where a::text ~ 'eve|order:|acme'").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn preview_makes_one_copy_however_often_it_is_confirmed(db: PgPool) {
     let id = dead(&db, "away").await;
     let confirmation = confirmation(&preview(&db, &id).await);
@@ -93,7 +93,7 @@ async fn preview_makes_one_copy_however_often_it_is_confirmed(db: PgPool) {
     assert_ne!(copy(&db, &id).await, copy(&db, &id).await);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_somebody_has_locked_is_copied_without_waiting(db: PgPool) {
     let id = dead(&db, "away").await;
     let mut holder = db.begin().await.unwrap();
@@ -104,7 +104,7 @@ async fn job_that_somebody_has_locked_is_copied_without_waiting(db: PgPool) {
     assert_eq!(count(&db, "job").await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_was_redriven_or_deleted_after_the_preview_is_not_copied(db: PgPool) {
     let id = dead(&db, "away").await;
     let confirmation = confirmation(&preview(&db, &id).await);
@@ -117,7 +117,7 @@ async fn job_that_was_redriven_or_deleted_after_the_preview_is_not_copied(db: Pg
     assert_eq!(count(&db, "job").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn copy_keeps_its_window_and_none_is_made_that_could_not_run(db: PgPool) {
     let id = dead(&db, "away").await;
     let window = "insert into collection_window (dataset, window_start, generation, session_date, content_digest, bar_count, corrected_at)
@@ -135,7 +135,7 @@ async fn copy_keeps_its_window_and_none_is_made_that_could_not_run(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn copy_in_an_ordered_group_comes_last_and_the_preview_says_what_holds_it(db: PgPool) {
     limit(&db, true, None).await;
     let first = keyed(&db, "first", Some("acme")).await;
@@ -154,7 +154,7 @@ async fn copy_in_an_ordered_group_comes_last_and_the_preview_says_what_holds_it(
     assert_eq!(admitted(&db).await, [format!("first:copy-{}", preview["action_id"])]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn copy_of_a_tick_keeps_its_tick_and_replaces_no_real_one_where_only_the_latest_runs(db: PgPool) {
     limit(&db, false, Some("0 s")).await;
     let (old_key, next_key) = ("cron:2026-03-02T03:00:00Z#2", "cron:2026-03-03T03:00:00Z#2");

@@ -21,7 +21,7 @@ async fn delete(db: &PgPool, job_ids: &[&JobId]) -> Value {
     report(db, &confirmation(&preview(db, job_ids).await)).await
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_any_state_is_deleted_only_if_it_has_finished(db: PgPool) {
     for status in JobStatus::ALL {
         let id = queued_job(&db).await;
@@ -50,7 +50,7 @@ async fn job_in_any_state_is_deleted_only_if_it_has_finished(db: PgPool) {
     assert_eq!(preview(&db, &[&unknown]).await["result"], json!({ "missing": [UNKNOWN] }));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn deletion_leaves_only_the_artifact_and_a_record_without_the_job_s_data(db: PgPool) {
     let id = keyed(&db, "eve@example.com", Some("eve's shop")).await;
     admitted(&db).await;
@@ -81,7 +81,7 @@ async fn deletion_leaves_only_the_artifact_and_a_record_without_the_job_s_data(d
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn key_is_free_again_and_a_second_confirmation_spares_its_new_job(db: PgPool) {
     let id = keyed(&db, "order:4711", None).await;
     put_in_state(&db, &id, JobStatus::Dead).await;
@@ -96,7 +96,7 @@ async fn key_is_free_again_and_a_second_confirmation_spares_its_new_job(db: PgPo
     assert_eq!(delete(&db, &[&id]).await["result"], json!({ "deleted": [id] }));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_redriven_while_the_deletion_waits_for_it_stays(db: PgPool) {
     let (id, other) = (dead(&db, "away").await, dead(&db, "away").await);
     let confirmation = confirmation(&preview(&db, &[&id, &other]).await);
@@ -112,7 +112,7 @@ async fn job_that_is_redriven_while_the_deletion_waits_for_it_stays(db: PgPool) 
     assert_eq!(report["result"], json!({ "deleted": [other], "changed": [id] }));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn preview_names_exactly_the_ordered_groups_that_go_on(db: PgPool) {
     limit(&db, true, None).await;
     let mut firsts = Vec::new();
@@ -141,7 +141,7 @@ async fn preview_names_exactly_the_ordered_groups_that_go_on(db: PgPool) {
     assert_eq!(admitted(&db).await, ["dismissed:2", "freed:2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn late_message_is_dropped_only_if_its_job_was_really_deleted(db: PgPool) {
     let id = keyed(&db, "late", None).await;
     put_in_state(&db, &id, JobStatus::Dead).await;
@@ -161,7 +161,7 @@ async fn late_message_is_dropped_only_if_its_job_was_really_deleted(db: PgPool) 
     assert_eq!(answers(0).await.0, Answer::Won);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_that_outlives_its_deleted_job_does_not_complete_the_next_one_of_its_key(db: PgPool) {
     let id = keyed(&db, "slow", None).await;
     let claim = claimed(&db, &id).await.claim;
@@ -177,7 +177,7 @@ async fn handler_that_outlives_its_deleted_job_does_not_complete_the_next_one_of
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn job_that_stays_locked_is_previewed_but_stops_the_whole_deletion(db: PgPool) {
         let (id, other) = (dead(&db, "away").await, dead(&db, "away").await);
         let mut holder = db.begin().await.unwrap();

@@ -15,7 +15,7 @@ async fn listed(db: &PgPool, query: &str, field: &str) -> Vec<String> {
     list["jobs"].as_array().unwrap().iter().map(|job| job[field].as_str().unwrap().to_owned()).collect()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_job_is_in_the_list_of_its_state_and_in_no_other(db: PgPool) {
     dead(&db, "away").await;
     execute(&db, "update job set dead_reason = 'CANCELLED', dismissed_at = now()").await;
@@ -37,7 +37,7 @@ async fn each_job_is_in_the_list_of_its_state_and_in_no_other(db: PgPool) {
     assert_eq!(read(&db, "/v1/pipeline").await["destinations"][0]["scheduled"], 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn search_takes_its_text_literally_as_the_beginning_of_a_key_or_id(db: PgPool) {
     let long = "k".repeat(256);
     for key in ["user:1", "user:12", "user:2", "user%🚃", &long] {
@@ -54,7 +54,7 @@ async fn search_takes_its_text_literally_as_the_beginning_of_a_key_or_id(db: PgP
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn type_narrows_the_list_its_links_and_the_action_on_all_that_match(db: PgPool) {
     execute(
         &db,
@@ -74,7 +74,7 @@ async fn type_narrows_the_list_its_links_and_the_action_on_all_that_match(db: Pg
     assert!(preview.contains("Cancel 1 job?"), "{preview}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn preview_describes_the_first_jobs_that_it_would_change(db: PgPool) {
     let id = dead(&db, "away").await;
     fill(&db, "news", "backlog", 30, "{}").await.unwrap();
@@ -88,7 +88,7 @@ async fn preview_describes_the_first_jobs_that_it_would_change(db: PgPool) {
     assert_eq!((count(&cancel["jobs"]), count(&cancel["result"]["cancelled"])), (20, 31));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn search_for_a_whole_key_reads_no_backlog(db: PgPool) {
     fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
     execute(&db, "select tailcar_enqueue_job('news', key => 'user:1')").await;
@@ -100,7 +100,7 @@ async fn search_for_a_whole_key_reads_no_backlog(db: PgPool) {
     assert!(rows < 100, "{rows} rows");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wrong_filter_is_refused_with_its_reason(db: PgPool) {
     for (query, reason) in [
         ("state=done", "succeeded"),
@@ -118,7 +118,7 @@ async fn wrong_filter_is_refused_with_its_reason(db: PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn list_reads_a_bounded_part_of_a_backlog_and_says_if_that_was_not_enough(db: PgPool) {
         fill(&db, "news", "backlog", 40_000, "{}").await.unwrap();
         // Each half has one time, so a list that broke ties would read all of it.
@@ -141,7 +141,7 @@ mod long {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_payload_rust_cannot_parse_still_has_its_page(db: PgPool) {
     let id = dead(&db, "away").await;
     execute(&db, "update job set payload = (repeat('[', 200) || repeat(']', 200))::jsonb").await;
@@ -151,7 +151,7 @@ async fn job_whose_payload_rust_cannot_parse_still_has_its_page(db: PgPool) {
     assert!(status == StatusCode::OK && page.contains("Redrive…") && page.contains("[[[["), "{page}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: PgPool) {
     execute(&db, "alter table job set (autovacuum_enabled = off)").await;
     fill(&db, "news", "history", 20_000, "{}").await.unwrap();
@@ -167,7 +167,7 @@ async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: 
     assert!(rows < 3_000, "{rows} rows");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn page_of_a_job_has_its_history_and_its_exact_payload_even_if_rust_cannot_read_that(db: PgPool) {
     let id = dead(&db, "away").await;
     execute(&db, r#"update job set payload = '{"a": 1e400, "b": 12345678901234567.89}'"#).await;

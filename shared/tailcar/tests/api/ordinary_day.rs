@@ -17,7 +17,7 @@ async fn found(db: &PgPool, query: &str) -> Vec<String> {
     list["jobs"].as_array().unwrap().iter().map(|job| job["state"].as_str().unwrap().to_owned()).collect()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: PgPool) {
     dead(&db, "away").await;
     execute(&db, "update job set dead_reason = 'CANCELLED', dismissed_at = now()").await;
@@ -46,7 +46,7 @@ async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: P
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
     dead(&db, "no mailbox for ada").await;
     execute(&db, "update job set dismissed_at = now()").await;
@@ -62,7 +62,7 @@ async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_beyond(db: PgPool) {
     fill(&db, "news", "history", 21_000, "{}").await.unwrap();
     let history = "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now();
@@ -78,7 +78,7 @@ async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_bey
     assert_eq!(found(&db, "old:a").await, ["succeeded"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_schedule_of_a_type_that_runs_has_its_next_tick(db: PgPool) {
     let types = "insert into tailcar_job_type
                  values ('<b>', 'mail', 42, '2 days', '2 s', '1350 s', '{\"CRON_TZ=Asia/Kolkata 0 3 * * *\"}', '', now() + '1 min'),
@@ -93,7 +93,7 @@ async fn each_schedule_of_a_type_that_runs_has_its_next_tick(db: PgPool) {
     assert_eq!(page.matches(">in ").count(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
     for error in ["<503> for user 17", "<503> for user 4", "no such mailbox"] {
         let id = queued_job(&db).await;
@@ -127,7 +127,7 @@ async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
     assert_eq!(problem().await["link"], "/pipeline/jobs?state=retrying&destination=news");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_in_the_console_spreads_its_jobs_at_the_rate_if_there_is_one(db: PgPool) {
     let post = async |form: String| {
         let post = Request::post("/pipeline/actions")
@@ -155,7 +155,7 @@ async fn redrive_in_the_console_spreads_its_jobs_at_the_rate_if_there_is_one(db:
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due_to_done(db: PgPool) {
     for (minutes, seconds) in [(2, 1), (2, 2), (3, 12), (20, 600)] {
         let id = queued_job(&db).await;
@@ -177,7 +177,7 @@ async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due
     assert_eq!(get(&db, "/pipeline?minutes=0").await.0, StatusCode::BAD_REQUEST);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_a_page_that_the_database_has_failed_reloads_itself(db: PgPool) {
     let router = tailcar::api::direct(db.clone());
     db.close().await;
@@ -192,7 +192,7 @@ async fn only_a_page_that_the_database_has_failed_reloads_itself(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn search_shows_what_it_found_in_a_payload_as_text(db: PgPool) {
     queued_job(&db).await;
     let payload =
@@ -208,7 +208,7 @@ async fn search_shows_what_it_found_in_a_payload_as_text(db: PgPool) {
     assert!(!get(&db, "/pipeline/jobs").await.1.contains("Nada"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn quotes_and_backslashes_are_found_with_or_without_their_escapes(db: PgPool) {
     queued_job(&db).await;
     execute(&db, r#"update job set payload = jsonb_build_object('a', 'say "Hi" C:\x')"#).await;
@@ -224,7 +224,7 @@ async fn quotes_and_backslashes_are_found_with_or_without_their_escapes(db: PgPo
     assert_eq!(found(&db, "two%0Alines").await, ["queued"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn search_that_is_only_cut_by_its_limit_names_no_bound(db: PgPool) {
     fill(&db, "news", "mail", 3, "{}").await.unwrap();
     execute(&db, "update job set last_error = 'no mailbox for ada'").await;
@@ -234,7 +234,7 @@ async fn search_that_is_only_cut_by_its_limit_names_no_bound(db: PgPool) {
     assert!(page.contains("Show more") && !page.contains("were searched"), "{page}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_whose_time_has_passed_is_called_due(db: PgPool) {
     let job = queued_job(&db).await;
     put_in_state(&db, &job, JobStatus::Retry).await;

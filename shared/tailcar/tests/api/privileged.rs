@@ -65,7 +65,7 @@ async fn open(db: &PgPool, path: &str) -> String {
     answer(db, Request::get(path).extension(Permission::Granted).body(Body::empty()).unwrap()).await.1
 }
 
-async fn submit(db: &PgPool, fields: &[(&str, &str)]) -> String {
+pub async fn submit(db: &PgPool, fields: &[(&str, &str)]) -> String {
     let form = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     let post =
         Request::post("/pipeline/actions").header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -76,7 +76,7 @@ fn preview_in(page: &str) -> &str {
     page.split_once(r#"name="preview" value=""#).expect(page).1.split('"').next().unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn host_without_the_setting_neither_offers_nor_accepts_either_action_even_as_the_owner(db: PgPool) {
     let id = dead(&db, "away").await;
     for action in ["delete", "copy"] {
@@ -102,7 +102,7 @@ async fn host_without_the_setting_neither_offers_nor_accepts_either_action_even_
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wrong_request_says_why_and_changes_nothing(db: PgPool) {
     let id = dead(&db, "away").await;
     let (_, redrive) = act(&db, &json!({ "action": "redrive", "job_ids": [id] })).await;
@@ -143,7 +143,7 @@ async fn wrong_request_says_why_and_changes_nothing(db: PgPool) {
     assert_eq!((count(&db, "job").await, count(&db, "operator_action").await), (1, 2));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn console_copies_with_the_typed_payload_and_keeps_one_that_it_refuses(db: PgPool) {
     let id = keyed(&db, "</textarea><b>", None).await;
     let original = [("action", "copy"), ("job_id", id.as_str())];
@@ -174,7 +174,7 @@ async fn console_copies_with_the_typed_payload_and_keeps_one_that_it_refuses(db:
     assert!(![editor, refused, preview, done, audit, timeline].concat().contains("<b>"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn console_deletes_the_finished_jobs_of_a_search_and_no_others(db: PgPool) {
     let (found, other) = (dead(&db, "no mailbox for eve").await, dead(&db, "away").await);
     let waiting = keyed(&db, "eve", None).await;
@@ -200,7 +200,7 @@ async fn console_deletes_the_finished_jobs_of_a_search_and_no_others(db: PgPool)
     assert_eq!(read(&db, "/v1/pipeline/actions").await[0]["job_ids"], json!([found]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn button_that_deletes_a_search_s_jobs_says_if_more_match(db: PgPool) {
     for _ in 0..2 {
         dead(&db, "no mailbox for eve").await;

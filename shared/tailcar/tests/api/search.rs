@@ -36,7 +36,7 @@ async fn ids(db: &PgPool, condition: &str) -> BTreeSet<String> {
     sqlx::query_scalar(query).fetch_all(db).await.unwrap().into_iter().collect()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn id_matches_from_eight_characters(db: PgPool) {
     let id = dead(&db, "away").await;
     for (length, is_found) in [(4, false), (7, false), (8, true)] {
@@ -47,7 +47,7 @@ async fn id_matches_from_eight_characters(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool) {
     fill(&db, "news", "history", 90, "{}").await.unwrap();
     let history = "update job set finished_at = now() - n / 3 * interval '1 hour', attempt_count = 1, last_error = 'for ada',
@@ -73,7 +73,7 @@ async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool
     assert_eq!(read(&db, "/v1/pipeline/jobs?contains=ada&limit=2").await["searched_back_to"], Value::Null);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn list_before_a_time_offers_actions_only_on_its_own_jobs(db: PgPool) {
     let (old, new) = (dead(&db, "away").await, dead(&db, "away").await);
     execute(&db, &format!("update job set finished_at = '2020-01-01Z' where job_id = '{old}'")).await;
@@ -98,7 +98,7 @@ async fn list_before_a_time_offers_actions_only_on_its_own_jobs(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_reason_matches_in_lower_case_too(db: PgPool) {
     let id = dead(&db, "away").await;
 
@@ -110,7 +110,7 @@ async fn dead_reason_matches_in_lower_case_too(db: PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn search_reaches_every_job_in_bounded_steps_even_if_more_than_one_step_s_jobs_share_a_time(
         db: PgPool,
     ) {

@@ -16,7 +16,7 @@ async fn totals(db: &PgPool, destination: &str) -> (u64, u64) {
     })
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_or_overlap(db: PgPool) {
     for status in JobStatus::ALL {
         put_in_state(&db, &queued_job(&db).await, status).await;
@@ -37,7 +37,7 @@ async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_o
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     queued_job(&db).await;
     record(&db).await.unwrap();
@@ -50,7 +50,7 @@ async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     assert_eq!(totals(&db, "news").await, (1, 0));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) {
     fill(&db, "news", "history", 10_000, "{}").await.unwrap();
     let history = r#"update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '25 hours';
@@ -64,7 +64,7 @@ async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) 
     assert_eq!((rows, totals(&db, "news").await), (0, (0, 0)));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn type_has_its_waits_and_run_times_apart_also_after_its_minutes_became_hours(db: PgPool) {
     for (minutes, ran_ms) in [(2, "1000"), (3, "3000"), (3, "null")] {
         let id = queued_job(&db).await;
@@ -107,7 +107,7 @@ async fn type_has_its_waits_and_run_times_apart_also_after_its_minutes_became_ho
     assert_eq!(rows().await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPool) {
     fill(&db, "news", "flood", 2_500, "{}").await.unwrap();
     execute(&db, "select tailcar_enqueue_job('news', run_at => now() + '1 day')").await;
@@ -121,7 +121,7 @@ async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPoo
     assert!(get(&db, "/pipeline").await.1.contains("<dd>2,500</dd>"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_size(db: PgPool) {
     fill(&db, "news", "flood", 2_000, "{}").await.unwrap();
     // Most of its jobs were cancelled since.

@@ -58,7 +58,7 @@ async fn fires_the_alarm(db: &PgPool) -> bool {
     lines.iter().any(|line| line.render("test")["FailingDestinations"] == 1)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     for (statements, words) in [
         (&[OLD][..], "relay's schedule"),
@@ -110,7 +110,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pause_and_removal_do_not_hide_each_other(db: PgPool) {
     let problems = problems_after(&db, &[OLD, PAUSED, DECLARED, OTHER_CODE]).await;
     assert!(
@@ -119,7 +119,7 @@ async fn pause_and_removal_do_not_hide_each_other(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     for (statements, words) in [
         (&[NO_STACK, OLD][..], "that a worker runs"),
@@ -136,7 +136,7 @@ async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     for statements in [
         &[RETRYING, FLOWING][..],
@@ -169,7 +169,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     assert!(page.contains("<h1>Healthy</h1>") && !page.contains(">Market<"), "{page}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     for (statement, is_named) in [(SENT, false), (RETRYING, true)] {
         assert_eq!(problems_after(&db, &[statement]).await, [""; 0]);
@@ -177,7 +177,7 @@ async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
     let later = "update job set next_attempt_at = now() + '2 hours'";
     for (statements, waits) in [
@@ -190,7 +190,7 @@ async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: PgPool) {
     let counted = |ago: &str, jobs: u32| {
         format!(
@@ -222,7 +222,7 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: P
         .expect("the problem ends with the snapshot");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn janitor_that_has_never_run_is_missed_three_hours_after_the_upgrade(db: PgPool) {
     let reconciled = "insert into tailcar_throughput values (now(), '{}', '{}', now() - interval '20 hours')";
     for (installed, statement, problems) in

@@ -11,11 +11,11 @@ use tailcar::lambda::time_left::TimeLeft;
 use testkit::inbox::{body, event, kept};
 use testkit::jobs::{fence_of, put_in_state, queued_job, state_of};
 
-use crate::script::{Act, Bench};
+use crate::consumer::script::{Act, Bench};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn duplicates_in_one_batch_have_one_effect(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[]).await;
@@ -28,7 +28,7 @@ async fn duplicates_in_one_batch_have_one_effect(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn duplicates_of_a_job_tried_before_have_one_effect(db: PgPool) {
     let id = queued_job(&db).await;
     put_in_state(&db, &id, JobStatus::Retry).await;
@@ -39,7 +39,7 @@ async fn duplicates_of_a_job_tried_before_have_one_effect(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn two_engines_with_the_same_messages_have_one_effect_each(db: PgPool) {
     let mut ids: Vec<JobId> = Vec::new();
     for _ in 0..10 {
@@ -60,7 +60,7 @@ async fn two_engines_with_the_same_messages_have_one_effect_each(db: PgPool) {
     assert_eq!(one.prepared().len() + other.prepared().len(), ids.len());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn odd_records_are_left_and_their_batch_mates_are_done(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[]).await;
@@ -77,7 +77,7 @@ async fn odd_records_are_left_and_their_batch_mates_are_done(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn record_without_a_message_id_fails_the_invocation_before_anything_is_claimed(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[]).await;
@@ -90,7 +90,7 @@ async fn record_without_a_message_id_fails_the_invocation_before_anything_is_cla
     assert_eq!(state_of(&db, &id).await, JobStatus::Pending);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn reply_names_only_messages_of_its_batch_whatever_happens(db: PgPool) {
     let acts = [Act::PrepareFails, Act::ApplyPanics, Act::TakenOver, Act::ApplyIsStale];
     let mut script = Vec::new();
@@ -117,7 +117,7 @@ async fn reply_names_only_messages_of_its_batch_whatever_happens(db: PgPool) {
     assert_eq!(kept, ["m0", "m1", "m2", "m4", "m6"].map(str::to_owned).into());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_wider_than_the_pool_and_the_queue_call_is_done(db: PgPool) {
     let mut ids = Vec::new();
     for n in 0..33 {
@@ -138,7 +138,7 @@ async fn batch_wider_than_the_pool_and_the_queue_call_is_done(db: PgPool) {
     assert!(kept.iter().all(|id| bench.visibility_of(id).is_some()));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn empty_batch_is_an_empty_reply(db: PgPool) {
     let bench = Bench::new(&db, &[]).await;
     let reply = bench.consume_event(json!({"Records": []}), MINUTE).await;

@@ -9,10 +9,10 @@ use testkit::number::whole;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::sleep;
 
-use crate::calls::{Consumer, MINUTE, jobs};
-use crate::statements::{OWN, SHARED, WRITE, create_effects, effects, execute, outcomes, run};
+use crate::consumer::calls::{Consumer, MINUTE, jobs};
+use crate::consumer::statements::{OWN, SHARED, WRITE, create_effects, effects, execute, outcomes, run};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_cancels_itself_succeeds_with_its_rows(db: PgPool) {
     create_effects(&db).await;
     let itself = format!(
@@ -24,7 +24,7 @@ async fn job_that_cancels_itself_succeeds_with_its_rows(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn service_that_cancels_a_job_and_then_waits_for_its_row_is_no_victim(db: PgPool) {
     execute(&db, "create table account as select 0 as cents; create table gate ()").await;
     let mut gate = db.begin().await.unwrap();
@@ -51,7 +51,7 @@ async fn service_that_cancels_a_job_and_then_waits_for_its_row_is_no_victim(db: 
     assert_eq!(whole(&db, "select count(*) from job_failure").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn open_cancellation_delays_no_neighbour_and_repeats_no_call_if_it_is_rolled_back(db: PgPool) {
     let (mails, writer) = (jobs(&db, 10, 8).await, Mutex::new(db.begin().await.unwrap()));
     let consumer = Consumer::new(&db, async |job| {
@@ -74,7 +74,7 @@ async fn open_cancellation_delays_no_neighbour_and_repeats_no_call_if_it_is_roll
     assert_eq!(outcomes(&db, &mails).await, ["SUCCEEDED 1"; 10]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claimed_job_that_still_waits_for_its_start_obeys_a_cancellation_and_a_pause(db: PgPool) {
     for (statement, end) in [
         ("select tailcar_outbox.tailcar_cancel_job(job_id) from job", "CANCELLED 1"),

@@ -8,11 +8,11 @@ use tailcar::database::pool;
 use testkit::network::Network;
 use testkit::number::whole;
 
-use crate::statements::{OWN, WRITE, consume, create_effects, effects, enqueue, run};
+use crate::consumer::statements::{OWN, WRITE, consume, create_effects, effects, enqueue, run};
 
 const DONE: &str = "SUCCEEDED 1";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_of_one_statement_adds_three_round_trips_to_its_batch(db: PgPool) {
     create_effects(&db).await;
     let network = Network::before(&db.connect_options()).await;
@@ -29,7 +29,7 @@ async fn job_of_one_statement_adds_three_round_trips_to_its_batch(db: PgPool) {
     assert_eq!(trips(12).await - trips(2).await, 3 * 10);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_job_of_a_chain_has_its_isolation_level_and_nothing_of_the_one_before(db: PgPool) {
     let alone = "select 1 / (current_setting('transaction_isolation') = 'repeatable read'
                              and current_setting('search_path') <> 'left'
@@ -39,7 +39,7 @@ async fn each_job_of_a_chain_has_its_isolation_level_and_nothing_of_the_one_befo
     assert_eq!(run(&db, OWN.isolation(Isolation::RepeatableRead), &[alone; 4]).await, [DONE; 4]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_goes_wrong_anywhere_in_a_chain_costs_no_neighbour(db: PgPool) {
     create_effects(&db).await;
     for (wrong, outcome) in [
@@ -64,7 +64,7 @@ async fn job_that_goes_wrong_anywhere_in_a_chain_costs_no_neighbour(db: PgPool) 
     assert_eq!(whole(&db, open).await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn run_time_of_a_job_is_its_handlers_own_and_not_the_time_since_the_claim(db: PgPool) {
     let claimed_a_day_ago = "select replace(pg_get_functiondef('tailcar_claim_token'::regproc), 'now()', $$now() - interval '1 day'$$)";
     let backdate: String = sqlx::query_scalar(claimed_a_day_ago).fetch_one(&db).await.unwrap();

@@ -46,7 +46,7 @@ async fn run(db: &PgPool, handler: impl Handler, by: u32) -> String {
     format!("{status} {rest}")
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn closure_keeps_its_state_however_it_takes_the_job(db: PgPool) {
     let counter = Arc::new(Counter::default());
     let [one, two, three] = [(); 3].map(|()| Arc::clone(&counter));
@@ -58,7 +58,7 @@ async fn closure_keeps_its_state_however_it_takes_the_job(db: PgPool) {
     assert_eq!(counter.0.load(Ordering::Relaxed), 111);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rows_of_a_function_or_closure_are_committed_only_with_its_success(db: PgPool) {
     sqlx::query("create table counted (by bigint)").execute(&db).await.unwrap();
     let most = Arc::new(10);
@@ -73,7 +73,7 @@ async fn rows_of_a_function_or_closure_are_committed_only_with_its_success(db: P
     assert_eq!(testkit::number::whole(&db, "select sum(by)::bigint from counted").await, 11);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn any_error_is_transient_unless_it_carries_a_failure(db: PgPool) {
     async fn mail(job: Job<Count>) -> anyhow::Result<()> {
         match job.payload.by {
@@ -88,7 +88,7 @@ async fn any_error_is_transient_unless_it_carries_a_failure(db: PgPool) {
     assert_eq!(run(&db, external(mail), 3).await, "RETRY 0 too early");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn deadlock_costs_no_attempt_also_inside_an_anyhow_error(db: PgPool) {
     let victim = transaction(async |tx: &mut PgConnection, _: Job<Count>| {
         sqlx::query("do 'begin raise deadlock_detected; end'").execute(tx).await?;

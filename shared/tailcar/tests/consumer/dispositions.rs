@@ -12,7 +12,7 @@ use testkit::jobs::{
 };
 use testkit::windows::{corrected, first_minute, opened};
 
-use crate::script::Bench;
+use crate::consumer::script::Bench;
 
 async fn in_state(db: &PgPool, status: JobStatus) -> JobId {
     let id = queued_job(db).await;
@@ -28,7 +28,7 @@ async fn fate(bench: &Bench, body: String) -> (bool, Option<i32>) {
 
 const ACKNOWLEDGED: (bool, Option<i32>) = (false, None);
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn won_job_is_done_and_its_message_acknowledged(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[]).await;
@@ -39,7 +39,7 @@ async fn won_job_is_done_and_its_message_acknowledged(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_of_a_terminal_or_younger_job_is_acknowledged_without_the_handler(db: PgPool) {
     let again = in_state(&db, JobStatus::Dead).await;
     redrive(&db, &again).await;
@@ -53,7 +53,7 @@ async fn message_of_a_terminal_or_younger_job_is_acknowledged_without_the_handle
     assert_eq!(bench.prepared(), []);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_of_a_job_that_is_dead_now_is_acknowledged_without_the_handler(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let stale = queued(&db, &NewJob { window: Some(window.clone()), ..new_job("stale") }).await;
@@ -74,7 +74,7 @@ async fn message_of_a_job_that_is_dead_now_is_acknowledged_without_the_handler(d
     assert_eq!(bench.prepared(), []);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn held_message_comes_back_when_the_lease_ends(db: PgPool) {
     let id = in_state(&db, JobStatus::Claimed).await;
     let bench = Bench::new(&db, &[]).await;
@@ -88,7 +88,7 @@ async fn held_message_comes_back_when_the_lease_ends(db: PgPool) {
 
 /// A sandbox that froze before its COMMIT keeps its job's row locked until the server ends it. With one
 /// delivery a second, the message would reach the dead-letter queue meanwhile.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_whose_job_stays_locked_comes_back_later_each_time(db: PgPool) {
     let id = queued_job(&db).await;
     let mut completing = db.begin().await.unwrap();
@@ -106,7 +106,7 @@ async fn message_whose_job_stays_locked_comes_back_later_each_time(db: PgPool) {
     assert_eq!(bench.consume(&[("m", body(&id, 0))]).await, Vec::<String>::new());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn early_message_comes_back_when_its_job_is_due(db: PgPool) {
     let id = in_state(&db, JobStatus::Retry).await;
     wait(&db, &id, Duration::from_secs(50)).await;
@@ -119,7 +119,7 @@ async fn early_message_comes_back_when_its_job_is_due(db: PgPool) {
     assert_eq!(bench.prepared(), []);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_nobody_can_decide_is_left_and_soon_back(db: PgPool) {
     let elsewhere = queued(&db, &NewJob { destination: "price".to_owned(), ..new_job("elsewhere") }).await;
     let bodies = [
@@ -138,7 +138,7 @@ async fn message_nobody_can_decide_is_left_and_soon_back(db: PgPool) {
     assert_eq!(bench.prepared(), []);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_a_job_whose_last_attempt_never_ended_is_run_after_the_others(db: PgPool) {
     let retried = in_state(&db, JobStatus::Retry).await;
     let abandoned = in_state(&db, JobStatus::Claimed).await;

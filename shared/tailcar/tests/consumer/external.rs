@@ -10,7 +10,7 @@ use tailcar::{ExternalHandler, Failure, Job, JobType};
 use testkit::jobs::DESTINATION;
 use testkit::{HandlerKit, Inbox, inbox};
 
-use crate::statements::{enqueue, execute, outcomes};
+use crate::consumer::statements::{enqueue, execute, outcomes};
 
 struct Mailer;
 
@@ -26,7 +26,7 @@ impl ExternalHandler for Mailer {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_without_rows_are_completed_together_and_fail_alone(db: PgPool) {
     let jobs = enqueue(&db, &["sent", "bounces", "sent"]).await;
     let kit = HandlerKit::beside(db.clone(), Mailer);
@@ -47,7 +47,7 @@ const OBSTACLES: &str = "
     create trigger obstacle before update on job
         for each row when (new.status = 'SUCCEEDED') execute function obstacle()";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_cannot_be_completed_keeps_its_message_and_its_neighbour_is_done(db: PgPool) {
     execute(&db, OBSTACLES).await;
     let engine = Engine::new(

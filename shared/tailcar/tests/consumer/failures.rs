@@ -11,8 +11,8 @@ use testkit::inbox::{body, event};
 use testkit::jobs::{dead_reason_of, new_job, put_in_state, queued, queued_job, row, state_of};
 use testkit::windows::{first_minute, opened};
 
-use crate::script::{Act, Bench};
-use crate::statements::outcomes;
+use crate::consumer::script::{Act, Bench};
+use crate::consumer::statements::outcomes;
 
 /// Consumes the failing job between two others, which must not be affected.
 async fn among_neighbours(db: &PgPool, failing: &JobId, act: Act) -> (Bench, bool) {
@@ -31,7 +31,7 @@ async fn among_neighbours(db: &PgPool, failing: &JobId, act: Act) -> (Bench, boo
     (bench, !kept.is_empty())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transient_failure_waits_and_its_message_waits_as_long(db: PgPool) {
     let acts =
         [Act::PrepareFails, Act::PreparePanics, Act::ApplyFails, Act::ApplyPanics, Act::ApplyIsRefused];
@@ -56,7 +56,7 @@ async fn transient_failure_waits_and_its_message_waits_as_long(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cause_of_a_failure_is_kept_in_the_row(db: PgPool) {
     let id = queued_job(&db).await;
 
@@ -65,7 +65,7 @@ async fn cause_of_a_failure_is_kept_in_the_row(db: PgPool) {
     assert_eq!(row(&db, &id).await["last_error"], "the handler panicked: prepare fell over");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn permanent_failure_is_dead_for_its_reason_and_acknowledged(db: PgPool) {
     let id = queued_job(&db).await;
 
@@ -76,7 +76,7 @@ async fn permanent_failure_is_dead_for_its_reason_and_acknowledged(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn subject_that_changed_is_stale_and_acknowledged(db: PgPool) {
     let id = queued_job(&db).await;
 
@@ -87,7 +87,7 @@ async fn subject_that_changed_is_stale_and_acknowledged(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn failure_of_the_last_attempt_is_dead_and_acknowledged(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("last") }).await;
 
@@ -97,7 +97,7 @@ async fn failure_of_the_last_attempt_is_dead_and_acknowledged(db: PgPool) {
     assert_eq!(dead_reason_of(&db, &id).await.as_deref(), Some("ATTEMPTS_EXHAUSTED"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_can_not_be_started_in_time_is_given_back(db: PgPool) {
     let id = queued_job(&db).await;
     let tried = queued(&db, &NewJob { max_attempts: 2, ..new_job("tried") }).await;
@@ -119,7 +119,7 @@ async fn job_that_can_not_be_started_in_time_is_given_back(db: PgPool) {
     assert_eq!(bench.consume(&messages).await, Vec::<String>::new());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_that_only_waits_for_its_turn_comes_back_later_each_time(db: PgPool) {
     let tried = queued(&db, &NewJob { max_attempts: 2, ..new_job("tried") }).await;
     put_in_state(&db, &tried, JobStatus::Retry).await;
@@ -132,7 +132,7 @@ async fn message_that_only_waits_for_its_turn_comes_back_later_each_time(db: PgP
     assert_eq!(bench.visibility_of("tried"), Some(32));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn what_stays_in_the_way_costs_no_attempt(db: PgPool) {
     let mut script = Vec::new();
     for code in ["55P03", "40P01", "40001", "53300"] {
@@ -148,7 +148,7 @@ async fn what_stays_in_the_way_costs_no_attempt(db: PgPool) {
     assert_eq!(outcomes(&db, &ids).await, ["RETRY 0", "RETRY 0", "RETRY 0", "RETRY 0", "SUCCEEDED 1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_that_takes_too_long_is_a_failure_of_its_job(db: PgPool) {
     let id = queued_job(&db).await;
 
@@ -157,7 +157,7 @@ async fn statement_that_takes_too_long_is_a_failure_of_its_job(db: PgPool) {
     assert_eq!(row(&db, &id).await["attempt_count"], 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_told_later_waits_alone_for_as_long_as_its_handler_says(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("later") }).await;
 
@@ -169,7 +169,7 @@ async fn job_that_is_told_later_waits_alone_for_as_long_as_its_handler_says(db: 
     assert_eq!((&row["attempt_count"], &row["last_error"]), (&json!(0), &json!("too early")));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn busy_pauses_the_whole_destination(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[(&id, Act::Busy(Some(Duration::from_secs(100))))]).await;
@@ -184,7 +184,7 @@ async fn busy_pauses_the_whole_destination(db: PgPool) {
     assert_eq!(testkit::number::whole(&db, paused).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn busy_stops_the_rest_of_its_batch_and_counts_nothing_against_it(db: PgPool) {
     let jobs = [queued_job(&db).await, queued_job(&db).await, queued_job(&db).await];
     let bench = Bench::new(&db, &[(&jobs[1], Act::Busy(None))]).await;
@@ -198,7 +198,7 @@ async fn busy_stops_the_rest_of_its_batch_and_counts_nothing_against_it(db: PgPo
     assert_eq!([&rest["attempt_count"], &rest["blocked_count"], &rest["deferred_count"]], [0, 0, 0]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn busy_obeys_a_long_retry_after_up_to_a_day(db: PgPool) {
     for (asked, hours) in [(Duration::from_hours(1), 1), (Duration::MAX, 24)] {
         let id = queued_job(&db).await;
@@ -212,7 +212,7 @@ async fn busy_obeys_a_long_retry_after_up_to_a_day(db: PgPool) {
 }
 
 /// Writers in other languages may enqueue the job before its window exists.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_window_is_not_there_yet_waits_for_it(db: PgPool) {
     let window = WindowRef { dataset: "us8".to_owned(), start: first_minute(), generation: 1 };
     let id = queued(&db, &NewJob { window: Some(window), ..new_job("early") }).await;
@@ -226,7 +226,7 @@ async fn job_whose_window_is_not_there_yet_waits_for_it(db: PgPool) {
     assert_eq!(bench.effects_of(&id).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn queue_that_can_not_be_told_costs_nothing_but_time(db: PgPool) {
     for inbox in [Inbox::unreachable(), Inbox::without("m")] {
         let id = queued_job(&db).await;
@@ -238,7 +238,7 @@ async fn queue_that_can_not_be_told_costs_nothing_but_time(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn database_that_is_away_fails_the_whole_invocation(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[]).await;
@@ -250,7 +250,7 @@ async fn database_that_is_away_fails_the_whole_invocation(db: PgPool) {
     assert!(matches!(error, tailcar::consumer::Error::Claim(_)), "{error:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn database_that_goes_away_under_every_job_fails_the_whole_invocation(db: PgPool) {
     let id = queued_job(&db).await;
     let bench = Bench::new(&db, &[(&id, Act::DatabaseGone)]).await;
@@ -261,7 +261,7 @@ async fn database_that_goes_away_under_every_job_fails_the_whole_invocation(db: 
     assert!(matches!(error, tailcar::consumer::Error::NoOutcome), "{error:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn payload_that_can_not_be_read_is_dead_before_the_handler_is_asked(db: PgPool) {
     let job = NewJob { payload: json!({ "item_id": 7, "revision": "1" }), ..new_job("odd") };
     let id = queued(&db, &job).await;
@@ -276,7 +276,7 @@ async fn payload_that_can_not_be_read_is_dead_before_the_handler_is_asked(db: Pg
     assert!(error.starts_with("the payload does not fit the job type news: invalid type"), "{error}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn payload_beyond_what_json_is_in_rust_is_dead_alone(db: PgPool) {
     let id = queued_job(&db).await;
     sqlx::query("update job set payload = '{\"item_id\": 1e400}'").execute(&db).await.unwrap();
@@ -288,7 +288,7 @@ async fn payload_beyond_what_json_is_in_rust_is_dead_alone(db: PgPool) {
     assert_eq!(sqlx::query_scalar::<_, String>(dead).fetch_one(&db).await.unwrap(), "BAD_PAYLOAD");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_of_another_type_is_dead_and_says_who_sent_it_here(db: PgPool) {
     let id = queued(&db, &NewJob { job_type: "fax".to_owned(), ..new_job("strange") }).await;
 

@@ -6,13 +6,13 @@ use sqlx::PgPool;
 use tailcar::database::pool;
 use testkit::network::Network;
 
-use crate::calls::{Consumer, MINUTE, jobs};
-use crate::statements::outcomes;
+use crate::consumer::calls::{Consumer, MINUTE, jobs};
+use crate::consumer::statements::outcomes;
 
 /// Those of Supavisor, pgbouncer and pgcat.
 const CODES: [&str; 3] = ["XX000", "08P01", "58000"];
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_waits_until_the_pooler_has_room(db: PgPool) {
     let pooler = Network::before(&db.connect_options()).await;
     for code in CODES {
@@ -26,7 +26,7 @@ async fn batch_waits_until_the_pooler_has_room(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_that_is_turned_away_keeps_its_attempt_unless_it_names_a_wrong_database(db: PgPool) {
     let pooler = Network::before(&db.connect_options()).await;
     let own = &pool::lazy(pooler.options.clone(), 1);

@@ -8,7 +8,7 @@ use tailcar::{FinishMode, Isolation};
 use testkit::HandlerKit;
 use testkit::number::whole;
 
-use crate::statements::{
+use crate::consumer::statements::{
     OWN, SHARED, Statements, WRITE, create_effects, effects, enqueue, execute, outcomes, run,
 };
 
@@ -42,7 +42,7 @@ fn posting(number: i32, tenant: i32, credit: i32) -> String {
     )
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_job(db: PgPool) {
     execute(&db, LEDGER).await;
 
@@ -54,7 +54,7 @@ async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_j
     assert_eq!(audit, ["1 1 pg_monitor", "3 3 pg_monitor"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_tenant_inherits_none(db: PgPool) {
     execute(&db, LEDGER).await;
 
@@ -66,7 +66,7 @@ async fn job_without_a_tenant_inherits_none(db: PgPool) {
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn each_job_has_the_role_and_search_path_of_the_pool_even_after_a_set_without_local(db: PgPool) {
         create_effects(&db).await;
         execute(&db, "create schema service; alter table effect set schema service").await;
@@ -87,7 +87,7 @@ mod needs_session {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_gets_the_isolation_level_it_chose(db: PgPool) {
     for (level, name) in [
         (Isolation::ReadCommitted, "read committed"),
@@ -105,7 +105,7 @@ async fn handler_gets_the_isolation_level_it_chose(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_ends_its_transaction_is_dead_alone_and_its_neighbours_are_applied_once(db: PgPool) {
     create_effects(&db).await;
     let endings =
@@ -161,7 +161,7 @@ async fn results(
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn batches_of_1_10_and_100_leave_the_same_rows(db: PgPool) {
         execute(&db, LEDGER).await;
         for (seed, mode) in [(1, OWN), (2, OWN), (3, SHARED)] {

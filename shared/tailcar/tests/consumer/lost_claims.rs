@@ -7,9 +7,9 @@ use testkit::inbox::body;
 use testkit::jobs::{dead_reason_of, fence_of, new_job, put_in_state, queued, queued_job, state_of};
 use testkit::windows::{first_minute, opened};
 
-use crate::script::{Act, Bench};
+use crate::consumer::script::{Act, Bench};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lost_claim_rolls_its_effects_back_and_keeps_the_message(db: PgPool) {
     let id = queued_job(&db).await;
     let neighbour = queued_job(&db).await;
@@ -24,7 +24,7 @@ async fn lost_claim_rolls_its_effects_back_and_keeps_the_message(db: PgPool) {
     assert_eq!(bench.effects_of(&neighbour).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn correction_between_claim_and_apply_leaves_no_effect(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let id = queued(&db, &NewJob { window: Some(window.clone()), ..new_job("corrected") }).await;
@@ -37,7 +37,7 @@ async fn correction_between_claim_and_apply_leaves_no_effect(db: PgPool) {
     assert_eq!(dead_reason_of(&db, &id).await.as_deref(), Some("STALE"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_of_a_current_window_has_its_effect(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let id = queued(&db, &NewJob { window: Some(window), ..new_job("current") }).await;
@@ -50,7 +50,7 @@ async fn job_of_a_current_window_has_its_effect(db: PgPool) {
 }
 
 /// A failed commit looks the same as one whose answer was lost, so neither counts as success.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_commit_fails_is_applied_again_and_its_neighbour_is_done(db: PgPool) {
     let (id, neighbour) = (queued_job(&db).await, queued_job(&db).await);
     let bench = Bench::new(&db, &[(&id, Act::CommitFails)]).await;
@@ -62,7 +62,7 @@ async fn job_whose_commit_fails_is_applied_again_and_its_neighbour_is_done(db: P
     assert_eq!(bench.prepared(), [id, neighbour]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn constraint_that_is_checked_at_the_commit_fails_only_its_own_job(db: PgPool) {
     let (id, neighbour) = (queued_job(&db).await, queued_job(&db).await);
     let bench = Bench::new(&db, &[(&id, Act::BreaksAConstraint)]).await;
@@ -76,7 +76,7 @@ async fn constraint_that_is_checked_at_the_commit_fails_only_its_own_job(db: PgP
 
 /// So a job whose holder died is not blocked for longer than that holder could have run, and a living holder
 /// never loses its job.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_holds_for_the_time_that_is_left_and_a_margin(db: PgPool) {
     let (new, tried) = (queued_job(&db).await, queued_job(&db).await);
     put_in_state(&db, &tried, JobStatus::Retry).await;

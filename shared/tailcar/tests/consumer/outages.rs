@@ -13,9 +13,9 @@ use testkit::network::Network;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::calls::{Consumer, MINUTE, jobs};
-use crate::script::{Act, Bench};
-use crate::statements::outcomes;
+use crate::consumer::calls::{Consumer, MINUTE, jobs};
+use crate::consumer::script::{Act, Bench};
+use crate::consumer::statements::outcomes;
 
 /// Long enough for several tries to fail.
 const OUTAGE: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ async fn behind_network(db: &PgPool) -> (Network, PgPool) {
     (network, pool)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn calls_that_end_in_an_outage_are_recorded_after_it(db: PgPool) {
     let ((network, pool), called) = (behind_network(&db).await, Notify::new());
     let mails = jobs(&db, 10, 8).await;
@@ -47,7 +47,7 @@ async fn calls_that_end_in_an_outage_are_recorded_after_it(db: PgPool) {
     assert_eq!(outcomes(&db, &mails).await, ["SUCCEEDED 1"; 10]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn call_whose_invocation_ends_in_an_outage_is_recorded_by_the_next(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let mail = jobs(&db, 1, 8).await;
@@ -66,7 +66,7 @@ async fn call_whose_invocation_ends_in_an_outage_is_recorded_by_the_next(db: PgP
     assert_eq!((consumer.calls(), outcomes(&db, &mail).await), (1, vec!["SUCCEEDED 1".to_owned()]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn apply_is_repeated_without_prepare_until_nothing_is_in_its_way(db: PgPool) {
     for code in ["55P03", "40P01", "40001", "57P01"] {
         let id = queued_job(&db).await;
@@ -78,7 +78,7 @@ async fn apply_is_repeated_without_prepare_until_nothing_is_in_its_way(db: PgPoo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_that_arrives_in_a_short_outage_runs_after_it(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let (mail, consumer) = (jobs(&db, 1, 8).await, Consumer::new(&pool, |_| ready(Ok(()))));
@@ -93,7 +93,7 @@ async fn batch_that_arrives_in_a_short_outage_runs_after_it(db: PgPool) {
     assert_eq!((kept.unwrap(), consumer.calls()), (0, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_that_cannot_be_claimed_comes_back_within_a_minute(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let (mails, consumer) = (jobs(&db, 2, 8).await, Consumer::new(&pool, |_| ready(Ok(()))));
@@ -108,7 +108,7 @@ async fn batch_that_cannot_be_claimed_comes_back_within_a_minute(db: PgPool) {
     assert_eq!([consumer.visibility_of(&mails[0]), consumer.visibility_of(&mails[1])], [Some(1), Some(60)]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn connections_that_were_dropped_in_silence_cost_no_batch(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let consumer = Consumer::new(&pool, |_| ready(Ok(())));
@@ -124,7 +124,7 @@ async fn connections_that_were_dropped_in_silence_cost_no_batch(db: PgPool) {
     assert_eq!((kept.unwrap(), consumer.calls()), (0, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn query_of_a_handler_that_fails_in_the_outage_of_its_own_database_uses_no_attempt(db: PgPool) {
     let ((network, pool), failed) = (behind_network(&db).await, Notify::new());
     let mail = jobs(&db, 1, 8).await;

@@ -83,7 +83,7 @@ async fn until(db: &PgPool, query: &str) {
 const ALL_TRIED: &str = "select bool_and(status not in ('PENDING', 'CLAIMED')) from job";
 const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: PgPool) {
     execute(&db, "create table done (job_type text, tx bigint)").await;
     let mix = || vec![JobRequest::from(Alone), Shared.into(), Mail.into(), Flaky.into()];
@@ -103,7 +103,7 @@ async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: Pg
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handlers_of_a_test_run_connect_with_the_options_of_its_pool(db: PgPool) {
     execute(&db, "create schema app; create table app.done (job_type text, tx bigint)").await;
     // A pooler may drop startup options, and then no handler can have them.
@@ -118,7 +118,7 @@ async fn handlers_of_a_test_run_connect_with_the_options_of_its_pool(db: PgPool)
     assert_eq!(whole(&db, "select count(*) from app.done").await, i64::from(expected));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_of_an_unknown_type_or_destination_waits_an_hour_for_its_handler(db: PgPool) {
     execute(
         &db,
@@ -146,7 +146,7 @@ async fn job_of_an_unknown_type_or_destination_waits_an_hour_for_its_handler(db:
     deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from job")).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn follow_up_job_is_enqueued_under_any_search_path(db: PgPool) {
     add(&db, [Alone]).await;
     let follow_up = transaction_fn(async |tx: &mut PgConnection, _: &Job<Alone>| {
@@ -160,7 +160,7 @@ async fn follow_up_job_is_enqueued_under_any_search_path(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from job").await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
     static STARTED: Notify = Notify::const_new();
     static STOPPED: Notify = Notify::const_new();
@@ -181,7 +181,7 @@ async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
     assert_eq!(whole(&db, "select count(lease_token) from lane").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
     tailcar::relay::lease::declare(&db, &["work".to_owned()]).await.unwrap();
     add(&db, [Mail]).await;
@@ -192,7 +192,7 @@ async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from outbox_event where status = 'NEW'").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_in_the_refusal_clears_the_mark_of_a_worker(db: PgPool) {
     runner::mark_deployed(&db).await.unwrap();
     add(&db, [Mail]).await;
@@ -204,7 +204,7 @@ async fn statement_in_the_refusal_clears_the_mark_of_a_worker(db: PgPool) {
     assert_eq!(whole(&db, "select sum(attempt_count) from job").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn deploy_ends_a_local_run_and_refuses_the_next(db: PgPool) {
     let deploy = async {
         runner::mark_deployed(&db).await.unwrap();
@@ -218,7 +218,7 @@ async fn deploy_ends_a_local_run_and_refuses_the_next(db: PgPool) {
     assert!(mailer().run_until(&db, ready(())).await.is_err());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pipeline_that_cannot_work_says_why_before_it_starts(db: PgPool) {
     for (pipeline, words) in [
         (Pipeline::new(), "add a handler"),
@@ -242,7 +242,7 @@ async fn pipeline_that_cannot_work_says_why_before_it_starts(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn periodic_jobs_run_and_none_before_its_tick(db: PgPool) {
     let pipeline = mailer().every("CRON_TZ=Asia/Seoul * * * * * *", Mail);
 
@@ -257,7 +257,7 @@ async fn periodic_jobs_run_and_none_before_its_tick(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn schedule_that_cannot_work_stops_the_start_with_its_place(db: PgPool) {
     let refusal =
         async |pipeline: Pipeline| pipeline.run_until(&db, ready(())).await.unwrap_err().to_string();
@@ -271,7 +271,7 @@ async fn schedule_that_cannot_work_stops_the_start_with_its_place(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     let kit = testkit::HandlerKit::install(db, external_fn(async |_: &Job<Mail>| Ok(()))).await;
     let job = kit.add(Mail.run_at(std::time::SystemTime::now() + DAY)).await;
@@ -283,7 +283,7 @@ async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     kit.assert_succeeded(&job).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn local_run_records_its_throughput(db: PgPool) {
     const RECORDED: &str = "select coalesce(sum((succeeded -> 'work')::int), 0) from tailcar_throughput";
     add(&db, [Mail, Mail]).await;

@@ -3,15 +3,15 @@
 use sqlx::PgPool;
 use testkit::locks::wait_for_waiting;
 
-use crate::script::Bench;
-use crate::statements::{OWN, SHARED, WRITE, create_effects, effects, execute, run};
+use crate::consumer::script::Bench;
+use crate::consumer::statements::{OWN, SHARED, WRITE, create_effects, effects, execute, run};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_that_chooses_nothing_has_a_transaction_for_each_job(db: PgPool) {
     assert_eq!(tailcar::Handler::finish_mode(Bench::new(&db, &[]).await.engine.handler()), OWN);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_share_a_transaction_only_if_their_handler_opts_in(db: PgPool) {
     create_effects(&db).await;
     for (mode, transactions) in [(OWN, vec![1, 1, 1]), (SHARED, vec![3])] {
@@ -20,7 +20,7 @@ async fn jobs_share_a_transaction_only_if_their_handler_opts_in(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn shared_transaction_that_is_a_second_old_takes_no_further_job(db: PgPool) {
     create_effects(&db).await;
 
@@ -30,7 +30,7 @@ async fn shared_transaction_that_is_a_second_old_takes_no_further_job(db: PgPool
     assert_eq!(effects(&db).await[0], 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn failure_in_a_shared_transaction_counts_only_for_its_job(db: PgPool) {
     create_effects(&db).await;
 
@@ -41,7 +41,7 @@ async fn failure_in_a_shared_transaction_counts_only_for_its_job(db: PgPool) {
 }
 
 /// The service locks accounts in order. The jobs lock one each, but together in the opposite order.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_does_not_deadlock_with_a_service_that_locks_in_order(db: PgPool) {
     execute(&db, "create table account as select generate_series(1, 2) as id; create sequence deadlock")
         .await;

@@ -10,12 +10,12 @@ use tailcar::repair::operator;
 use testkit::inbox::body;
 use testkit::jobs::{DESTINATION, state_of};
 
-use crate::script::Bench;
+use crate::consumer::script::Bench;
 
 mod shared_only {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
         create_logins(&db).await.unwrap();
         let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));

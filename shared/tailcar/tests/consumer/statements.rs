@@ -1,5 +1,7 @@
 //! A handler that runs the SQL in its job's payload, as handlers of real services would.
 
+#![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
+
 use std::time::Duration;
 
 use serde::Deserialize;

@@ -12,14 +12,14 @@ use testkit::number::whole;
 use tokio::sync::Barrier;
 use tokio::time::sleep;
 
-use crate::calls::{Consumer, MINUTE, jobs};
-use crate::statements::{execute, outcomes};
+use crate::consumer::calls::{Consumer, MINUTE, jobs};
+use crate::consumer::statements::{execute, outcomes};
 
 const SENT: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
 const RENEWED: &str = "select count(*) from outbox_event e join job using (job_id)
                         where e.status = 'NEW' and send_round = 1 and e.next_attempt_at = job.next_attempt_at";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retries_run_side_by_side_as_first_attempts_do(db: PgPool) {
     let retried = jobs(&db, 10, 8).await;
     for job in &retried {
@@ -36,7 +36,7 @@ async fn retries_run_side_by_side_as_first_attempts_do(db: PgPool) {
     assert_eq!(outcomes(&db, &retried).await, ["SUCCEEDED 2"; 10]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wait_of_over_a_minute_is_spent_in_the_outbox_and_a_shorter_one_in_the_queue(db: PgPool) {
     for (seconds, kept, renewed) in [(60, 1, 0), (90, 0, 1)] {
         let job = jobs(&db, 1, 8).await;
@@ -49,7 +49,7 @@ async fn wait_of_over_a_minute_is_spent_in_the_outbox_and_a_shorter_one_in_the_q
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_is_kept_if_its_event_could_not_be_renewed(db: PgPool) {
     let job = jobs(&db, 1, 8).await;
     let mut relay = db.begin().await.unwrap();
@@ -67,7 +67,7 @@ async fn message_is_kept_if_its_event_could_not_be_renewed(db: PgPool) {
     assert_eq!((consumer.calls(), whole(&db, RENEWED).await), (1, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_wait_out_a_pause_in_the_outbox_and_are_due_as_soon_as_it_ends(db: PgPool) {
     let waiting = jobs(&db, 3, 8).await;
     execute(&db, SENT).await;
@@ -85,7 +85,7 @@ async fn jobs_wait_out_a_pause_in_the_outbox_and_are_due_as_soon_as_it_ends(db: 
     assert_eq!((whole(&db, RENEWED).await, due().await), (3, 3));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_attempt_does_not_start_without_the_time_that_its_neighbours_needed(db: PgPool) {
     let single = jobs(&db, 3, 1).await;
     let consumer = Consumer::new(&db, async |_| {
@@ -99,7 +99,7 @@ async fn only_attempt_does_not_start_without_the_time_that_its_neighbours_needed
     assert_eq!(outcomes(&db, &single).await, ["SUCCEEDED 1", "PENDING 0", "PENDING 0"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_attempt_counts_once_it_has_begun_whatever_stops_it(db: PgPool) {
     let single = jobs(&db, 3, 1).await;
     let consumer = Consumer::new(&db, async |job| match single.iter().position(|other| *other == job) {
@@ -116,7 +116,7 @@ async fn only_attempt_counts_once_it_has_begun_whatever_stops_it(db: PgPool) {
     assert_eq!(outcomes(&db, &single).await, ["ATTEMPTS_EXHAUSTED 1", "SUCCEEDED 1", "ATTEMPTS_EXHAUSTED 1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_must_run_alone_goes_first_after_slow_neighbours_have_left_it_no_time(db: PgPool) {
     let single = jobs(&db, 1, 1).await.remove(0);
     let consumer = Consumer::new(&db, async |job| if job == single { Ok(()) } else { pending().await });

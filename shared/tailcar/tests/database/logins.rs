@@ -4,7 +4,7 @@ use tailcar::database::migrate::migrate;
 use tailcar::database::roles::{ROLES, create_logins};
 use tailcar::lambda::telemetry::Chain;
 
-use crate::{execute, texts};
+use crate::database::fixtures::{execute, texts};
 use testkit::server::Server;
 
 #[tokio::test]

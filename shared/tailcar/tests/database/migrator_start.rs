@@ -23,7 +23,7 @@ async fn response(request_type: &str, variables: &[(&str, &str)]) -> Value {
     let lambda = RuntimeApi::start().await;
     let _answer = lambda.offer(event, Duration::ZERO);
     let mut migrator = Command::new(std::env::current_exe().unwrap())
-        .args(["--ignored", "--exact", "migrator_start::main_of_the_migrator"])
+        .args(["--ignored", "--exact", "database::migrator_start::main_of_the_migrator"])
         .env_clear()
         .envs(lambda.environment("migrator"))
         .env("AWS_ENDPOINT_URL", bucket.url())

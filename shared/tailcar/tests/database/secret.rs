@@ -9,7 +9,7 @@ use tailcar::database::settings::{Access, Database, Pooler, Tls};
 use testkit::secrets_manager::{ARN, SecretsManager};
 use url::Url;
 
-use crate::variable;
+use crate::database::variable;
 
 const WRONG_PASSWORD: Option<&str> = Some("28P01");
 const NO_LOGIN: Option<&str> = Some("28000");

@@ -8,9 +8,9 @@ use tailcar::consumer::Answer;
 use tailcar::database::limits::{Declaration, add_missing, keep};
 use tailcar::job::limit::Limits;
 
-use crate::outbox::{HOUR, NONE, Outbox, declared, job};
+use crate::groups::outbox::{HOUR, NONE, Outbox, declared, job};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wider_or_removed_limit_frees_the_jobs_that_wait(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(HOUR, HOUR)], &["a1", "a2", "a3", "a4"]).await;
     assert_eq!(outbox.send().await, NONE);
@@ -21,7 +21,7 @@ async fn wider_or_removed_limit_frees_the_jobs_that_wait(db: PgPool) {
     assert_eq!(outbox.send().await, ["a3", "a4"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_limit_holds_back_jobs_whose_messages_are_on_their_way(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2", "a3", "1"]).await;
     outbox.send().await;
@@ -39,7 +39,7 @@ async fn new_limit_holds_back_jobs_whose_messages_are_on_their_way(db: PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn new_rate_holds_back_a_backlog_of_many_pages(db: PgPool) {
         let outbox = Outbox::new(db, &[], &["1"]).await;
         outbox.send().await;
@@ -52,7 +52,7 @@ mod long {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn shorter_period_does_not_wait_out_the_longer_one(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::group_rate(1, 5_000 * HOUR)], &["a1", "a2"]).await;
     assert_eq!(outbox.drain().await, ["a1"]);
@@ -63,7 +63,7 @@ async fn shorter_period_does_not_wait_out_the_longer_one(db: PgPool) {
     assert_eq!(outbox.drain().await, ["a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn limits_follow_the_code_that_runs_and_versions_that_overlap_do_not_take_turns(db: PgPool) {
     let outbox = Outbox { db };
     let (db, stored) = (&outbox.db, async || {
@@ -87,7 +87,7 @@ async fn limits_follow_the_code_that_runs_and_versions_that_overlap_do_not_take_
     assert_eq!(stored().await, "", "the code that had it has stopped");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn after_forgetting_groups_no_job_needs_an_admission_ever_again(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1", "b2", "c1", "c2"]).await;
     outbox.send().await;

@@ -4,7 +4,7 @@ use sqlx::PgPool;
 use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Error, Limit, Payload};
 
-use crate::outbox::{Outbox, Sync, job};
+use crate::groups::outbox::{Outbox, Sync, job};
 
 const IN_SQL: &str = "select outcome from tailcar_outbox.tailcar_enqueue_in_group($1, 'sync', key => $2)";
 const IN_BULK: &str = "select outcome from tailcar_outbox.tailcar_enqueue(json_build_array(json_build_object(
@@ -14,7 +14,7 @@ async fn by_sql(db: &PgPool, sql: &'static str, group: Option<&str>, key: &str) 
     sqlx::query_scalar(sql).bind(group).bind(key).fetch_one(db).await.map_err(|error| error.to_string())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_way_to_enqueue_joins_the_same_group_whatever_its_name(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for name in ["acme", " ", "'; drop table job; --", "{\"a\",NULL}\\\n<b>", &"🚃".repeat(256)] {
@@ -30,7 +30,7 @@ async fn every_way_to_enqueue_joins_the_same_group_whatever_its_name(db: PgPool)
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn name_that_is_empty_or_too_long_is_refused_and_null_is_no_group(db: PgPool) {
     let mut connection = db.acquire().await.unwrap();
     for name in ["", &"x".repeat(257), "a\0b"] {
@@ -49,7 +49,7 @@ async fn name_that_is_empty_or_too_long_is_refused_and_null_is_no_group(db: PgPo
     assert_eq!(Outbox { db }.due_events().await.len(), 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn known_key_keeps_its_group_and_its_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1"]).await;
     outbox.send().await;
@@ -61,7 +61,7 @@ async fn known_key_keeps_its_group_and_its_turn(db: PgPool) {
     outbox.succeed("a1").await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn open_transactions_that_enqueue_into_one_group_wait_for_nobody_and_hold_nobody_up(db: PgPool) {
     let outbox = Outbox::new(testkit::pools::crowd(&db, 4).await, &[Limit::in_order()], &["a1"]).await;
     let mut open = Vec::new();
@@ -81,7 +81,7 @@ async fn open_transactions_that_enqueue_into_one_group_wait_for_nobody_and_hold_
     assert_eq!(outbox.drain().await, ["a2", "a3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_cancelled_or_deleted_before_its_commit_holds_nothing(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     let mut tx = outbox.db.begin().await.unwrap();
@@ -93,14 +93,14 @@ async fn job_that_is_cancelled_or_deleted_before_its_commit_holds_nothing(db: Pg
     assert_eq!(outbox.drain().await, ["a3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn schema_that_would_ignore_a_group_refuses_the_job(db: PgPool) {
     sqlx::query("drop function tailcar_outbox.tailcar_with_groups").execute(&db).await.unwrap();
     let error = job("a1").enqueue(&mut db.acquire().await.unwrap()).await.unwrap_err();
     assert!(error.to_string().contains("needs migration 0034"), "{error}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn serializable_writers_of_different_groups_all_commit(db: PgPool) {
     let mut open = Vec::new();
     for _ in 0..2 {
@@ -117,7 +117,7 @@ async fn serializable_writers_of_different_groups_all_commit(db: PgPool) {
     assert_eq!(Outbox { db }.drain().await, ["a", "b", "c"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn reconciler_lines_up_jobs_that_were_written_while_triggers_were_off(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     outbox

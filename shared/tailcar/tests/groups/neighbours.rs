@@ -9,7 +9,7 @@ use tailcar::consumer::claim::claim_new_first;
 use tailcar::consumer::{Answer, give_back};
 use tailcar::relay::admission::admit;
 
-use crate::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
+use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
 
 /// A writer that has cancelled the job, and stays open.
 async fn cancelling(outbox: &Outbox, key: &str) -> Transaction<'static, Postgres> {
@@ -18,7 +18,7 @@ async fn cancelling(outbox: &Outbox, key: &str) -> Transaction<'static, Postgres
     writer
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_takes_a_quota_no_faster_than_workers_take_its_jobs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(50, HOUR)], &[]).await;
     outbox.enqueue(jobs("a", 1..=60)).await;
@@ -30,7 +30,7 @@ async fn backlog_takes_a_quota_no_faster_than_workers_take_its_jobs(db: PgPool) 
     assert_eq!(outbox.state("b1").await, "SUCCEEDED");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_in_a_queue_leaves_half_of_a_quota_until_it_has_started(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(16, HOUR)], &[]).await;
     outbox.watch().await;
@@ -52,7 +52,7 @@ async fn backlog_in_a_queue_leaves_half_of_a_quota_until_it_has_started(db: PgPo
     assert_eq!(outbox.drain().await.len(), 15 - sent.len(), "idle consumers get the rest");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pause_that_waits_for_a_writer_holds_up_no_other_group(db: PgPool) {
     let outbox = Outbox::new(testkit::pools::crowd(&db, 4).await, &[], &["a1"]).await;
     outbox.send().await;
@@ -72,7 +72,7 @@ async fn pause_that_waits_for_a_writer_holds_up_no_other_group(db: PgPool) {
     assert_eq!(end.unwrap(), give_back::ClaimEnd::Lost);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn locked_job_holds_up_its_group_only_if_that_runs_in_order(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for wait in [Duration::ZERO, HOUR] {
@@ -92,7 +92,7 @@ async fn locked_job_holds_up_its_group_only_if_that_runs_in_order(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rate_goes_on_beside_a_locked_job_which_then_needs_a_new_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let (of_all, of_group) = (Limit::destination_rate(1, HOUR), Limit::group_rate(1, HOUR));
@@ -118,7 +118,7 @@ async fn rate_goes_on_beside_a_locked_job_which_then_needs_a_new_turn(db: PgPool
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pause_ends_on_time_although_its_job_is_locked(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2"]).await;
     outbox.send().await;
@@ -133,7 +133,7 @@ async fn pause_ends_on_time_although_its_job_is_locked(db: PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn campaign_delays_no_retry_and_breaks_no_order(db: PgPool) {
         let outbox = Outbox::new(db, &[Limit::in_order()], &["retry1"]).await;
         outbox.lift_time_limit().await;
@@ -153,7 +153,7 @@ mod long {
         assert_eq!(outbox.send().await, ["big0", "retry1", "third1"]);
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn campaign_does_not_prolong_the_change_of_a_limit(db: PgPool) {
         let outbox = Outbox::new(db, &[], &[]).await;
         outbox.lift_time_limit().await;
@@ -170,7 +170,7 @@ mod long {
         outbox.succeed("b1").await;
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn pause_stops_all_jobs_of_its_group_however_many_have_a_message(db: PgPool) {
         let outbox = Outbox::new(db, &[], &[]).await;
         outbox.enqueue(jobs("a", 1..=1_100)).await;

@@ -1,5 +1,7 @@
 //! One destination, whose relay and consumer take a step when the test says so. Jobs are named by their keys.
 
+#![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
+
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use tailcar::monitor::gauges;
 use tailcar::{Limit, Payload};
 use tower::ServiceExt;
 
-use crate::outbox::{HOUR, Outbox, Sync, job};
+use crate::groups::outbox::{HOUR, Outbox, Sync, job};
 
 async fn get(outbox: &Outbox, path: &str) -> String {
     let request = Request::get(path).body(Body::empty()).unwrap();
@@ -37,7 +37,7 @@ async fn oldest_minutes(outbox: &Outbox) -> u64 {
     gauges::unfinished(&outbox.db).await.unwrap().iter().map(|jobs| jobs.oldest.as_secs() / 60).max().unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (limit, waits_for) in [
@@ -55,7 +55,7 @@ async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2"]).await;
     outbox.send().await;
@@ -68,7 +68,7 @@ async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: Pg
     assert!(page.contains("group's pause") && page.contains(job("a1").id().as_str()), "{page}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for limit in [
@@ -93,7 +93,7 @@ async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn overdue_retry_is_stalled_unless_a_limit_holds_it(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order(), Limit::group_rate(1, 9 * HOUR)], &["a1", "a2"]).await;
     outbox.send().await;
@@ -111,7 +111,7 @@ async fn overdue_retry_is_stalled_unless_a_limit_holds_it(db: PgPool) {
     assert_ne!(problems(&outbox).await, ["stalled"], "it has only just been admitted");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     outbox.execute("update lane set relayed_at = now()").await;
@@ -125,7 +125,7 @@ async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn long_group_hides_no_other_job_from_the_gauges_or_the_retries(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     outbox.enqueue((0..2_100).map(|number| job(&format!("a{number}")))).await;
@@ -146,7 +146,7 @@ async fn long_group_hides_no_other_job_from_the_gauges_or_the_retries(db: PgPool
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: PgPool) {
     let outbox =
         Outbox::new(db, &[Limit::in_order()], &["short1", "short2", "long1", "long2", "long3", "last1"])
@@ -174,7 +174,7 @@ async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: P
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["b1"]).await;
     outbox.enqueue((0..5_100).map(|number| job(&format!("a{number}")))).await;
@@ -194,7 +194,7 @@ async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: P
     assert!(get(&outbox, "/pipeline/groups").await.contains("&amp;group=b\""));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn action_on_the_list_of_a_group_leaves_other_groups_alone(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1"]).await;
     let list = get(&outbox, "/pipeline/jobs?state=queued&group=a").await;

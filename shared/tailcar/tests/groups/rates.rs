@@ -7,9 +7,9 @@ use tailcar::Limit;
 use tailcar::relay::admission::hold_back;
 use tailcar::relay::{Relay, Settings};
 
-use crate::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
+use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn no_span_of_a_period_has_more_admissions_than_the_rate(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::group_rate(3, HOUR)], &["a1", "a2"]).await;
     assert_eq!(outbox.drain().await, ["a1", "a2"]);
@@ -28,7 +28,7 @@ async fn no_span_of_a_period_has_more_admissions_than_the_rate(db: PgPool) {
     assert_eq!(outbox.text("select count(*) from tailcar_admission").await, "0");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn no_more_than_one_period_gathers_while_the_consumer_is_away(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for rule in [Limit::group_rate(2, HOUR), Limit::destination_rate(2, HOUR)] {
@@ -46,7 +46,7 @@ async fn no_more_than_one_period_gathers_while_the_consumer_is_away(db: PgPool) 
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn groups_and_jobs_without_one_share_the_rate_of_their_destination_in_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["a1", "a2", "a3", "a4"]).await;
     let mut done = outbox.drain().await;
@@ -59,7 +59,7 @@ async fn groups_and_jobs_without_one_share_the_rate_of_their_destination_in_turn
     assert_eq!(done, ["a1", "a2", "b1", "1", "a3", "b2", "a4"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_counts_against_the_rate(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["1"]).await;
     outbox.send().await;
@@ -77,7 +77,7 @@ async fn retry_counts_against_the_rate(db: PgPool) {
     assert_eq!(outbox.send().await, ["1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_group_that_commits_between_admission_and_read_is_held_back(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["1"]).await;
     assert!(outbox.admit().await.has_rate);
@@ -89,7 +89,7 @@ async fn job_without_a_group_that_commits_between_admission_and_read_is_held_bac
     assert_eq!(outbox.send().await, ["1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_that_lingers_keeps_back_half_of_a_quota_but_nothing_of_a_short_rate(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let queues = [(SYNC.to_owned(), "https://sqs/1/sync".to_owned())].into();
@@ -110,7 +110,7 @@ async fn relay_that_lingers_keeps_back_half_of_a_quota_but_nothing_of_a_short_ra
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_that_does_not_linger_sends_all_that_the_rate_allows(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(100, HOUR)], &[]).await;
     outbox.enqueue(jobs("a", 1..=120)).await;

@@ -6,7 +6,7 @@ use sqlx::PgPool;
 use tailcar::consumer::{Answer, give_back};
 use tailcar::{Limit, Payload};
 
-use crate::outbox::{HOUR, Index, NONE, Outbox, jobs};
+use crate::groups::outbox::{HOUR, Index, NONE, Outbox, jobs};
 
 /// Ways for `a1` to lose its admission.
 const LOSSES: [&str; 4] = [
@@ -21,7 +21,7 @@ fn both_rates(jobs: u32) -> [Limit; 2] {
     [Limit::group_rate(jobs, 24 * HOUR), Limit::destination_rate(jobs, 48 * HOUR)]
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lost_admission_is_given_back_once_unless_its_job_has_started(db: PgPool) {
     let outbox = Outbox::new(db, &both_rates(2), &[]).await;
     for loss in LOSSES {
@@ -41,7 +41,7 @@ async fn lost_admission_is_given_back_once_unless_its_job_has_started(db: PgPool
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_expires_in_the_queue_or_is_skipped_by_its_batch_spends_nothing(db: PgPool) {
     let outbox = Outbox::new(db, &both_rates(1), &[]).await;
     outbox.enqueue([Index {}.key("old").group("a")]).await;
@@ -56,7 +56,7 @@ async fn job_that_expires_in_the_queue_or_is_skipped_by_its_batch_spends_nothing
     assert_eq!(outbox.drain().await, ["a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn admission_of_an_earlier_period_adds_nothing_to_this_one(db: PgPool) {
     let outbox = Outbox::new(db, &both_rates(2), &["a1"]).await;
     outbox.send().await;
@@ -69,7 +69,7 @@ async fn admission_of_an_earlier_period_adds_nothing_to_this_one(db: PgPool) {
     assert_eq!(outbox.send().await, NONE);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn throttled_group_spends_only_its_calls(db: PgPool) {
     let outbox = Outbox::new(db, &both_rates(5), &[]).await;
     outbox.enqueue(jobs("a", 1..=9)).await;
@@ -83,7 +83,7 @@ async fn throttled_group_spends_only_its_calls(db: PgPool) {
     assert_eq!(outbox.drain().await, ["a1", "a2", "a3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn changed_limit_counts_only_the_jobs_that_have_started(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(4, HOUR)], &["a1", "a2", "a3", "a4"]).await;
     outbox.send().await;

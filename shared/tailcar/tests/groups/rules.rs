@@ -7,16 +7,16 @@ use sqlx::PgPool;
 use tailcar::consumer::{Answer, give_back};
 use tailcar::{Limit, Payload};
 
-use crate::outbox::{HOUR, Index, NONE, Outbox, job};
+use crate::groups::outbox::{HOUR, Index, NONE, Outbox, job};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn without_a_limit_the_jobs_of_a_group_are_admitted_at_once(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2", "a3", "1"]).await;
     assert_eq!(outbox.drain().await, ["1", "a1", "a2", "a3"]);
     outbox.assert_tidy().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn full_group_holds_back_only_its_own_jobs_until_one_of_them_ends(db: PgPool) {
     let outbox =
         Outbox::new(db, &[Limit::concurrency(2)], &["a1", "a2", "a3", "a4", "b1", "1", "2", "3"]).await;
@@ -30,7 +30,7 @@ async fn full_group_holds_back_only_its_own_jobs_until_one_of_them_ends(db: PgPo
     assert_eq!(outbox.send().await, ["a3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_for_a_job_without_its_turn_starts_nothing_and_costs_no_attempt(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(1)], &["a1", "a2"]).await;
     assert_eq!(outbox.send().await, ["a1"]);
@@ -41,7 +41,7 @@ async fn message_for_a_job_without_its_turn_starts_nothing_and_costs_no_attempt(
     assert_eq!(outbox.text("select sum(attempt_count) from job").await, "0");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_waits_for_a_retry_gives_up_its_turn_and_then_goes_first(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(1)], &["a1", "a2", "a3"]).await;
     outbox.send().await;
@@ -55,7 +55,7 @@ async fn job_that_waits_for_a_retry_gives_up_its_turn_and_then_goes_first(db: Pg
     assert_eq!(outbox.drain().await, ["a1", "a3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_consumer_died_keeps_its_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(1)], &["a1", "a2"]).await;
     outbox.send().await;
@@ -68,7 +68,7 @@ async fn job_whose_consumer_died_keeps_its_turn(db: PgPool) {
     assert_eq!(outbox.send().await, ["a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn order_is_that_of_the_list_and_holds_through_a_retry(db: PgPool) {
     let keys = ["a5", "a1", "a9", "a3", "a7", "a2"];
     let outbox = Outbox::new(db, &[Limit::in_order()], &keys).await;
@@ -82,7 +82,7 @@ async fn order_is_that_of_the_list_and_holds_through_a_retry(db: PgPool) {
     outbox.assert_tidy().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_not_due_holds_and_merges_nothing(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (group, rule) in [("a", Limit::in_order()), ("b", Limit::latest(HOUR / 60, HOUR))] {
@@ -103,7 +103,7 @@ async fn job_that_is_not_due_holds_and_merges_nothing(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_the_newest_job_of_each_type_runs_once_its_group_is_quiet(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(HOUR, 10 * HOUR)], &["a1", "a2", "b1"]).await;
     outbox.enqueue([Index {}.key("i1").group("a")]).await;
@@ -121,7 +121,7 @@ async fn only_the_newest_job_of_each_type_runs_once_its_group_is_quiet(db: PgPoo
     outbox.assert_tidy().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn group_that_is_never_quiet_runs_at_most_so_long_after_its_first_job(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(HOUR, 2 * HOUR)], &[]).await;
     let mut sent = Vec::new();
@@ -133,7 +133,7 @@ async fn group_that_is_never_quiet_runs_at_most_so_long_after_its_first_job(db: 
     assert_eq!(sent, ["a3", "a6"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn change_that_commits_during_a_run_causes_another(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(Duration::ZERO, HOUR)], &[]).await;
     let mut slow = outbox.db.begin().await.unwrap();
@@ -149,7 +149,7 @@ async fn change_that_commits_during_a_run_causes_another(db: PgPool) {
     assert_eq!(outbox.send().await, ["a1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_of_an_older_job_never_runs_after_a_newer_one(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(Duration::ZERO, HOUR)], &["a1"]).await;
     outbox.send().await;
@@ -160,7 +160,7 @@ async fn retry_of_an_older_job_never_runs_after_a_newer_one(db: PgPool) {
     assert_eq!(outbox.state("a1").await, "STALE");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn nothing_is_merged_into_a_job_that_is_being_cancelled(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(Duration::ZERO, HOUR)], &["a1", "a2"]).await;
     outbox.execute("update tailcar_limit set applied_until = 'infinity'").await;
@@ -173,7 +173,7 @@ async fn nothing_is_merged_into_a_job_that_is_being_cancelled(db: PgPool) {
     assert_eq!(outbox.send().await, ["a1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn more_jobs_than_one_statement_merges_still_become_one(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(HOUR, HOUR)], &[]).await;
     outbox.enqueue((1..=1_100).map(|number| job(&format!("a{number}")))).await;
@@ -182,7 +182,7 @@ async fn more_jobs_than_one_statement_merges_still_become_one(db: PgPool) {
     assert_eq!(outbox.drain().await, ["a1100"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_pauses_its_own_group_for_as_long_as_its_job_waits(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2", "b1"]).await;
     outbox.send().await;
@@ -198,7 +198,7 @@ async fn handler_pauses_its_own_group_for_as_long_as_its_job_waits(db: PgPool) {
     assert_eq!(outbox.text("select max(attempt_count) from job").await, "1");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_group_that_says_its_group_is_busy_waits_alone(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(10, HOUR)], &["1", "2"]).await;
     outbox.send().await;
@@ -209,7 +209,7 @@ async fn job_without_a_group_that_says_its_group_is_busy_waits_alone(db: PgPool)
     assert_eq!(outbox.send().await, ["3"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn idle_relay_is_woken_exactly_when_a_group_has_something_to_do(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order(), Limit::group_rate(2, HOUR)], &[]).await;
     let wakes = async |why: &str, sent: &[&str]| {

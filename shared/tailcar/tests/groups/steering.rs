@@ -13,7 +13,7 @@ use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, Limit, Payload};
 
-use crate::outbox::{HOUR, Index, NONE, Outbox, SYNC, job, order};
+use crate::groups::outbox::{HOUR, Index, NONE, Outbox, SYNC, job, order};
 
 async fn reconcile(outbox: &Outbox) {
     reconciler::requeue(&outbox.db, &reconciler::Pace::default(), &reconciler::Position::default())
@@ -40,7 +40,7 @@ async fn arrange(outbox: &Outbox, state: &str) {
     assert_eq!(outbox.send().await, NONE);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_cancelled_or_deleted_in_any_state_lets_its_group_go_on(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "running", "retrying", "pausing", "dead"] {
@@ -53,7 +53,7 @@ async fn job_that_is_cancelled_or_deleted_in_any_state_lets_its_group_go_on(db: 
     outbox.assert_tidy().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_moved_to_later_lets_its_group_go_on_and_then_runs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "retrying", "pausing"] {
@@ -66,7 +66,7 @@ async fn job_that_is_moved_to_later_lets_its_group_go_on_and_then_runs(db: PgPoo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn running_a_job_now_ends_its_own_wait_and_passes_no_limit(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "retrying", "pausing"] {
@@ -78,7 +78,7 @@ async fn running_a_job_now_ends_its_own_wait_and_passes_no_limit(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn of_several_busy_jobs_the_longest_wait_holds_the_group_and_waking_that_one_frees_it(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(3)], &["a1", "a2", "a3", "a4"]).await;
     outbox.send().await;
@@ -95,7 +95,7 @@ async fn of_several_busy_jobs_the_longest_wait_holds_the_group_and_waking_that_o
     assert_eq!(outbox.send().await, ["a2", "a3", "a4"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn filter_takes_one_group_and_wakes_no_job_that_only_waits_for_its_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1", "b2", "c1", "d1"]).await;
     outbox.send().await;
@@ -114,7 +114,7 @@ async fn filter_takes_one_group_and_wakes_no_job_that_only_waits_for_its_turn(db
     assert_eq!(outbox.send().await, ["a1", "c1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_job_holds_its_group_in_order_and_keeps_its_place_when_it_is_redriven(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "a3", "a4"]).await;
     outbox.send().await;
@@ -132,7 +132,7 @@ async fn dead_job_holds_its_group_in_order_and_keeps_its_place_when_it_is_redriv
     assert_eq!(outbox.drain().await, ["a1", "a2", "a3", "a4"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_waits_for_the_rate_of_its_redrive_still_holds_its_group(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1", "b2"]).await;
     outbox.send().await;
@@ -148,7 +148,7 @@ async fn job_that_waits_for_the_rate_of_its_redrive_still_holds_its_group(db: Pg
     assert_eq!(outbox.drain().await, ["b1", "b2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_job_holds_no_place_of_a_concurrency(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(1)], &["a1", "a2"]).await;
     outbox.send().await;
@@ -156,7 +156,7 @@ async fn dead_job_holds_no_place_of_a_concurrency(db: PgPool) {
     assert_eq!(outbox.send().await, ["a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn parked_job_expires_on_time_without_a_message_and_retention_removes_it(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::concurrency(1)], &["a1"]).await;
     outbox.enqueue([Index {}.key("i1").group("a").tenant("acme")]).await;
@@ -173,7 +173,7 @@ async fn parked_job_expires_on_time_without_a_message_and_retention_removes_it(d
     outbox.assert_tidy().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::group_rate(1, 10 * HOUR)], &["a1", "a2"]).await;
     let order =
@@ -193,7 +193,7 @@ async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: 
     assert_eq!(outbox.send().await, NONE);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_event_was_deleted_still_gets_its_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1"]).await;
     outbox.execute("delete from outbox_event").await;
@@ -206,7 +206,7 @@ async fn job_whose_event_was_deleted_still_gets_its_turn(db: PgPool) {
     assert_eq!(outbox.drain().await, ["a1", "a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_a_writer_has_locked_is_neither_awaited_nor_overtaken_nor_forgotten(db: PgPool) {
     let outbox =
         Outbox::new(testkit::pools::crowd(&db, 3).await, &[Limit::in_order()], &["a1", "a2", "b1"]).await;
@@ -220,7 +220,7 @@ async fn job_that_a_writer_has_locked_is_neither_awaited_nor_overtaken_nor_forgo
     assert_eq!(outbox.drain().await, ["a1", "a2"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_of_a_destination_that_no_relay_has_are_admitted_so_that_they_can_die(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1"]).await;
     admit_unroutable(&outbox.db, &[SYNC.to_owned()]).await.unwrap();

@@ -1,6 +1,6 @@
 //! What runs when nothing goes wrong any more. After some rounds every job must be finished.
 
-use crate::operations::{Operation, Step};
+use crate::model::operations::{Operation, Step};
 
 /// Rounds of the schedule: enough for the longest silence and for every attempt.
 pub const ROUNDS: usize = 8;

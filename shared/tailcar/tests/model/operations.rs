@@ -7,8 +7,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::seldom;
-use crate::subject::Slot;
+use crate::model::seldom;
+use crate::model::subject::Slot;
 
 /// One step of a relay, which may act on an outdated view of the lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

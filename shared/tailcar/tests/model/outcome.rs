@@ -9,8 +9,8 @@ use tailcar::repair::dead_letter::decide::Mismatch;
 use tailcar::repair::janitor::Removed;
 use tailcar::{Cancellation, Enqueued, Rescheduling};
 
-use crate::reference::EventKey;
-use crate::subject::Slot;
+use crate::model::reference::EventKey;
+use crate::model::subject::Slot;
 
 /// What an operation returns.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tailcar::consumer::Answer;
 use tailcar::job::JobStatus;
 
-use crate::outcome::Outcome;
+use crate::model::outcome::Outcome;
 
 /// What every run with the default settings must reach, as outcomes are written.
 const WANTED: [&str; 46] = [

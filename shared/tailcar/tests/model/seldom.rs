@@ -4,9 +4,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::operations::{Operation, Step};
-use crate::real::{RETENTION, SAFE_DELAY};
-use crate::subject::Slot;
+use crate::model::operations::{Operation, Step};
+use crate::model::real::{RETENTION, SAFE_DELAY};
+use crate::model::subject::Slot;
 
 /// A job that becomes DEAD and is redriven, while its first message is kept.
 pub fn run_twice() -> impl Strategy<Value = Vec<Operation>> {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::operations::Operation;
+use crate::model::operations::Operation;
 
 /// The report on a failed case: the seed, the shortest sequence, and the error at its end.
 pub fn report<T>(

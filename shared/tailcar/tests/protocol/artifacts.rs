@@ -30,7 +30,7 @@ async fn a_day_later(db: &PgPool) {
     sqlx::query(later).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPool) {
     announced(&db, "a").await;
     assert_eq!(reclaim(&db, Duration::from_hours(1), 10).await.unwrap(), 0, "it may still be written");
@@ -47,7 +47,7 @@ async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPoo
     assert_eq!(state(&db, "a").await, None);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn writer_that_comes_after_the_sweeper_is_told_to_begin_again(db: PgPool) {
     announced(&db, "a").await;
     reclaim(&db, NOW, 10).await.unwrap();
@@ -58,7 +58,7 @@ async fn writer_that_comes_after_the_sweeper_is_told_to_begin_again(db: PgPool) 
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn writer_that_fails_again_and_again_leaves_one_object(db: PgPool) {
     let sha256 = sha256_hex(b"content");
     let new = |key| NewArtifact { key, owner: "news", sha256: &sha256, size_bytes: 7 };
@@ -70,7 +70,7 @@ async fn writer_that_fails_again_and_again_leaves_one_object(db: PgPool) {
     assert_eq!(announce(&db, &new("d")).await.unwrap(), "d", "not the one that is being deleted");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn row_cannot_refer_to_a_key_that_is_pending(db: PgPool) {
     announced(&db, "a").await;
     let job = "insert into job (job_id, job_type, destination, max_attempts, payload, artifact_key, artifact_offset, artifact_length)
@@ -82,7 +82,7 @@ async fn row_cannot_refer_to_a_key_that_is_pending(db: PgPool) {
     sqlx::query(job).execute(&db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn object_that_s3_refuses_to_delete_keeps_no_other_from_its_turn(db: PgPool) {
     announced(&db, "a").await;
     announced(&db, "b").await;
@@ -121,7 +121,7 @@ fn orders(lists: &[&[Step]]) -> Vec<Vec<Step>> {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn no_order_of_steps_deletes_what_is_needed_or_keeps_what_is_not(db: PgPool) {
         use Step::{Commit, Delete, Reclaim, Refer};
         let writers: [&[Step]; 2] = [&[Refer(0), Commit(0)], &[Refer(1), Commit(1)]];
@@ -167,7 +167,7 @@ async fn play(db: &PgPool, key: &str, order: &[Step]) -> (bool, bool) {
     (committed, deleted)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn audit_goes_on_after_an_empty_page_that_is_not_the_last(db: PgPool) {
     let list = async |uri: axum::http::Uri| {
         let has = |pair| uri.query().unwrap().split('&').any(|each| each == pair);

@@ -26,7 +26,7 @@ async fn answer(db: &PgPool, id: &JobId) -> Answer {
     claim_batch(db, DESTINATION, &asked, LEASE).await.unwrap().remove(0).answer
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_that_something_was_in_the_way_of_counts_every_20th_time(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 2, ..new_job("blocked") }).await;
     let mut attempts = Vec::new();
@@ -44,7 +44,7 @@ async fn claim_that_something_was_in_the_way_of_counts_every_20th_time(db: PgPoo
     assert_eq!(row(&db, &id).await["last_error"], "a lock");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_told_later_is_never_given_up_for_it(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("later") }).await;
 
@@ -57,7 +57,7 @@ async fn job_that_is_told_later_is_never_given_up_for_it(db: PgPool) {
 }
 
 /// The number of an attempt that was given back is used again; `claimed_by` is not.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn former_claim_of_the_same_attempt_moves_nothing(db: PgPool) {
     let id = queued_job(&db).await;
     let former = claim(&db, &id).await;
@@ -71,7 +71,7 @@ async fn former_claim_of_the_same_attempt_moves_nothing(db: PgPool) {
 }
 
 /// A neighbour that kills the process would use up the attempt before the job has run.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_attempt_of_a_job_is_never_claimed_beside_others(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("only") }).await;
 
@@ -81,7 +81,7 @@ async fn only_attempt_of_a_job_is_never_claimed_beside_others(db: PgPool) {
     assert_eq!(claim(&db, &id).await.attempt_count(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn destination_that_pauses_is_sent_nothing_and_runs_nothing(db: PgPool) {
     let (waiting, expired) = (queued_job(&db).await, new_job("expired"));
     let expired = queued(&db, &NewJob { max_age: Some(Duration::from_mins(10)), ..expired }).await;
@@ -100,7 +100,7 @@ async fn destination_that_pauses_is_sent_nothing_and_runs_nothing(db: PgPool) {
     assert_eq!(answer(&db, &waiting).await, Answer::Won);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_pause_is_twice_as_long_until_a_job_succeeds(db: PgPool) {
     let backoff = Backoff { base: Duration::from_mins(1), cap: Duration::from_mins(5) };
     let minutes = async || {
@@ -118,7 +118,7 @@ async fn each_pause_is_twice_as_long_until_a_job_succeeds(db: PgPool) {
     assert_eq!(minutes().await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pause_lasts_for_the_longest_wait_that_was_asked_for(db: PgPool) {
     let minutes = async |asked| {
         let wait = Duration::from_mins(asked);
@@ -127,7 +127,7 @@ async fn pause_lasts_for_the_longest_wait_that_was_asked_for(db: PgPool) {
     assert_eq!([minutes(1).await, minutes(60).await, minutes(1).await], [1, 60, 60]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claim(&db, &id).await;
@@ -144,7 +144,7 @@ async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool
     assert!(next <= 2 * Backoff::DEFAULT.base, "{next:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn process_that_dies_costs_an_attempt(db: PgPool) {
     let id = queued_job(&db).await;
     let _ = claim(&db, &id).await;
@@ -154,7 +154,7 @@ async fn process_that_dies_costs_an_attempt(db: PgPool) {
     assert_eq!(state_of(&db, &id).await, JobStatus::Claimed);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn attempt_is_kept_as_failed_only_when_it_has_ended(db: PgPool) {
     let failures = async || {
         sqlx::query_scalar::<_, i64>("select count(*) from job_failure").fetch_one(&db).await.unwrap()

@@ -78,7 +78,7 @@ async fn elsewhere(db: &PgPool) -> JobId {
     queued(db, &NewJob { destination: "price".to_owned(), ..new_job("elsewhere") }).await
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_kind_of_row_gets_its_answer_in_one_batch(db: PgPool) {
     let pending = queued_job(&db).await;
     let again = redriven(&db).await;
@@ -117,7 +117,7 @@ async fn every_kind_of_row_gets_its_answer_in_one_batch(db: PgPool) {
     assert!(Answer::ALL.iter().all(|answer| given.contains(answer)), "{given:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_last_attempt_never_ended_says_so(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("endless") }).await;
     let _ = claimed(&db, &id).await;
@@ -130,7 +130,7 @@ async fn job_whose_last_attempt_never_ended_says_so(db: PgPool) {
 }
 
 /// If there are several reasons at once, the earlier answer is given.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let everything = NewJob {
@@ -164,7 +164,7 @@ async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     assert_eq!(answer(&db, &id, 0).await, Superseded);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_can_not_run_any_more_is_dead_for_its_reason(db: PgPool) {
     let kinds = [
         (stale(&db).await, "STALE"),
@@ -182,7 +182,7 @@ async fn job_that_can_not_run_any_more_is_dead_for_its_reason(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_may_wait_for_ever_costs_its_batch_nothing(db: PgPool) {
     let patient = queued(&db, &NewJob { max_age: Some(Duration::MAX), ..new_job("patient") }).await;
     let batch = [asked(&db, &patient).await, asked(&db, &queued_job(&db).await).await];
@@ -193,7 +193,7 @@ async fn job_that_may_wait_for_ever_costs_its_batch_nothing(db: PgPool) {
 }
 
 /// Writers in other languages can store numbers and nesting that `serde_json` refuses.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn payload_that_rust_can_not_read_costs_its_batch_nothing(db: PgPool) {
     let odd = queued_job(&db).await;
     let batch = [asked(&db, &odd).await, asked(&db, &queued_job(&db).await).await];
@@ -205,7 +205,7 @@ async fn payload_that_rust_can_not_read_costs_its_batch_nothing(db: PgPool) {
     assert!(answers.iter().all(|answered| answered.answer == Won), "{answers:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn answer_that_is_no_move_leaves_every_column_as_it_was(db: PgPool) {
     let kinds = [
         (elsewhere(&db).await, 0),
@@ -225,7 +225,7 @@ async fn answer_that_is_no_move_leaves_every_column_as_it_was(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wait_is_the_time_until_the_lease_ends_or_the_job_is_due(db: PgPool) {
     let about = |answered: &Answered, seconds| {
         let wait = answered.wait.unwrap();
@@ -244,7 +244,7 @@ async fn wait_is_the_time_until_the_lease_ends_or_the_job_is_due(db: PgPool) {
     assert!(about(&answers[3], LEASE.as_secs()), "the duplicate waits for the winner: {:?}", answers[3]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn won_job_carries_what_its_handler_needs(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let new = NewJob {
@@ -264,7 +264,7 @@ async fn won_job_carries_what_its_handler_needs(db: PgPool) {
     assert_eq!(job.lease_until.signed_duration_since(job.enqueued_at).num_seconds(), 60);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn tried_job_is_claimed_alone_and_only_when_it_is_claimable(db: PgPool) {
     let claimable = [in_state(&db, JobStatus::Retry).await, lease_ended(&db).await, queued_job(&db).await];
     for id in claimable {
@@ -277,7 +277,7 @@ async fn tried_job_is_claimed_alone_and_only_when_it_is_claimable(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_job_of_a_batch_is_claimed_under_a_name_of_its_own(db: PgPool) {
     let batch = [asked(&db, &queued_job(&db).await).await, asked(&db, &queued_job(&db).await).await];
 
@@ -291,7 +291,7 @@ async fn each_job_of_a_batch_is_claimed_under_a_name_of_its_own(db: PgPool) {
 }
 
 /// Whatever another transaction does to the row, it is not committed, so the message is kept.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn row_that_is_locked_at_this_instant_is_held_whatever_the_snapshot_says(db: PgPool) {
     let finished = in_state(&db, JobStatus::Dead).await;
     let running = queued_job(&db).await;

@@ -21,7 +21,7 @@ async fn events_of(db: &PgPool, id: &JobId) -> Vec<(String, String, String, Stri
         .unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_job_has_one_event_that_wakes_it_up(db: PgPool) {
     let job = new_job("a");
 
@@ -33,7 +33,7 @@ async fn new_job_has_one_event_that_wakes_it_up(db: PgPool) {
     assert_eq!(events_of(&db, &id).await, [expected]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn same_job_again_is_a_silent_no_op(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let job = NewJob { window: Some(window), ..new_job("a") };
@@ -47,7 +47,7 @@ async fn same_job_again_is_a_silent_no_op(db: PgPool) {
     assert_eq!(events_of(&db, &id).await.len(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn known_job_whose_event_was_removed_gets_no_new_one(db: PgPool) {
     let job = new_job("a");
     let id = queued(&db, &job).await;
@@ -58,7 +58,7 @@ async fn known_job_whose_event_was_removed_gets_no_new_one(db: PgPool) {
     assert_eq!(events_of(&db, &id).await, []);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn conflict_leaves_its_neighbours_alone(db: PgPool) {
     let known = new_job("b");
     let changed = NewJob { payload: json!({"other": true}), ..known.clone() };
@@ -71,7 +71,7 @@ async fn conflict_leaves_its_neighbours_alone(db: PgPool) {
     assert_eq!(row(&db, &known.identity.job_id()).await, before);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_logical_field_is_content_and_the_artifact_is_not(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     testkit::artifacts::referenced(&db, "k").await;
@@ -94,7 +94,7 @@ async fn every_logical_field_is_content_and_the_artifact_is_not(db: PgPool) {
     assert_eq!(enqueued(&db, &same).await, [Enqueued::Known; 2]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn first_of_two_in_one_call_is_created(db: PgPool) {
     let job = new_job("a");
     let other = NewJob { payload: json!({}), ..job.clone() };
@@ -107,7 +107,7 @@ async fn first_of_two_in_one_call_is_created(db: PgPool) {
     assert_eq!(row(&db, &job.identity.job_id()).await["payload"], job.payload);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn conflict_of_a_single_job_is_an_error_that_names_it(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     let job = new_job("a");
@@ -121,14 +121,14 @@ async fn conflict_of_a_single_job_is_an_error_that_names_it(db: PgPool) {
     tx.rollback().await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn nothing_to_enqueue_is_no_statement(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     assert_eq!(enqueue(&mut tx, &[]).await.unwrap(), []);
     tx.rollback().await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transaction_that_rolls_back_leaves_neither_job_nor_event(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     enqueue(&mut tx, &[new_job("a")]).await.unwrap();
@@ -143,7 +143,7 @@ async fn transaction_that_rolls_back_leaves_neither_job_nor_event(db: PgPool) {
 }
 
 /// Two transactions enqueue the same jobs in opposite order: both finish, and only one creates them.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn overlapping_calls_in_opposite_order_do_not_deadlock(db: PgPool) {
     for round in 0..10 {
         let forth: Vec<NewJob> = (0..40).map(|n| new_job(&format!("{round} {n}"))).collect();

@@ -7,9 +7,9 @@ use tailcar::job::PAYLOAD_BYTES_MAX;
 use tailcar::{Enqueued, JobType, NewJob, Part, enqueue, enqueue_one};
 use testkit::windows::{first_minute, opened};
 
-use crate::identities::{Quoted, cases, escaped, plain};
+use crate::protocol::identities::{Quoted, cases, escaped, plain};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ids_are_the_same_byte_for_byte_however_the_identity_is_written(db: PgPool) {
     let cases = cases();
     let ways: [(Quoted, &str); 3] = [(plain, ""), (plain, " \n\t"), (escaped, "")];
@@ -41,7 +41,7 @@ async fn rows(tx: &mut PgConnection) -> Value {
     rows.fetch_one(tx).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rows_are_those_of_the_rust_call(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let start = window.start.to_rfc3339();
@@ -94,7 +94,7 @@ fn mail(identity: &str, payload: &str) -> String {
     format!(r#"{{"job_type":"mail","destination":"mail","identity":{identity},"payload":{payload}}}"#)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn repeat_is_a_no_op_whoever_came_first(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let mut tx = db.begin().await.unwrap();
@@ -110,7 +110,7 @@ async fn repeat_is_a_no_op_whoever_came_first(db: PgPool) {
     assert_eq!(events, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn conflict_is_an_error_unless_it_is_asked_for_and_then_stays_alone(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     outcomes(&mut tx, &format!("[{}]", mail(r#"{"n":1}"#, "{}")), false).await.unwrap();
@@ -126,7 +126,7 @@ async fn conflict_is_an_error_unless_it_is_asked_for_and_then_stays_alone(db: Pg
     assert_eq!(outcomes(&mut tx, &jobs, true).await.unwrap(), ["CREATED", "CONFLICT"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
     const NO_WINDOW: &str = r#"jobs[0]: window is not {"dataset": text, "start": text like 2026-03-02T15:10:00Z, "generation": whole number}"#;
     const NO_ARTIFACT: &str =
@@ -193,7 +193,7 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn faulty_identity_among_many_is_shown(db: PgPool) {
     let jobs = format!("[{},{}]", mail(r#"{"n":1}"#, "{}"), mail(r#"{"n":1.5}"#, "{}"));
     let mut tx = db.begin().await.unwrap();
@@ -204,7 +204,7 @@ async fn faulty_identity_among_many_is_shown(db: PgPool) {
     assert_eq!(detail, Some(r#"It is the identity {"n":1.5} of a job of type "mail"."#));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn payload_is_refused_by_rust_as_by_sql(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let text_of = |length: usize| json!({ "text": "x".repeat(length - r#"{"text":""}"#.len()) });
@@ -230,7 +230,7 @@ async fn payload_is_refused_by_rust_as_by_sql(db: PgPool) {
 mod shared_only {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn writer_needs_no_right_but_to_execute_it(db: PgPool) {
         let mut tx = db.begin().await.unwrap();
         for statement in [
@@ -259,7 +259,7 @@ mod shared_only {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn overlapping_calls_in_opposite_order_do_not_deadlock_whatever_language_they_come_from(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     for round in 0..10 {
@@ -293,7 +293,7 @@ async fn overlapping_calls_in_opposite_order_do_not_deadlock_whatever_language_t
 }
 
 /// Everybody may create functions in the schema, as in PostgreSQL 14.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn function_that_somebody_else_put_into_the_schema_is_not_called(db: PgPool) {
     let traps = [
         ("to_json(text)", "json"),
@@ -317,7 +317,7 @@ async fn function_that_somebody_else_put_into_the_schema_is_not_called(db: PgPoo
     sqlx::query("select tailcar_enqueue_job('mail')").execute(&mut *tx).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_of_a_long_transaction_is_as_old_as_itself_and_not_as_the_transaction(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let mut tx = db.begin().await.unwrap();

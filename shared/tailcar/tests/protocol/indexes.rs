@@ -33,7 +33,7 @@ async fn unindexed(db: &PgPool) -> Vec<String> {
 mod shared_only {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn every_foreign_key_has_an_index(db: PgPool) {
         assert_eq!(unindexed(&db).await, [""; 0]);
 
@@ -49,7 +49,7 @@ mod shared_only {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
     fill(&db, "news", "history", 5_000, "{}").await.unwrap();
     let pending = "insert into artifact (key, owner, sha256, size_bytes)
@@ -68,7 +68,7 @@ async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
     assert!((1..=20 * 5).contains(&buffers), "{buffers} buffers of jobs for 20 artifacts");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_of_a_job_with_an_artifact_is_a_hot_update(db: PgPool) {
     const HOT: &str = "select pg_stat_get_xact_tuples_hot_updated('job'::regclass)";
     let job = asked(&db, &queued_job(&db).await).await;

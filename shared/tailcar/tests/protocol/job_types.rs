@@ -25,7 +25,7 @@ async fn enqueue(db: &PgPool, arguments: &str) -> String {
     text(db, &row).await
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_gets_what_it_omits_from_its_type_but_never_dies_sooner_for_it(db: PgPool) {
     add_missing(&db, &declared(WELCOME)).await.unwrap();
     add_missing(&db, &declared(JobType::new("frail").max_attempts(1))).await.unwrap();
@@ -39,7 +39,7 @@ async fn job_gets_what_it_omits_from_its_type_but_never_dies_sooner_for_it(db: P
     assert_eq!(enqueue(&db, "'welcome'").await, "welcome 8");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn key_stays_known_when_its_type_gets_another_destination(db: PgPool) {
     let outcome = async |rest| {
         text(
@@ -61,7 +61,7 @@ async fn key_stays_known_when_its_type_gets_another_destination(db: PgPool) {
 mod shared_only {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn writer_who_may_read_no_table_gets_the_same(db: PgPool) {
         add_missing(&db, &declared(WELCOME)).await.unwrap();
         let role = text(&db, "select tailcar_outbox.tailcar_role('writer')").await;
@@ -73,7 +73,7 @@ mod shared_only {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn types_follow_the_code_that_runs_and_versions_that_overlap_do_not_take_turns(db: PgPool) {
     let (old, new) = (declared(WELCOME), declared(WELCOME.destination("post")));
     let known =

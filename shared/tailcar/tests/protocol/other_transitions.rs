@@ -109,7 +109,7 @@ async fn job_for(db: &PgPool, step: Move, status: JobStatus) -> JobId {
     id
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgPool) {
     for step in Move::ALL {
         for from in JobStatus::ALL {
@@ -132,7 +132,7 @@ async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgP
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn live_lease_stops_every_move_but_its_holders(db: PgPool) {
     for step in Move::ALL {
         let id = job_for(&db, step, JobStatus::Claimed).await;
@@ -146,7 +146,7 @@ async fn live_lease_stops_every_move_but_its_holders(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
     for step in [Move::Expire, Move::Exhaust, Move::Refuse] {
         for from in [JobStatus::Pending, JobStatus::Retry, JobStatus::Claimed] {
@@ -166,7 +166,7 @@ async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
 }
 
 /// An event that the relay still has to send is not lost, however old it is.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn reconciler_leaves_a_job_alone_whose_event_is_not_sent_yet_or_was_sent_just_now(db: PgPool) {
     let unsent = queued_job(&db).await;
     a_day_passes(&db, &unsent).await;

@@ -33,7 +33,7 @@ async fn by_sql(db: &PgPool, payload: &str) -> [Option<String>; 2] {
         .map(|done| done.err().map(|error| error.to_string()))
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn floats_arrive_with_every_digit(db: PgPool) {
     let computed = (0..500).map(|cents| f64::from(cents) * 0.01 * 1.19 + 150.0);
     let given = prices(&computed.chain([f64::MAX, -f64::MAX, 5e-324, 1e16, 1e23, 2.0]).collect::<Vec<_>>());
@@ -43,7 +43,7 @@ async fn floats_arrive_with_every_digit(db: PgPool) {
     assert_eq!(Job::<Prices>::read(&Prices::TYPE, claimed(&db, &id).await).unwrap().payload, given);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn refusal_has_its_reason_leaves_the_transaction_usable_and_is_permanent(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     for (job, reason) in [
@@ -69,7 +69,7 @@ async fn refusal_has_its_reason_leaves_the_transaction_usable_and_is_permanent(d
     prices(&[1.0]).enqueue(&mut tx).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rust_and_sql_accept_the_same_sizes(db: PgPool) {
     let padded = |content: &Value, bytes: usize| {
         let length = json!({ "content": content, "pad": "" }).to_string().len();
@@ -105,7 +105,7 @@ async fn rust_and_sql_accept_the_same_sizes(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn numbers_that_no_text_could_hold_are_refused_for_their_length(db: PgPool) {
     // Written out, these exceed the gigabyte that PostgreSQL can allocate, so a measurement of that text would fail.
     let huge = format!(r#"{{"a": [{}1]}}"#, "1e131071,".repeat(9_000));
@@ -117,7 +117,7 @@ async fn numbers_that_no_text_could_hold_are_refused_for_their_length(db: PgPool
     assert_eq!(by_sql(&db, r#"{"a": 1e60000}"#).await, [None, None]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn writer_can_let_the_key_alone_decide(db: PgPool) {
     let mut tx = db.acquire().await.unwrap();
     let job = |price| prices(&[price]).key("a").ignore_conflict();

@@ -33,7 +33,7 @@ async fn pass(db: &PgPool, time: &str) {
     back.bind(time).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
     // A tick of the last hour would get a job beside the latest of the earlier ones.
     let hour = (Utc::now().hour() + 12) % 24;
@@ -51,7 +51,7 @@ async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn version_without_a_schedule_leaves_the_row_of_one_that_runs_beside_it(db: PgPool) {
     run(&db, &[MONTHLY]).await;
     pass(&db, "-2 min").await;
@@ -61,7 +61,7 @@ async fn version_without_a_schedule_leaves_the_row_of_one_that_runs_beside_it(db
     assert_eq!(whole(&db, "select count(*) from tailcar_schedule").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn schedule_goes_on_after_the_clock_was_a_year_ahead(db: PgPool) {
     run(&db, &[EACH_MINUTE]).await;
     pass(&db, "-1 year").await;
@@ -73,19 +73,19 @@ async fn schedule_goes_on_after_the_clock_was_a_year_ahead(db: PgPool) {
     assert_eq!(whole(&db, JOBS).await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn missed_tick_that_is_older_than_max_age_gets_no_job(db: PgPool) {
     run(&db, &[EACH_MINUTE]).await;
     pass(&db, "30 min").await;
     let mut periodic = PeriodicJobs::default();
-    periodic.add(EACH_MINUTE.parse().unwrap(), |_| crate::scheduling::Reminder);
+    periodic.add(EACH_MINUTE.parse().unwrap(), |_| crate::protocol::scheduling::Reminder);
 
     periodic.enqueue(&db, TimeDelta::zero()).await.unwrap();
 
     assert_eq!(whole(&db, JOBS).await, 1, "its max_age is a minute");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn panic_costs_only_its_own_schedule_which_catches_up_once_it_is_fixed(db: PgPool) {
     let mut periodic = PeriodicJobs::default();
     periodic
@@ -105,7 +105,7 @@ async fn panic_costs_only_its_own_schedule_which_catches_up_once_it_is_fixed(db:
     assert_eq!(whole(&db, balance).await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_tick_gets_one_job_however_many_runs_overlap_and_none_again_once_it_is_removed(db: PgPool) {
     let mut periodic = PeriodicJobs::default();
     for _ in 0..2 {

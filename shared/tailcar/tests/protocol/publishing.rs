@@ -18,7 +18,7 @@ async fn count(db: &PgPool) -> i64 {
     sqlx::query_scalar("select count(*) from outbox_event").fetch_one(db).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_is_there_exactly_when_its_transaction_commits(db: PgPool) {
     let mut tx = db.begin().await.unwrap();
     publish(&mut tx, &event("mail", "x")).await.unwrap();
@@ -31,7 +31,7 @@ async fn event_is_there_exactly_when_its_transaction_commits(db: PgPool) {
     assert_eq!(count(&db).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn same_id_is_written_once_however_many_publish_it_at_the_same_moment(db: PgPool) {
     let event = NewEvent { id: Some("order A-17".to_owned()), ..with_attribute("kind", "placed") };
     let published = join_all((0..8).map(async |_| {
@@ -53,7 +53,7 @@ async fn same_id_is_written_once_however_many_publish_it_at_the_same_moment(db: 
 }
 
 /// The trigger takes the janitor's place: it removes the old event when the new one has met it.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_is_written_if_the_one_with_its_id_vanishes_meanwhile(db: PgPool) {
     let event = NewEvent { id: Some("order A-17".to_owned()), ..event("mail", "x") };
     let mut tx = db.acquire().await.unwrap();
@@ -68,7 +68,7 @@ async fn event_is_written_if_the_one_with_its_id_vanishes_meanwhile(db: PgPool) 
     assert_eq!(count(&db).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn what_sqs_cannot_take_is_refused_with_the_reason(db: PgPool) {
     let mut tx = db.acquire().await.unwrap();
     let first = NewEvent { id: Some("A-17".to_owned()), ..event("mail", "x") };

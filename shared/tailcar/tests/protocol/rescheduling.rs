@@ -6,9 +6,9 @@ use tailcar::{JobState, JobStatus, Payload, Rescheduling};
 use testkit::jobs::put_in_state;
 use testkit::number::whole;
 
-use crate::scheduling::{Reminder, call, remind, tomorrow};
+use crate::protocol::scheduling::{Reminder, call, remind, tomorrow};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_is_moved_exactly_if_it_waits_or_was_cancelled(db: PgPool) {
     let expected = [
         "RESCHEDULED,queued",
@@ -36,7 +36,7 @@ async fn job_is_moved_exactly_if_it_waits_or_was_cancelled(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_attempt_that_has_begun_is_not_given_back_by_cancelling_first(db: PgPool) {
     for (key, expected) in [("begun", "(TOO_LATE,cancelled)"), ("waiting", "(RESCHEDULED,cancelled)")] {
         let id = remind(&db, key, Utc::now()).await;
@@ -50,7 +50,7 @@ async fn only_attempt_that_has_begun_is_not_given_back_by_cancelling_first(db: P
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn appointment_that_moves_away_and_back_has_one_reminder_for_its_tenant(db: PgPool) {
     let (first, second) = (tomorrow(), tomorrow() + TimeDelta::days(1));
     for constraints in ["set constraints all deferred", "set constraints all immediate"] {
@@ -71,7 +71,7 @@ async fn appointment_that_moves_away_and_back_has_one_reminder_for_its_tenant(db
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn move_that_is_not_committed_does_not_stall_the_relay(db: PgPool) {
     remind(&db, "a", tomorrow()).await;
     for time in [DateTime::<Utc>::MIN_UTC, tomorrow() + TimeDelta::days(1)] {

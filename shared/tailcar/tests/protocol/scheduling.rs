@@ -39,7 +39,7 @@ pub async fn call(db: &PgPool, function: &str) -> String {
     select.fetch_one(db).await.unwrap_or_else(|error| error.to_string())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     let due = tomorrow();
     remind(&db, "rust", due).await;
@@ -61,7 +61,7 @@ async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     assert_eq!(call(&db, "job_state('reminder', 'rust')").await, "scheduled");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPool) {
     remind(&db, "yesterday", Utc::now() - TimeDelta::days(1)).await;
     remind(&db, "long\0ago", DateTime::<Utc>::MIN_UTC).await;
@@ -77,7 +77,7 @@ async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPo
     assert!(call(&db, "enqueue_job('reminder', run_at => 'infinity')").await.contains("after the year 9999"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db: PgPool) {
     remind(&db, "due", Utc::now()).await;
     let (mut connection, mut costs) = (db.acquire().await.unwrap(), Vec::new());
@@ -102,7 +102,7 @@ async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db:
     assert!(costs[1] < costs[0] + 100, "buffers: {costs:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_is_cancelled_exactly_if_it_could_still_run_and_then_needs_nobody(db: PgPool) {
     let expected = [
         "(CANCELLED,queued)",
@@ -133,7 +133,7 @@ async fn job_is_cancelled_exactly_if_it_could_still_run_and_then_needs_nobody(db
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_job_that_is_cancelled_escapes_the_redrive_of_its_cause_and_a_stale_one_stays_stale(db: PgPool) {
     let mut connection = db.acquire().await.unwrap();
     for key in ["wanted", "withdrawn", "stale"] {
@@ -165,7 +165,7 @@ async fn dead_job_that_is_cancelled_escapes_the_redrive_of_its_cause_and_a_stale
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgPool) {
     let mut connection = db.acquire().await.unwrap();
     let id = Reminder.key("a").tenant("acme").enqueue(&mut connection).await.unwrap().id;
@@ -179,7 +179,7 @@ async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgP
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: PgPool) {
     remind(&db, "kept", tomorrow()).await;
     let mut tx = db.begin().await.unwrap();
@@ -197,7 +197,7 @@ async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: Pg
     assert_eq!(Reminder::state(&db, "kept").await.unwrap(), Some(JobState::Scheduled));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cancel_waits_for_a_completion_under_way_and_is_then_too_late(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claimed(&db, &id).await.claim;
@@ -212,7 +212,7 @@ async fn cancel_waits_for_a_completion_under_way_and_is_then_too_late(db: PgPool
     assert_eq!(cancelled.unwrap(), Cancellation::Finished(JobState::Succeeded));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn completion_does_not_wait_for_a_cancel_under_way_and_is_too_late_after_it(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claimed(&db, &id).await.claim;

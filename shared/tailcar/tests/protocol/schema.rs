@@ -125,7 +125,7 @@ async fn one_row_of_each(db: &PgPool) {
         .unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn impossible_rows_are_refused_by_the_constraint_that_says_so(db: PgPool) {
     one_row_of_each(&db).await;
     for (change, constraint) in [JOB, EVENT, WINDOW, ARTIFACT, LANE].concat() {
@@ -136,7 +136,7 @@ async fn impossible_rows_are_refused_by_the_constraint_that_says_so(db: PgPool) 
 }
 
 /// Every check constraint of the protocol's tables, and every rule in their functions, has a row above that violates it.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_check_has_met_a_row_it_refuses(db: PgPool) {
     let checks: Vec<String> = sqlx::query_scalar(
         r"select conname::text from pg_constraint
@@ -156,7 +156,7 @@ async fn every_check_has_met_a_row_it_refuses(db: PgPool) {
     assert!(untried.is_empty(), "no row above violates {untried:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn indexed_ids_of_the_protocol_compare_byte_by_byte(db: PgPool) {
     let by_language: Vec<String> = sqlx::query_scalar(
         r#"select distinct table_of_it.relname || '.' || field.attname

@@ -27,7 +27,7 @@ async fn run(db: &PgPool, job: &JobRequest) -> sqlx::Result<(String, bool)> {
     sqlx::query_as(statement.sql).bind(statement.parameter).fetch_one(db).await
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_writes_the_rows_that_enqueue_writes(db: PgPool) {
     let job = note("'; $1 \" ü")
         .key("it's")
@@ -46,7 +46,7 @@ async fn statement_writes_the_rows_that_enqueue_writes(db: PgPool) {
     assert_eq!(take_rows().await, expected);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_of_a_known_key_does_nothing_and_fails_only_for_a_conflict(db: PgPool) {
     run(&db, &note("one").key("k")).await.unwrap();
 
@@ -58,7 +58,7 @@ async fn statement_of_a_known_key_does_nothing_and_fails_only_for_a_conflict(db:
     assert_eq!(enqueued::<Note>(&db).await, [note("one")]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn kit_accepts_exactly_one_committed_job_that_is_not_cancelled(db: PgPool) {
     for job in [note("once").into(), note("twice").into(), note("twice").into(), note("cancelled").key("k")] {
         run(&db, &job).await.unwrap();

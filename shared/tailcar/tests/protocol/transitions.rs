@@ -64,7 +64,7 @@ async fn move_on(db: &PgPool, id: &JobId, claim: &Claim, status: JobStatus) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_moves_every_state_as_the_table_says(db: PgPool) {
     for from in JobStatus::ALL {
         let id = queued_job(&db).await;
@@ -82,7 +82,7 @@ async fn claim_moves_every_state_as_the_table_says(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_leaves_a_live_lease_alone(db: PgPool) {
     let id = queued_job(&db).await;
     put_in_state(&db, &id, JobStatus::Claimed).await;
@@ -93,7 +93,7 @@ async fn claim_leaves_a_live_lease_alone(db: PgPool) {
     assert_eq!(row(&db, &id).await, before);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn move_out_of_claimed_happens_from_no_other_state(db: PgPool) {
     for leave in Leave::ALL {
         for from in JobStatus::ALL {
@@ -116,7 +116,7 @@ async fn move_out_of_claimed_happens_from_no_other_state(db: PgPool) {
 }
 
 /// The row differs from the claim in only one column each time.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_guard_alone_refuses_a_former_claim(db: PgPool) {
     let differences = [
         "update job set claimed_by = gen_random_uuid() where job_id = $1",
@@ -137,7 +137,7 @@ async fn each_guard_alone_refuses_a_former_claim(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn complete_after_lease_was_taken_over_changes_nothing(db: PgPool) {
     let id = queued_job(&db).await;
     let stale = claimed(&db, &id).await.claim;
@@ -149,7 +149,7 @@ async fn complete_after_lease_was_taken_over_changes_nothing(db: PgPool) {
     assert_eq!(finish::complete(&db, &[&fresh]).await.unwrap().len(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lease_that_ran_out_without_a_successor_still_completes(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claimed(&db, &id).await.claim;
@@ -158,7 +158,7 @@ async fn lease_that_ran_out_without_a_successor_still_completes(db: PgPool) {
     assert_eq!(finish::complete(&db, &[&claim]).await.unwrap().len(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn failure_of_the_last_allowed_attempt_is_dead_at_once(db: PgPool) {
     let id = queued_job(&db).await;
     let delay = Duration::from_secs(2);
@@ -178,7 +178,7 @@ async fn failure_of_the_last_allowed_attempt_is_dead_at_once(db: PgPool) {
     assert_eq!(dead_reason_of(&db, &id).await.as_deref(), Some("ATTEMPTS_EXHAUSTED"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_waits_by_the_database_clock_and_answers_that_wait(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claimed(&db, &id).await.claim;
@@ -194,7 +194,7 @@ async fn retry_waits_by_the_database_clock_and_answers_that_wait(db: PgPool) {
     assert!((due - wait.as_secs_f64()).abs() < 5.0, "{due}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn error_text_that_postgresql_refuses_does_not_keep_the_claim_open(db: PgPool) {
     let id = queued_job(&db).await;
     let claim = claimed(&db, &id).await.claim;

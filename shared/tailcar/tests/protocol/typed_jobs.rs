@@ -32,7 +32,7 @@ fn id_of_a_key_never_changes() {
     assert_eq!(invoice(17).key("acme:17").id().as_str(), expected);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn any_key_gives_the_same_job_in_rust_and_in_sql_whatever_the_order_of_the_payload(db: PgPool) {
     for key in ["17", "", "it's \"quoted\" \\ /\n\t\u{1}\u{7f}\u{2028}", "주문 🧾", &"long".repeat(10_000)]
     {
@@ -47,14 +47,14 @@ async fn any_key_gives_the_same_job_in_rust_and_in_sql_whatever_the_order_of_the
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn key_is_known_again_whatever_its_collation(db: PgPool) {
     for outcome in ["CREATED", "KNOWN"] {
         assert_eq!(by_sql(&db, r#"'invoice', key => 'a@b' collate "POSIX""#).await.unwrap().1, outcome);
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_key_is_always_new(db: PgPool) {
     enqueue_all(&mut db.acquire().await.unwrap(), [invoice(1), invoice(1)]).await.unwrap();
     for _ in 0..2 {
@@ -63,7 +63,7 @@ async fn job_without_a_key_is_always_new(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from job join outbox_event using (job_id)").await, 4);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn key_with_another_payload_is_an_error_and_no_second_job(db: PgPool) {
     let mut tx = db.acquire().await.unwrap();
     let jobs = enqueue_all(&mut tx, [invoice(17).key("17"), invoice(17).key("17")]).await.unwrap();
@@ -77,7 +77,7 @@ async fn key_with_another_payload_is_an_error_and_no_second_job(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from job").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn sql_stores_its_arguments_or_names_the_wrong_one(db: PgPool) {
     for (arguments, words) in [
         ("null", "job_type is missing"),
@@ -99,7 +99,7 @@ async fn sql_stores_its_arguments_or_names_the_wrong_one(db: PgPool) {
     assert_eq!(stored.fetch_all(&db).await.unwrap(), ["(a,b,3,01:30:00)"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn payload_that_json_cannot_hold_is_refused(db: PgPool) {
     #[derive(Serialize, Deserialize)]
     struct Grid(HashMap<(u8, u8), u8>);
@@ -112,7 +112,7 @@ async fn payload_that_json_cannot_hold_is_refused(db: PgPool) {
     assert!(matches!(refused, Err(Error::Payload(_))), "{refused:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ids_without_a_key_begin_with_the_quarter_of_an_hour_whoever_makes_them(db: PgPool) {
     let quarter = || format!("{:03x}", chrono::Utc::now().timestamp() / 900 % 0x1000);
     let (first, mut tx) = (quarter(), db.begin().await.unwrap());

@@ -12,7 +12,7 @@ async fn seen(db: &PgPool, start: DateTime<Utc>) -> Seen {
     read_many(db, "us8", &[start]).await.unwrap().remove(&start).unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn window_is_opened_once(db: PgPool) {
     let content = digest('a');
     let window = NewWindow { backfilled: true, ..empty(first_minute(), &content) };
@@ -24,7 +24,7 @@ async fn window_is_opened_once(db: PgPool) {
     assert_eq!((seen.generation, seen.content_digest, seen.backfilled), (1, content, true));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn correction_from_an_older_generation_changes_nothing(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let content = digest('c');
@@ -36,7 +36,7 @@ async fn correction_from_an_older_generation_changes_nothing(db: PgPool) {
     assert_eq!(seen(&db, window.start).await.content_digest, content);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_windows_that_have_a_row_are_seen(db: PgPool) {
     let minute = |n| first_minute() + TimeDelta::minutes(n);
     opened(&db, minute(1)).await;
@@ -48,7 +48,7 @@ async fn only_windows_that_have_a_row_are_seen(db: PgPool) {
     assert!(read_many(&db, "other", &asked).await.unwrap().is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_a_higher_generation_is_a_window_that_moved(db: PgPool) {
     let first = opened(&db, first_minute()).await;
     let second = corrected(&db, &first).await;
@@ -66,7 +66,7 @@ mod shared_only {
     use super::*;
 
     /// The lock blocks only the correction, not other jobs of the window or rows that refer to it.
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(Shared)]
     async fn lock_holds_off_a_correction_and_nothing_else(db: PgPool) {
         let window = opened(&db, first_minute()).await;
         let mut holder = db.begin().await.unwrap();

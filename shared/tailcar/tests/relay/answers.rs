@@ -6,9 +6,9 @@ use tailcar::relay::sender::BatchEntry;
 use testkit::QueueFault;
 use testkit::outbox::fill;
 
-use crate::fixtures::{NEWS, drain, let_time_pass, number, relay, url};
+use crate::relay::fixtures::{NEWS, drain, let_time_pass, number, relay, url};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lost_answer_repeats_messages_and_loses_none(db: PgPool) {
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
     let relay = relay(&db);
@@ -24,7 +24,7 @@ async fn lost_answer_repeats_messages_and_loses_none(db: PgPool) {
     assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_entry_has_the_answer_with_its_own_id(db: PgPool) {
     for label in ["0", "1", "2", "3"] {
         fill(&db, NEWS, label, 1, &format!("body {label}")).await.unwrap();
@@ -52,7 +52,7 @@ fn bodies(entries: &[BatchEntry]) -> Vec<&str> {
     bodies
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn entry_in_neither_list_counts_as_not_sent(db: PgPool) {
     fill(&db, NEWS, "a", 3, "{}").await.unwrap();
     let relay = relay(&db);
@@ -66,7 +66,7 @@ async fn entry_in_neither_list_counts_as_not_sent(db: PgPool) {
     assert_eq!(relay.sender().count(&url(NEWS)), 3);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn blame_by_the_queue_kills_no_event_when_the_code_says_otherwise(db: PgPool) {
     fill(&db, NEWS, "a", 3, "{}").await.unwrap();
     let relay = relay(&db);
@@ -81,7 +81,7 @@ async fn blame_by_the_queue_kills_no_event_when_the_code_says_otherwise(db: PgPo
     assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn entry_blamed_with_a_code_nobody_knows_is_dead_and_the_rest_flows(db: PgPool) {
     fill(&db, NEWS, "a", 3, "{}").await.unwrap();
     let relay = relay(&db);

@@ -8,9 +8,9 @@ use tailcar::relay::{Ending, Relay, Settings};
 use testkit::Queues;
 use testkit::outbox::{count, fill};
 
-use crate::fixtures::{BUDGET, NEWS, drain, execute, number, relay, settings, url};
+use crate::relay::fixtures::{BUDGET, NEWS, drain, execute, number, relay, settings, url};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn hundred_events_are_ten_batches_and_an_eleventh_idle_look(db: PgPool) {
     fill(&db, NEWS, "a", 100, "{}").await.unwrap();
     let relay = relay(&db);
@@ -23,7 +23,7 @@ async fn hundred_events_are_ten_batches_and_an_eleventh_idle_look(db: PgPool) {
     assert_eq!(count(&db, NEWS, "PUBLISHED").await.unwrap(), 100);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn thousand_events_take_two_writes_and_four_looks(db: PgPool) {
     fill(&db, NEWS, "a", 1_000, "{}").await.unwrap();
 
@@ -33,7 +33,7 @@ async fn thousand_events_take_two_writes_and_four_looks(db: PgPool) {
     assert_eq!((report.published, report.writes, report.reads, report.empty_reads), (1_000, 2, 4, 2));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transactions_that_commit_in_the_other_order_are_both_delivered(db: PgPool) {
     let settings = Settings { linger: BUDGET, ..settings(&[NEWS]) };
     let relay = Relay::new(db.clone(), Queues::default(), settings);
@@ -75,7 +75,7 @@ async fn until(holds: impl Fn() -> bool) {
     tokio::time::timeout(BUDGET, held).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ordering_key_and_trace_travel_with_each_entry(db: PgPool) {
     fill(&db, NEWS, "a", 1, "{}").await.unwrap();
     execute(&db, "update outbox_event set ordering_key = 'AAPL', trace_header = 'Root=1-5759e988-bd862e3fe1be46a994272793'").await;
@@ -88,7 +88,7 @@ async fn ordering_key_and_trace_travel_with_each_entry(db: PgPool) {
     assert_eq!(entry.trace_header.as_deref(), Some("Root=1-5759e988-bd862e3fe1be46a994272793"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn events_of_an_unknown_destination_are_dead_with_their_jobs_after_the_grace(db: PgPool) {
     fill(&db, "nowhere", "a", 3, "{}").await.unwrap();
     let relay = relay(&db);
@@ -121,7 +121,7 @@ impl Sender for Witness {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn no_transaction_is_open_while_a_message_is_sent(db: PgPool) {
     fill(&db, NEWS, "a", 100, "{}").await.unwrap();
     let witness = Witness { db: db.clone(), queues: Queues::default() };
@@ -131,7 +131,7 @@ async fn no_transaction_is_open_while_a_message_is_sent(db: PgPool) {
     assert_eq!(report.published, 100);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_whose_time_is_up_marks_what_it_sent_and_leaves_the_rest(db: PgPool) {
     fill(&db, NEWS, "a", 2_000, "{}").await.unwrap();
     let slow = Settings { in_flight: 1, ..settings(&[NEWS]) };

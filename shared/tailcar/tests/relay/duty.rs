@@ -11,7 +11,7 @@ use tailcar::relay::duty::{Duty, Step};
 use tailcar::{JobId, JobRequest, Limit, NewEvent};
 use testkit::jobs::{new_job, put_in_state, queued_job, wait};
 
-use crate::fixtures::{BUDGET, NEWS, drain, execute, on_demand, relay};
+use crate::relay::fixtures::{BUDGET, NEWS, drain, execute, on_demand, relay};
 
 const MINUTE: Duration = Duration::from_mins(1);
 const HOUR: Duration = Duration::from_hours(1);
@@ -45,7 +45,7 @@ async fn two_under(db: &PgPool, limit: Limit, group: Option<&str>) -> JobId {
     new_job("first").identity.job_id()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_group_keeps_it_until_it_is_finished_unless_a_worker_has_it(db: PgPool) {
     use JobStatus::{Claimed, Dead, Pending, Retry, Succeeded};
     assert_eq!(stays(&db).await, [false; 2]);
@@ -59,7 +59,7 @@ async fn job_without_a_group_keeps_it_until_it_is_finished_unless_a_worker_has_i
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn later_job_keeps_it_only_if_the_next_scheduled_run_may_be_too_late(db: PgPool) {
     for (delay, keeps) in [(Duration::from_secs(119), true), (HOUR, false)] {
         let later = || JobRequest::from(new_job("later")).run_at(chrono::Utc::now() + delay);
@@ -76,7 +76,7 @@ async fn later_job_keeps_it_only_if_the_next_scheduled_run_may_be_too_late(db: P
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn parked_job_keeps_it_only_while_its_turn_is_near(db: PgPool) {
     for (limit, group, end, keeps) in [
         (Limit::in_order(), Some("a"), JobStatus::Claimed, [true; 2]),
@@ -93,7 +93,7 @@ async fn parked_job_keeps_it_only_while_its_turn_is_near(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn paused_or_unreachable_destination_keeps_it_only_near_the_end_or_while_a_job_runs(db: PgPool) {
     let first = two_under(&db, Limit::in_order(), Some("a")).await;
     execute(&db, "update lane set pause_count = 1, paused_until = now() + '1 hour'").await;
@@ -109,7 +109,7 @@ async fn paused_or_unreachable_destination_keeps_it_only_near_the_end_or_while_a
     assert_eq!(stays(&db).await, [true, false]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn open_transaction_keeps_it_only_if_it_has_written_to_the_outbox(db: PgPool) {
     let tomorrow = JobRequest::from(new_job("tomorrow")).run_at(chrono::Utc::now() + 24 * HOUR);
     let id = tomorrow.enqueue(&mut db.acquire().await.unwrap()).await.unwrap().id;

@@ -14,7 +14,7 @@ use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive};
 use tailcar::{JobId, NewEvent, publish};
 use testkit::{QueueFault, Queues};
 
-use crate::fixtures::{BUDGET, execute, let_time_pass, number, settings, url};
+use crate::relay::fixtures::{BUDGET, execute, let_time_pass, number, settings, url};
 
 pub const ORDERED: &str = "bookings.fifo";
 
@@ -51,7 +51,7 @@ fn order(job_ids: &[String]) -> Order {
     Order { selection, dry_run: false, who: "ada".to_owned(), why: "test".to_owned() }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn largest_event_arrives_with_its_attributes_its_id_and_its_sequence(db: PgPool) {
     let attributes = BTreeMap::from([("kind".to_owned(), "placed".to_owned())]);
     let body = "x".repeat(1_048_576 - 128 - "kindStringplaced".len());
@@ -68,7 +68,7 @@ async fn largest_event_arrives_with_its_attributes_its_id_and_its_sequence(db: P
     assert_eq!((&entry.body, &entry.deduplication_id), (&event.body, &None));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_that_fails_holds_back_the_later_ones_of_its_key_and_no_others(db: PgPool) {
     tell(&db, &["a1", "b1", "a2", "b2", "a3"]).await;
     let relay = relay(&db);
@@ -85,7 +85,7 @@ async fn event_that_fails_holds_back_the_later_ones_of_its_key_and_no_others(db:
     assert!(taken(&relay).iter().all(|entry| entry.group_id.as_deref() == Some(&entry.body[..1])));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn keys_with_long_backlogs_leave_other_keys_their_turn(db: PgPool) {
     let backlog = "select tailcar_publish('bookings.fifo', key || number, ordering_key => key)
                      from unnest(array['a', 'b']) as key, generate_series(1, 520) as number order by key, number";
@@ -103,7 +103,7 @@ async fn keys_with_long_backlogs_leave_other_keys_their_turn(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn attributes_and_ordering_keys_count_towards_the_bytes_of_a_read(db: PgPool) {
     let publish = "select tailcar_publish(queue, 'x', json_build_object('kind', repeat('x', 1000)))
                      from unnest(array['mail', 'bookings.fifo']) as queue, generate_series(1, 3)";
@@ -116,7 +116,7 @@ async fn attributes_and_ordering_keys_count_towards_the_bytes_of_a_read(db: PgPo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn slow_redrive_holds_back_no_new_event_of_its_keys(db: PgPool) {
     let ids = tell(&db, &["a1", "b1"]).await;
     let relay = relay(&db);
@@ -130,7 +130,7 @@ async fn slow_redrive_holds_back_no_new_event_of_its_keys(db: PgPool) {
     assert!(["a2", "b2"].iter().all(|new| bodies.iter().any(|body| body == new)), "{bodies:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_event_holds_back_nothing_and_is_done_when_a_redrive_has_sent_it(db: PgPool) {
     let ids = tell(&db, &["a1", "a2"]).await;
     let relay = relay(&db);
@@ -149,7 +149,7 @@ async fn dead_event_holds_back_nothing_and_is_done_when_a_redrive_has_sent_it(db
     assert_eq!(number(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retention_removes_old_events_that_were_sent_or_dismissed_and_no_others(db: PgPool) {
     let ids = tell(&db, &["a1", "b1", "c1"]).await;
     let relay = relay(&db);

@@ -1,5 +1,7 @@
 //! A relay with one lane and queues in memory. After an error it pauses for an hour, which a test can end.
 
+#![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
+
 use std::time::Duration;
 
 use sqlx::PgPool;

@@ -23,7 +23,7 @@ async fn end_lease(db: &PgPool) {
     sqlx::query("update lane set lease_until = now() - interval '1 second'").execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_is_taken_by_exactly_one_of_eight_relays(db: PgPool) {
     declared(&db).await;
 
@@ -41,7 +41,7 @@ async fn lane_is_taken_by_exactly_one_of_eight_relays(db: PgPool) {
     assert_eq!(winners, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_is_declared_once_whatever_it_is_doing(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();
@@ -51,7 +51,7 @@ async fn lane_is_declared_once_whatever_it_is_doing(db: PgPool) {
     assert_eq!(lease::renew(&db, &lease, LEASE).await.unwrap(), LaneWrite::Done);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_given_back_is_taken_at_once_and_one_held_is_not(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();
@@ -62,7 +62,7 @@ async fn lane_given_back_is_taken_at_once_and_one_held_is_not(db: PgPool) {
     assert!(take(&db).await.is_some());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_of_a_dead_holder_is_free_when_its_lease_ends(db: PgPool) {
     declared(&db).await;
     let dead = take(&db).await.unwrap();
@@ -72,7 +72,7 @@ async fn lane_of_a_dead_holder_is_free_when_its_lease_ends(db: PgPool) {
     assert_eq!(lease::renew(&db, &dead, LEASE).await.unwrap(), LaneWrite::LeaseLost);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn holder_that_came_too_late_writes_nothing_to_the_lane(db: PgPool) {
     declared(&db).await;
     let mut leases = Vec::new();
@@ -92,7 +92,7 @@ async fn holder_that_came_too_late_writes_nothing_to_the_lane(db: PgPool) {
     assert_eq!(lease::recover(&db, &mut heir).await.unwrap(), LaneWrite::Done);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_in_trouble_waits_counts_and_recovers(db: PgPool) {
     declared(&db).await;
     let lease = take(&db).await.unwrap();

@@ -8,9 +8,9 @@ use tailcar::relay::{Ending, Relay, Settings};
 use testkit::outbox::{count, fill};
 use testkit::{QueueFault, Queues};
 
-use crate::fixtures::{NEWS, drain, execute, number, relay, settings, url};
+use crate::relay::fixtures::{NEWS, drain, execute, number, relay, settings, url};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_is_free_after_a_drain_and_nothing_is_sent_twice(db: PgPool) {
     fill(&db, NEWS, "a", 25, "{}").await.unwrap();
     let relay = relay(&db);
@@ -25,7 +25,7 @@ async fn lane_is_free_after_a_drain_and_nothing_is_sent_twice(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn overlapping_invocations_hand_the_lane_over_and_send_each_event_once(db: PgPool) {
     let short = Settings { linger: Duration::from_millis(500), ..settings(&[NEWS]) };
     let long = Settings { linger: Duration::from_secs(3), ..settings(&[NEWS]) };
@@ -45,7 +45,7 @@ async fn overlapping_invocations_hand_the_lane_over_and_send_each_event_once(db:
     assert!(second.published >= 300, "{second:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_of_a_relay_that_died_is_drained_when_its_lease_ends(db: PgPool) {
     fill(&db, NEWS, "a", 20, "{}").await.unwrap();
     let relay = relay(&db);
@@ -83,7 +83,7 @@ fn meddled(db: &PgPool, meddling: &'static str) -> Relay<Meddler> {
     Relay::new(db.clone(), meddler, settings(&[NEWS]))
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_that_lost_its_lane_while_sending_leaves_the_lane_to_its_heir(db: PgPool) {
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
     let heir = "update lane set lease_token = '00000000-0000-0000-0000-000000000001', lease_until = now() + interval '1 h'";
@@ -98,7 +98,7 @@ async fn relay_that_lost_its_lane_while_sending_leaves_the_lane_to_its_heir(db: 
     assert_eq!(count(&db, NEWS, "NEW").await.unwrap(), 10);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_that_became_new_again_while_it_was_sent_is_sent_again(db: PgPool) {
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
     let relay = meddled(&db, "update outbox_event set send_round = send_round + 1 where send_round = 0");

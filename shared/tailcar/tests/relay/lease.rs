@@ -53,7 +53,7 @@ impl Sender for Thief {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_whose_lane_was_taken_while_a_call_was_out_makes_no_further_call(db: PgPool) {
     fill(&db, NEWS, "a", 100, "{}").await.unwrap();
     // A lease of zero has to be renewed before each call.
@@ -67,7 +67,7 @@ async fn relay_whose_lane_was_taken_while_a_call_was_out_makes_no_further_call(d
     assert_eq!(count(&db, NEWS, "PUBLISHED").await.unwrap(), 10, "what was sent is marked");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn probe_that_only_gave_events_up_says_nothing_about_the_queue(db: PgPool) {
     fill(&db, NEWS, "good", 50, "{}").await.unwrap();
     let relay = Relay::new(db.clone(), Queues::default(), settings());

@@ -41,7 +41,7 @@ async fn event(db: &PgPool) -> (String, Option<String>, i32) {
     sqlx::query_as("select status, dead_reason, attempt_count from outbox_event").fetch_one(db).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn events_are_read_in_order_by_bounded_batches_until_none_is_left(db: PgPool) {
     fill(&db, NEWS, "a", 25, "{}").await.unwrap();
     fill(&db, "price", "a", 5, "{}").await.unwrap();
@@ -62,7 +62,7 @@ async fn events_are_read_in_order_by_bounded_batches_until_none_is_left(db: PgPo
     assert_eq!(ids, sqlx::query_scalar::<_, String>(order).fetch_all(&db).await.unwrap());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn bodies_of_a_read_are_bounded_and_one_too_long_stays_in_the_database(db: PgPool) {
     fill(&db, NEWS, "a", 3, &"x".repeat(600)).await.unwrap();
     fill(&db, NEWS, "b", 1, &"x".repeat(1_001)).await.unwrap();
@@ -75,7 +75,7 @@ async fn bodies_of_a_read_are_bounded_and_one_too_long_stays_in_the_database(db:
     assert_eq!(all.iter().map(|event| event.body.is_some()).collect::<Vec<_>>(), [true, true, true, false]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_committed_late_is_behind_a_bare_cursor_and_found_from_the_start(db: PgPool) {
     let mut late = db.begin().await.unwrap();
     let early_sequence = "select nextval(pg_get_serial_sequence('outbox_event', 'sequence'))";
@@ -102,7 +102,7 @@ async fn insert_one(tx: &mut sqlx::PgConnection) {
     sqlx::query(event).execute(&mut *tx).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_is_published_once_and_leaves_the_lane(db: PgPool) {
     let key = one_due(&db).await;
 
@@ -113,7 +113,7 @@ async fn event_is_published_once_and_leaves_the_lane(db: PgPool) {
     assert!(due(&db).await.is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stale_relay_can_neither_swallow_nor_kill_nor_delay_what_was_renewed(db: PgPool) {
     let stale = one_due(&db).await;
     outbox::mark_published(&db, std::slice::from_ref(&stale)).await.unwrap();
@@ -129,7 +129,7 @@ async fn stale_relay_can_neither_swallow_nor_kill_nor_delay_what_was_renewed(db:
     assert_eq!(due(&db).await[0].key, EventKey { send_round: 1, ..stale });
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_event_is_not_moved_by_anybody(db: PgPool) {
     let key = one_due(&db).await;
     assert_eq!(burial::bury(&db, &unsendable(&key)).await.unwrap(), Burial { dead: 1, jobs: 1, deferred: 0 });
@@ -141,7 +141,7 @@ async fn dead_event_is_not_moved_by_anybody(db: PgPool) {
     assert_eq!(event(&db).await, ("DEAD".to_owned(), Some("EMPTY_BODY".to_owned()), 0));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_postponed_counts_its_failure_and_waits(db: PgPool) {
     let key = one_due(&db).await;
 
@@ -153,7 +153,7 @@ async fn event_postponed_counts_its_failure_and_waits(db: PgPool) {
     assert!(sqlx::query_scalar::<_, bool>(waits).fetch_one(&db).await.unwrap());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_event_takes_its_unfinished_job_with_it(db: PgPool) {
     for (label, state) in [
         ("pending", "update job set status = 'PENDING'"),
@@ -178,7 +178,7 @@ async fn dead_event_takes_its_unfinished_job_with_it(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_event_leaves_alone_a_job_that_is_finished_or_of_another_generation(db: PgPool) {
     for state in [
         "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()",
@@ -201,7 +201,7 @@ async fn dead_event_leaves_alone_a_job_that_is_finished_or_of_another_generation
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_whose_job_is_being_worked_on_stays_new_and_is_looked_at_when_that_lease_ends(db: PgPool) {
     let key = one_due(&db).await;
     execute(
@@ -218,7 +218,7 @@ async fn event_whose_job_is_being_worked_on_stays_new_and_is_looked_at_when_that
     assert!(sqlx::query_scalar::<_, bool>(waits).fetch_one(&db).await.unwrap());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_that_wins_the_race_against_a_burial_keeps_its_job(db: PgPool) {
     let key = one_due(&db).await;
     let mut claim = db.begin().await.unwrap();
@@ -238,7 +238,7 @@ async fn claim_that_wins_the_race_against_a_burial_keeps_its_job(db: PgPool) {
     assert_eq!(job(&db).await.0, "CLAIMED");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn events_of_unknown_destinations_are_found_after_the_grace_and_no_more_than_asked_for(db: PgPool) {
     for destination in ["alpha", NEWS, "omega", "price"] {
         fill(&db, destination, "a", 3, "{}").await.unwrap();

@@ -8,8 +8,8 @@ use tailcar::repair::{operator, reconciler};
 use testkit::outbox::{count, fill};
 use testkit::{QueueFault, Queues};
 
-use crate::events::{ORDERED, bodies, drain, relay, taken};
-use crate::fixtures::{self, BUDGET, NEWS, execute, let_time_pass, number, settings, url};
+use crate::relay::events::{ORDERED, bodies, drain, relay, taken};
+use crate::relay::fixtures::{self, BUDGET, NEWS, execute, let_time_pass, number, settings, url};
 
 /// Publishes events of `key` whose bodies are the numbers from `first` to `last`; returns their ids.
 async fn publish(db: &PgPool, key: &str, first: i32, last: i32) -> Vec<String> {
@@ -59,7 +59,7 @@ fn assert_received(relay: &Relay<Queues>, key: &str, expected: impl IntoIterator
     assert!(sequences.is_sorted_by(|earlier, later| earlier < later), "{sequences:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn slow_redrives_keep_the_order_and_the_rate(db: PgPool) {
     publish(&db, "k", 1, 20).await;
     bury(&db).await;
@@ -76,7 +76,7 @@ async fn slow_redrives_keep_the_order_and_the_rate(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_event_does_not_overtake_a_slow_redrive(db: PgPool) {
     publish(&db, "quiet", 1, 3).await;
     publish(&db, "busy", 1, 25).await;
@@ -91,7 +91,7 @@ async fn new_event_does_not_overtake_a_slow_redrive(db: PgPool) {
     assert_received(&relay, "quiet", [1]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn portions_go_by_sequence_whenever_their_events_died(db: PgPool) {
     publish(&db, "k", 1, 300).await;
     bury(&db).await;
@@ -105,7 +105,7 @@ async fn portions_go_by_sequence_whenever_their_events_died(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_includes_the_earlier_dead_events_of_the_key_unless_they_were_dismissed(db: PgPool) {
     publish(&db, "other", 1, 1).await;
     let ids = publish(&db, "k", 1, 5).await;
@@ -121,7 +121,7 @@ async fn redrive_includes_the_earlier_dead_events_of_the_key_unless_they_were_di
     assert_eq!(bodies(&relay), ["1", "3", "4"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_behind_more_dead_ones_than_a_redrive_takes_is_left_for_the_next(db: PgPool) {
     let ids = publish(&db, "k", 1, 1_002).await;
     bury(&db).await;
@@ -138,7 +138,7 @@ async fn event_behind_more_dead_ones_than_a_redrive_takes_is_left_for_the_next(d
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn each_key_arrives_in_order_after_any_mix_of_redrives(db: PgPool) {
         for seed in 0..6 {
             let mut random = fastrand::Rng::with_seed(seed);
@@ -170,7 +170,7 @@ mod long {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn no_new_event_looks_old_after_a_restore(db: PgPool) {
     let relay = relay(&db);
     publish(&db, "k", 1, 20).await;
@@ -189,7 +189,7 @@ async fn no_new_event_looks_old_after_a_restore(db: PgPool) {
     assert_received(&relay, "k", 1..=25);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_events_follow_the_unsent_ones_after_a_move_that_copies_no_sequences(db: PgPool) {
     let keys = ["a", "b", "c", "d"];
     join_all(keys.map(|key| publish(&db, key, 1, 20))).await;
@@ -205,7 +205,7 @@ async fn new_events_follow_the_unsent_ones_after_a_move_that_copies_no_sequences
     assert_eq!(number(&db, "select count(distinct sequence) from outbox_event").await, 160);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn sequence_does_not_follow_a_clock_that_was_set_back(db: PgPool) {
     let in_an_hour =
         "select setval('outbox_event_sequence_seq', ((extract(epoch from now()) + 3600) * 1e6)::bigint)";
@@ -216,7 +216,7 @@ async fn sequence_does_not_follow_a_clock_that_was_set_back(db: PgPool) {
     assert_eq!(number(&db, "select sequence from outbox_event").await, last + 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn publisher_that_advanced_the_sequence_keeps_no_lock_for_others_to_wait_for(db: PgPool) {
     let mut open = db.begin().await.unwrap();
     sqlx::query("select tailcar_publish('mail', 'x')").execute(&mut *open).await.unwrap();
@@ -227,7 +227,7 @@ async fn publisher_that_advanced_the_sequence_keeps_no_lock_for_others_to_wait_f
     impatient.close().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgPool) {
     let ids = publish(&db, "k", 1, 5).await;
     let relay = relay(&db);
@@ -246,7 +246,7 @@ async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgP
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_message_is_always_refused_is_dead_only_once_its_queue_accepts_others(db: PgPool) {
     fill(&db, NEWS, "bad", 1, "bad").await.unwrap();
     let relay = fixtures::relay(&db);
@@ -263,7 +263,7 @@ async fn job_whose_message_is_always_refused_is_dead_only_once_its_queue_accepts
     assert_eq!(fixtures::drain(&relay).await.dead_jobs, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redriven_event_whose_content_was_deleted_is_dead_again_and_sends_nothing(db: PgPool) {
     let ids = publish(&db, "k", 1, 1).await;
     bury(&db).await;

@@ -4,11 +4,11 @@ use sqlx::PgPool;
 use testkit::QueueFault;
 use testkit::outbox::fill;
 
-use crate::fixtures::{NEWS, drain, relay, url};
+use crate::relay::fixtures::{NEWS, drain, relay, url};
 
 const MIB: usize = 1_048_576;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn one_mebibyte_goes_out_and_whatever_can_never_is_dead_while_the_rest_flows(db: PgPool) {
     fill(&db, NEWS, "full", 1, &"x".repeat(MIB)).await.unwrap();
     fill(&db, NEWS, "over", 1, &"x".repeat(MIB + 1)).await.unwrap();
@@ -40,7 +40,7 @@ async fn one_mebibyte_goes_out_and_whatever_can_never_is_dead_while_the_rest_flo
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ten_events_of_200_kib_become_several_calls(db: PgPool) {
     fill(&db, NEWS, "large", 10, &"y".repeat(200 * 1024)).await.unwrap();
 
@@ -49,7 +49,7 @@ async fn ten_events_of_200_kib_become_several_calls(db: PgPool) {
     assert_eq!((report.published, report.batches, report.splits, report.dead), (10, 2, 0, 0));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn maximum_of_the_queue_itself_is_respected(db: PgPool) {
     fill(&db, NEWS, "fits", 5, &"x".repeat(1_024)).await.unwrap();
     fill(&db, NEWS, "over", 1, &"x".repeat(1_025)).await.unwrap();
@@ -61,7 +61,7 @@ async fn maximum_of_the_queue_itself_is_respected(db: PgPool) {
     assert_eq!((report.published, report.dead, report.batches), (5, 1, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_refused_as_too_long_is_cut_and_made_again(db: PgPool) {
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
     let relay = relay(&db);

@@ -10,9 +10,9 @@ use testkit::outbox::{count, fill};
 use testkit::{Health, QueueFault, Queues};
 use tokio::sync::watch;
 
-use crate::fixtures::{BUDGET, NEWS, drain, let_time_pass, number, relay, settings, url};
+use crate::relay::fixtures::{BUDGET, NEWS, drain, let_time_pass, number, relay, settings, url};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffected(db: PgPool) {
     let lanes = ["missing", "throttled", "hole", NEWS];
     for lane in lanes {
@@ -78,7 +78,7 @@ impl Sender for Hanging {
 }
 
 /// Lanes that ran one after another, in either order, would wait for each other until their calls time out.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn healthy_lane_is_drained_while_a_call_of_another_hangs(db: PgPool) {
     fill(&db, "hanging", "a", 1, "{}").await.unwrap();
     fill(&db, NEWS, "a", Hanging::MESSAGES.into(), "{}").await.unwrap();
@@ -95,7 +95,7 @@ async fn healthy_lane_is_drained_while_a_call_of_another_hangs(db: PgPool) {
     assert_eq!(lanes[NEWS].published, u64::from(Hanging::MESSAGES));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: PgPool) {
     fill(&db, NEWS, "a", 200, "{}").await.unwrap();
     let relay = relay(&db);
@@ -119,7 +119,7 @@ async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: P
     assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(db: PgPool) {
     fill(&db, NEWS, "a", 50, "{}").await.unwrap();
     let backoff = Backoff { base: Duration::from_millis(20), cap: Duration::from_millis(50) };
@@ -136,7 +136,7 @@ async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(
 }
 
 /// The queue refuses any call that contains the oldest events, without a clear reason.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn events_that_fail_every_call_they_are_in_do_not_block_their_lane(db: PgPool) {
     fill(&db, NEWS, "bad", 12, "bad").await.unwrap();
     fill(&db, NEWS, "good", 100, "good").await.unwrap();

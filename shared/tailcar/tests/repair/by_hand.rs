@@ -9,9 +9,9 @@ use tailcar::repair::reconciler::{Pace, Position, requeue};
 use testkit::jobs::{new_job, queued};
 use testkit::number::whole;
 
-use crate::fixtures::{Event, events, job_in, order, pass, put, relay};
+use crate::repair::fixtures::{Event, events, job_in, order, pass, put, relay};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn deleted_job_can_be_enqueued_and_redriven_again(db: PgPool) {
     sqlx::query("select tailcar_publish('mail', 'belongs to no job')").execute(&db).await.unwrap();
     for deletion in ["delete from job", "truncate job cascade", "delete from job"] {
@@ -27,9 +27,9 @@ async fn deleted_job_can_be_enqueued_and_redriven_again(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
-    crate::fixtures::first_release(&db).await;
+    crate::repair::fixtures::first_release(&db).await;
     queued(&db, &new_job("deleted")).await;
     sqlx::raw_sql("delete from job; select tailcar_publish('mail', 'x')").execute(&db).await.unwrap();
     queued(&db, &new_job("kept")).await;
@@ -40,7 +40,7 @@ async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
     assert_eq!(whole(&db, "select count(*) from outbox_event").await, 3);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn unfinished_job_whose_event_was_deleted_gets_its_message_once(db: PgPool) {
     job_in(&db, "done", JobStatus::Succeeded).await;
     let job_id = job_in(&db, "waits", JobStatus::Dead).await;

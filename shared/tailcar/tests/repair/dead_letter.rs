@@ -9,7 +9,7 @@ use tailcar::repair::dead_letter::decide::{Decision, Mismatch, SPACING, decide};
 use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Identity, JobId};
 
-use crate::fixtures::{DESTINATION, events, job, job_in, order, pass, put, read};
+use crate::repair::fixtures::{DESTINATION, events, job, job_in, order, pass, put, read};
 
 async fn verdict(db: &PgPool, job_id: &JobId, generation: i32) -> Decision {
     let asked = [JobRef { job_id: job_id.clone(), redrive_generation: generation }];
@@ -26,7 +26,7 @@ async fn set(db: &PgPool, job_id: &JobId, assignment: &'static str) {
     sqlx::query(statement).bind(job_id.as_str()).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is_finished(db: PgPool) {
     for from in JobStatus::ALL {
         let job_id = job_in(&db, from.as_str(), from).await;
@@ -45,7 +45,7 @@ async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is
 }
 
 /// A consumer that is broken for days makes no job DEAD, and costs less each time.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_return_doubles_the_wait_for_the_next_message_and_none_kills_the_job(db: PgPool) {
     let job_id = job(&db, "patient").await;
     pass(&db, Duration::from_mins(6)).await;
@@ -64,7 +64,7 @@ async fn each_return_doubles_the_wait_for_the_next_message_and_none_kills_the_jo
     assert_eq!((after.status.as_str(), after.attempt_count), ("PENDING", 0));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_only_waits_gets_its_next_message_when_it_is_due(db: PgPool) {
     let job_id = job_in(&db, "waiting", JobStatus::Retry).await;
     let due = "update job set next_attempt_at = now() + interval '1 minute'";
@@ -80,7 +80,7 @@ async fn job_that_only_waits_gets_its_next_message_when_it_is_due(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_of_another_generation_moves_no_job_whatever_its_state(db: PgPool) {
     for from in JobStatus::ALL {
         let job_id = job_in(&db, from.as_str(), from).await;
@@ -95,7 +95,7 @@ async fn message_of_another_generation_moves_no_job_whatever_its_state(db: PgPoo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_under_a_live_lease_is_left_alone_until_the_lease_ends(db: PgPool) {
     let job_id = job(&db, "held").await;
     put(&db, &job_id, JobStatus::Claimed, 90.0).await;
@@ -108,7 +108,7 @@ async fn job_under_a_live_lease_is_left_alone_until_the_lease_ends(db: PgPool) {
     assert_eq!(events(&db, &job_id).await[0].send_round, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_or_event_locked_by_somebody_is_looked_at_again_later(db: PgPool) {
     for locking in [
         "select from job where job_id = $1 for update",
@@ -127,7 +127,7 @@ async fn job_or_event_locked_by_somebody_is_looked_at_again_later(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_not_marked_yet_is_due_again_so_that_a_frozen_relay_can_not_swallow_it(db: PgPool) {
     let job_id = job(&db, "frozen relay").await;
     set(&db, &job_id, "not sent yet").await;
@@ -137,7 +137,7 @@ async fn event_not_marked_yet_is_due_again_so_that_a_frozen_relay_can_not_swallo
     assert_eq!(events(&db, &job_id).await[0].send_round, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_nobody_can_decide_says_why_and_moves_nothing(db: PgPool) {
     let unknown = Identity::new("news").text("item_id", "never enqueued").job_id();
     let known = job(&db, "known").await;
@@ -155,7 +155,7 @@ async fn message_nobody_can_decide_says_why_and_moves_nothing(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn verdicts_of_a_mixed_batch_come_in_the_order_asked(db: PgPool) {
     let done = job_in(&db, "done", JobStatus::Succeeded).await;
     let waiting = job(&db, "waiting").await;
@@ -172,7 +172,7 @@ async fn verdicts_of_a_mixed_batch_come_in_the_order_asked(db: PgPool) {
 
 /// The redrive holds the row's lock when the statement starts, or commits before it. Either way the old
 /// message does not change the redriven job.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_that_commits_after_the_receive_supersedes_the_message(db: PgPool) {
     let job_id = job_in(&db, "redriven", JobStatus::Dead).await;
     tailcar::repair::operator::redrive::redrive(&db, &order(&[&job_id]), None).await.unwrap();
@@ -184,7 +184,7 @@ async fn redrive_that_commits_after_the_receive_supersedes_the_message(db: PgPoo
 }
 
 /// Runs many random interleavings. Whichever of the two comes first, the redriven job is not changed.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_at_the_same_moment_begins_its_life_untouched(db: PgPool) {
     for nth in 0..60 {
         let job_id = job_in(&db, &nth.to_string(), JobStatus::Dead).await;
@@ -201,7 +201,7 @@ async fn redrive_at_the_same_moment_begins_its_life_untouched(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn late_mark_of_a_relay_never_hides_the_return(db: PgPool) {
     for nth in 0..60 {
         let job_id = job(&db, &nth.to_string()).await;

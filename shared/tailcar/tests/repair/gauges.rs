@@ -25,7 +25,7 @@ async fn history(db: &PgPool) {
     vacuum(db, &["job", "outbox_event"]).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
     execute(
         &db,
@@ -49,7 +49,7 @@ async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
     assert!(buffers <= 10, "{buffers}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
     for status in JobStatus::ALL {
         let id = queued_job(&db).await;
@@ -86,7 +86,7 @@ async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn history_costs_the_gauges_nothing(db: PgPool) {
         history(&db).await;
         fill(&db, "price", "open", 10, "{}").await.unwrap();
@@ -107,7 +107,7 @@ mod long {
     }
 
     /// The statistics of a healthy day say that nothing is unfinished or new.
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn backlog_costs_the_gauges_the_same_whatever_its_size(db: PgPool) {
         execute(&db, "alter table job set (autovacuum_enabled = off)").await;
         execute(&db, "alter table outbox_event set (autovacuum_enabled = off)").await;
@@ -128,7 +128,7 @@ mod long {
         assert!(large < 2 * small, "{small} buffers, and {large} for ten times the backlog");
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn backlog_is_counted_up_to_a_bound_and_hides_no_other_destination(db: PgPool) {
         let max = u64::try_from(COUNT_MAX).unwrap();
         fill(&db, "news", "many", COUNT_MAX + 10, "{}").await.unwrap();
@@ -146,7 +146,7 @@ mod long {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stale_jobs_hide_no_dead_one(db: PgPool) {
     fill(&db, "news", "stale", COUNT_MAX + 10, "{}").await.unwrap();
     execute(&db, "update job set status = 'DEAD', dead_reason = 'STALE', finished_at = now()").await;
@@ -160,7 +160,7 @@ async fn stale_jobs_hide_no_dead_one(db: PgPool) {
     assert_eq!(waiting, [1]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_for_others_that_is_not_sent_shows_its_age(db: PgPool) {
     fill(&db, "news", "a", 1, "{}").await.unwrap();
     execute(&db, "select tailcar_publish('mail', 'x')").await;

@@ -53,7 +53,7 @@ async fn set(db: &PgPool, statement: &'static str, id: &JobId) {
     assert_eq!(set.rows_affected(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_done_goes_with_its_events_when_no_message_can_be_left(db: PgPool) {
     let old = old_job(&db, JobStatus::Succeeded, 36).await;
     let young = old_job(&db, JobStatus::Succeeded, 34).await;
@@ -65,7 +65,7 @@ async fn job_that_is_done_goes_with_its_events_when_no_message_can_be_left(db: P
     assert_eq!(clean(&db).await, JanitorReport::default());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn nothing_unfinished_and_no_dead_job_that_nobody_accepted_is_removed(db: PgPool) {
     for status in [JobStatus::Pending, JobStatus::Claimed, JobStatus::Retry, JobStatus::Dead] {
         let id = old_job(&db, status, 1_000).await;
@@ -74,7 +74,7 @@ async fn nothing_unfinished_and_no_dead_job_that_nobody_accepted_is_removed(db: 
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stale_and_dismissed_jobs_are_removed(db: PgPool) {
     let stale = old_job(&db, JobStatus::Dead, 36).await;
     set(&db, "update job set dead_reason = 'STALE' where job_id = $1", &stale).await;
@@ -84,7 +84,7 @@ async fn stale_and_dismissed_jobs_are_removed(db: PgPool) {
     assert_eq!(clean(&db).await.jobs, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_with_an_event_that_is_still_to_be_sent_stays(db: PgPool) {
     let waiting = old_job(&db, JobStatus::Succeeded, 36).await;
     set(&db, "update outbox_event set status = 'NEW', published_at = null where job_id = $1", &waiting).await;
@@ -93,7 +93,7 @@ async fn job_with_an_event_that_is_still_to_be_sent_stays(db: PgPool) {
     assert!(is_there(&db, &waiting).await);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn row_that_somebody_holds_is_left_for_the_next_run(db: PgPool) {
     let (held, free) =
         (old_job(&db, JobStatus::Succeeded, 36).await, old_job(&db, JobStatus::Succeeded, 36).await);
@@ -110,7 +110,7 @@ async fn row_that_somebody_holds_is_left_for_the_next_run(db: PgPool) {
     assert_eq!(clean(&db).await.jobs, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn run_removes_all_that_is_due_unless_its_time_is_up(db: PgPool) {
     for _ in 0..5 {
         old_job(&db, JobStatus::Succeeded, 36).await;
@@ -124,7 +124,7 @@ async fn run_removes_all_that_is_due_unless_its_time_is_up(db: PgPool) {
     assert_eq!((with_time.jobs, with_time.events, with_time.limit_reached), (3, 3, false));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn evidence_of_a_message_goes_when_nobody_has_seen_it_for_the_retention(db: PgPool) {
     sqlx::query(
         "insert into quarantined_message (message_id, queue, attributes, reason, detail, first_seen_at, last_seen_at)
@@ -139,7 +139,7 @@ async fn evidence_of_a_message_goes_when_nobody_has_seen_it_for_the_retention(db
     assert_eq!(count(&db, "select min(message_id)::bigint from quarantined_message").await, 34);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn janitors_at_the_same_moment_remove_each_row_once(db: PgPool) {
     for _ in 0..40 {
         old_job(&db, JobStatus::Succeeded, 36).await;
@@ -151,7 +151,7 @@ async fn janitors_at_the_same_moment_remove_each_row_once(db: PgPool) {
     assert_eq!(count(&db, "select count(*) from job").await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn run_that_is_out_of_time_removes_the_oldest_and_has_not_caught_up(db: PgPool) {
     const BEHIND: &str =
         "select count(*) from tailcar_retention where caught_up_at < now() - interval '1 hour'";
@@ -170,7 +170,7 @@ async fn run_that_is_out_of_time_removes_the_oldest_and_has_not_caught_up(db: Pg
     assert_eq!(count(&db, BEHIND).await, 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn failures_go_with_their_job_however_that_goes(db: PgPool) {
     const FAILURES: &str = "select count(*) from job_failure";
     for days in [36, 1, 1] {

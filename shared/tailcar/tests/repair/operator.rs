@@ -8,9 +8,9 @@ use tailcar::repair::operator::inspect;
 use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::redrive::redrive;
 
-use crate::fixtures::{job_in, order, read, tie_to_window};
+use crate::repair::fixtures::{job_in, order, read, tie_to_window};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_dismissed_exactly_if_it_is_dead(db: PgPool) {
     for status in JobStatus::ALL {
         let job_id = job_in(&db, status.as_str(), status).await;
@@ -29,7 +29,7 @@ async fn job_in_every_state_is_dismissed_exactly_if_it_is_dead(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dismissed_job_is_found_by_no_filter_but_redriven_by_id(db: PgPool) {
     let job_id = job_in(&db, "given up", JobStatus::Dead).await;
     dismiss(&db, &order(&[&job_id])).await.unwrap();
@@ -45,7 +45,7 @@ async fn dismissed_job_is_found_by_no_filter_but_redriven_by_id(db: PgPool) {
     assert_eq!((after.status.as_str(), after.dismissed), ("PENDING", false));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn inspection_shows_the_job_its_window_its_events_and_who_touched_it(db: PgPool) {
     let job_id = job_in(&db, "looked at", JobStatus::Dead).await;
     tie_to_window(&db, &job_id, 2).await;
@@ -62,7 +62,7 @@ async fn inspection_shows_the_job_its_window_its_events_and_who_touched_it(db: P
 }
 
 /// Such a job is DEAD(`BAD_PAYLOAD`), and somebody will want to know why.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_payload_can_not_be_read_is_shown_as_text(db: PgPool) {
     let job_id = job_in(&db, "odd", JobStatus::Dead).await;
     sqlx::query("update job set payload = '{\"n\": 1e400}'").execute(&db).await.unwrap();

@@ -16,7 +16,7 @@ fn evidence(message_id: &str) -> QuarantinedMessage {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn evidence_is_copied_at_first_sight_and_only_dated_afterwards(db: PgPool) {
     let later = QuarantinedMessage { body: None, receive_count: None, ..evidence("m-1") };
     let again = [evidence("m-2"), later, evidence("m-2")];

@@ -7,7 +7,7 @@ use tailcar::JobId;
 use tailcar::job::JobStatus;
 use tailcar::repair::reconciler::{Pace, Position, Requeued};
 
-use crate::fixtures::{events, job, job_in, order, pass, put, read, relay};
+use crate::repair::fixtures::{events, job, job_in, order, pass, put, read, relay};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -24,7 +24,7 @@ async fn execute(db: &PgPool, statement: &'static str, job_id: &JobId) {
     sqlx::query(statement).bind(job_id.as_str()).execute(db).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool) {
     for status in JobStatus::ALL {
         let job_id = job_in(&db, status.as_str(), status).await;
@@ -43,7 +43,7 @@ async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool
 }
 
 /// Only one timestamp is recent each time; all others are long ago.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: PgPool) {
     let job_id = job_in(&db, "quiet", JobStatus::Claimed).await;
     for recent in [
@@ -62,7 +62,7 @@ async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: Pg
     assert_eq!(requeued(&db).await, [job_id.to_string()]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPool) {
     let late = job_in(&db, "late", JobStatus::Retry).await;
     let held = job(&db, "held").await;
@@ -73,7 +73,7 @@ async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPo
     assert!(requeued(&db).await.is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requeued(db: PgPool) {
     let unsent = job(&db, "unsent").await;
     let redriven = job_in(&db, "redriven", JobStatus::Dead).await;
@@ -91,7 +91,7 @@ async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requ
     assert_eq!(statuses, ["PUBLISHED", "NEW"], "only the younger generation is requeued");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
     for name in 0..40 {
         job(&db, &name.to_string()).await;
@@ -107,7 +107,7 @@ async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
 }
 
 /// The second reconciler reads before the first commits, and continues after it.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool) {
     job(&db, "contended").await;
     pass(&db, 6 * MINUTE).await;
@@ -120,7 +120,7 @@ async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool
     assert!(requeued(&db).await.is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     for name in 0..3 {
         job(&db, &name.to_string()).await;
@@ -135,7 +135,7 @@ async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     assert!((7..=10).contains(&most), "{most} wake-ups");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_one(db: PgPool) {
     let mut lost = Vec::new();
     for name in 0..5 {
@@ -179,7 +179,7 @@ async fn buffers_to_wake_ten(db: &PgPool) -> i64 {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn interval_doubles_with_each_wake_up_up_to_six_hours(db: PgPool) {
         let job_id = job(&db, "nobody comes").await;
         let mut intervals = Vec::new();
@@ -198,7 +198,7 @@ mod long {
     }
 
     /// However many jobs wait, a statement reads only its page.
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
         testkit::outbox::fill(&db, "news", "waits", 20_000, "{}").await.unwrap();
         sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'")
@@ -213,7 +213,7 @@ mod long {
         assert!(buffers < 1_000, "{buffers} buffers for 10 of 20,000 lost jobs");
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn pass_over_jobs_of_one_time_is_linear_and_finds_each_lost_one(db: PgPool) {
         let mut costs = Vec::new();
         for (name, more, lost) in [("few", 500, 50), ("many", 3_500, 400)] {
@@ -247,7 +247,7 @@ mod long {
     }
 
     /// In an outage the statistics are still those of a healthy day, when no job was unfinished.
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
         let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
         run("alter table job set (autovacuum_enabled = off)").await;

@@ -10,7 +10,7 @@ use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::redrive::{Redriven, redrive};
 use tailcar::{Identity, JobId};
 
-use crate::fixtures::{events, job, job_in, order, pass, read, tie_to_window};
+use crate::repair::fixtures::{events, job, job_in, order, pass, read, tie_to_window};
 
 fn by_filter(filter: Filter, limit: i64) -> Order {
     Order { selection: Selection::Filter { filter, limit }, ..order(&[]) }
@@ -24,7 +24,7 @@ fn redriven(job_id: &JobId, generation: i32) -> Redriven {
     Redriven::Pending { event_id: format!("news:{job_id}:{generation}") }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_redriven_exactly_as_the_table_says(db: PgPool) {
     for from in JobStatus::ALL {
         let job_id = job_in(&db, from.as_str(), from).await;
@@ -45,7 +45,7 @@ async fn job_in_every_state_is_redriven_exactly_as_the_table_says(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn fresh_event_is_byte_for_byte_the_message_of_the_new_generation(db: PgPool) {
     for (nth, job_type) in ["news", "odd \"type\" \\ with\u{1}control\n and ünïcode/"].into_iter().enumerate()
     {
@@ -83,17 +83,17 @@ async fn fresh_event_is_byte_for_byte_the_message_of_the_new_generation(db: PgPo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn second_death_is_redriven_like_the_first(db: PgPool) {
     let job_id = job_in(&db, "dies twice", JobStatus::Dead).await;
     for generation in 1..=2 {
         assert_eq!(outcomes(&db, &order(&[&job_id])).await, [redriven(&job_id, generation)]);
-        crate::fixtures::put(&db, &job_id, JobStatus::Dead, 0.0).await;
+        crate::repair::fixtures::put(&db, &job_id, JobStatus::Dead, 0.0).await;
     }
     assert_eq!(events(&db, &job_id).await.len(), 3);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stale_job_is_refused_and_marked(db: PgPool) {
     let behind = job_in(&db, "behind its window", JobStatus::Dead).await;
     let current = job_in(&db, "as its window", JobStatus::Dead).await;
@@ -124,7 +124,7 @@ async fn stale_job_is_refused_and_marked(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dry_run_foretells_the_outcomes_and_writes_only_the_record(db: PgPool) {
     let dead = job_in(&db, "dead", JobStatus::Dead).await;
     let stale = job_in(&db, "stale", JobStatus::Dead).await;
@@ -146,11 +146,11 @@ async fn dry_run_foretells_the_outcomes_and_writes_only_the_record(db: PgPool) {
 }
 
 /// An event of the job's new generation already exists, which no correct program could cause.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_that_fails_for_one_job_moves_none(db: PgPool) {
     let (good, broken) =
         (job_in(&db, "good", JobStatus::Dead).await, job_in(&db, "broken", JobStatus::Dead).await);
-    crate::fixtures::publish_new_event(&db, &broken, 1).await;
+    crate::repair::fixtures::publish_new_event(&db, &broken, 1).await;
 
     redrive(&db, &order(&[&good, &broken]), None).await.unwrap_err();
 
@@ -163,7 +163,7 @@ async fn redrive_that_fails_for_one_job_moves_none(db: PgPool) {
 }
 
 /// Both have read the job as DEAD and wait for its row when it is unlocked.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn two_redrives_at_the_same_moment_are_one_new_life(db: PgPool) {
     let job_id = job_in(&db, "wanted by two", JobStatus::Dead).await;
     let wanted = order(&[&job_id, &job_id]);
@@ -180,7 +180,7 @@ async fn two_redrives_at_the_same_moment_are_one_new_life(db: PgPool) {
     assert_eq!(read(&db, &job_id).await.redrive_generation, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn filter_takes_what_fits_longest_dead_first_up_to_the_limit(db: PgPool) {
     let mut dead = Vec::new();
     for name in ["a", "b", "c"] {
@@ -209,7 +209,7 @@ async fn filter_takes_what_fits_longest_dead_first_up_to_the_limit(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rate_spreads_the_instants_the_relay_sends_at(db: PgPool) {
     let mut ids = Vec::new();
     for name in ["a", "b", "c"] {
@@ -232,7 +232,7 @@ async fn rate_spreads_the_instants_the_relay_sends_at(db: PgPool) {
     assert_eq!(waits, [0, 2, 4].map(|seconds| (seconds, true)), "a job's age counts from when it is due");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn record_says_who_why_what_was_asked_and_what_came_of_it(db: PgPool) {
     let dead = job_in(&db, "dead", JobStatus::Dead).await;
     let alive = job(&db, "alive").await;
@@ -261,7 +261,7 @@ async fn record_says_who_why_what_was_asked_and_what_came_of_it(db: PgPool) {
     assert_eq!(json!(report.of(tailcar::repair::operator::wire::Action::Redrive).result), result);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn filter_gets_past_stale_jobs(db: PgPool) {
     for name in ["older", "oldest"] {
         let stale = job_in(&db, name, JobStatus::Dead).await;
@@ -275,7 +275,7 @@ async fn filter_gets_past_stale_jobs(db: PgPool) {
 }
 
 /// The redrive has started and waits for the row while its holder makes the job DEAD.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_dies_while_an_order_waits_for_it_is_redriven_or_dismissed(db: PgPool) {
     for dismisses in [false, true] {
         let job_id = job_in(&db, &dismisses.to_string(), JobStatus::Pending).await;

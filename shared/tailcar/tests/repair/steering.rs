@@ -8,14 +8,14 @@ use tailcar::repair::operator::answer;
 use tailcar::{JobStatus, NewEvent, publish};
 use testkit::number::whole;
 
-use crate::fixtures::{DESTINATION, job, job_in, put};
+use crate::repair::fixtures::{DESTINATION, job, job_in, put};
 
 async fn ask(db: &PgPool, mut request: Value) -> Value {
     (request["who"], request["why"]) = (json!("on call"), json!("the outage"));
     answer(db, &request).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn running_a_destination_now_takes_what_waits_after_a_failure_and_no_scheduled_job(db: PgPool) {
     let scheduled = job(&db, "scheduled").await;
     sqlx::query("update job set enqueued_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
@@ -39,7 +39,7 @@ async fn running_a_destination_now_takes_what_waits_after_a_failure_and_no_sched
     assert_eq!(woken(json!({ "state": "scheduled" })).await, json!([scheduled]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished_meanwhile(db: PgPool) {
     let (waits, finishes) = (job(&db, "waits").await, job(&db, "finishes").await);
     job_in(&db, "in another state", JobStatus::Retry).await;
@@ -55,7 +55,7 @@ async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished
     assert_eq!(whole(&db, "select count(*) from job where finished_at is null").await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
     let destination = "audit.fifo";
     let change = async |action| {
@@ -80,7 +80,7 @@ async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn preview_neither_waits_for_a_writer_nor_lets_a_redrive_undo_its_cancellation(db: PgPool) {
     let impatient = testkit::pools::crowd(&db, 1).await;
     let (queued, dead) = (job(&db, "queued").await, job_in(&db, "dead", JobStatus::Dead).await);
@@ -110,7 +110,7 @@ async fn preview_neither_waits_for_a_writer_nor_lets_a_redrive_undo_its_cancella
     assert_eq!(whole(&db, "select count(*) from job where dead_reason = 'CANCELLED'").await, 3);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn filter_as_of_an_action_leaves_out_jobs_that_came_died_or_were_woken_since(db: PgPool) {
     let (dead, waiting) =
         (job_in(&db, "dead", JobStatus::Dead).await, job_in(&db, "waits", JobStatus::Retry).await);

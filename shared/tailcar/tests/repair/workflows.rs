@@ -10,7 +10,7 @@ use tailcar::workflow::{Starter, Workflows, conflict};
 use tailcar::{Failure, JobId, JobStatus, JobType, NewJob};
 use testkit::HandlerKit;
 
-use crate::fixtures::{first_release, order, put};
+use crate::repair::fixtures::{first_release, order, put};
 
 const REVIEW: JobType = JobType::new("review");
 
@@ -82,7 +82,7 @@ fn refusal() -> Failure {
     Failure::permanent("WORKFLOW_REFUSED", "too long")
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn redrive_starts_no_second_workflow_when_only_the_recording_had_failed(db: PgPool) {
     let case = Case::new(&db, "a").await;
     for _ in 0..2 {
@@ -96,7 +96,7 @@ async fn redrive_starts_no_second_workflow_when_only_the_recording_had_failed(db
     case.kit.assert_succeeded(&case.job).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn workflow_gets_another_id_after_a_conflict_or_refusal_and_then_keeps_it(db: PgPool) {
     let case = Case::new(&db, "a").await;
     for (generation, failure) in [(0, conflict("id")), (1, refusal()), (2, Failure::permanent("OTHER", "x"))]
@@ -107,7 +107,7 @@ async fn workflow_gets_another_id_after_a_conflict_or_refusal_and_then_keeps_it(
     assert_eq!(case.attempt(None).await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn refusal_after_a_start_that_may_have_succeeded_keeps_the_workflows_id(db: PgPool) {
     let case = Case::new(&db, "a").await;
     case.attempt(Some(Failure::later(None, "no response"))).await;
@@ -117,7 +117,7 @@ async fn refusal_after_a_start_that_may_have_succeeded_keeps_the_workflows_id(db
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn workflow_that_the_first_release_started_after_a_rollback_is_kept(db: PgPool) {
     let case = Case::new(&db, "a").await;
     case.attempt(Some(Failure::permanent("OTHER", "x"))).await;
@@ -129,7 +129,7 @@ async fn workflow_that_the_first_release_started_after_a_rollback_is_kept(db: Pg
     assert_eq!(case.attempt(None).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn upgrade_keeps_the_last_workflow_that_the_first_release_may_have_started(db: PgPool) {
     first_release(&db).await;
     let redriven_twice = async |name| {

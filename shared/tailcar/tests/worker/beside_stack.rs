@@ -6,7 +6,7 @@ use tailcar::relay::sqs::SqsSender;
 use tailcar::relay::{Relay, Settings};
 use tailcar::serve::SqsQueue;
 
-use super::*;
+use super::fixtures::*;
 
 /// A queue in the emulator, and a relay that sends to it whatever is due.
 async fn stack(db: &PgPool) -> (String, SqsQueue, impl AsyncFn()) {
@@ -34,7 +34,7 @@ fn beside(db: &PgPool, service: &Arc<Service>, url: &str) -> Running {
     )
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_from_sqs_that_lasts_many_leases_runs_once_and_its_message_is_deleted(db: PgPool) {
     let ((url, queue, relay), service) = (stack(&db).await, Service::silent());
     add(&db, Call {}, 1).await;
@@ -51,7 +51,7 @@ async fn job_from_sqs_that_lasts_many_leases_runs_once_and_its_message_is_delete
     assert_eq!(text(&db, "select count(*) from tailcar_job_type").await, "0", "that is the stack's work");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn queue_that_does_not_exist_makes_the_worker_unhealthy_but_does_not_end_it(db: PgPool) {
     let (url, ..) = stack(&db).await;
 
@@ -61,7 +61,7 @@ async fn queue_that_does_not_exist_makes_the_worker_unhealthy_but_does_not_end_i
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_stands_by_while_a_relay_runs_and_then_finds_what_that_has_sent(db: PgPool) {
     let ((.., relay), service) = (stack(&db).await, Service::quick());
     let worker = Running::spawn(service.worker(&db).lease(LEASE));
@@ -81,7 +81,7 @@ async fn worker_stands_by_while_a_relay_runs_and_then_finds_what_that_has_sent(d
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_follows_a_local_run_at_once_and_the_next_local_run_is_refused(db: PgPool) {
     let service = Service::quick();
     add(&db, Call {}, 1).await;

@@ -6,9 +6,9 @@ mod needs_session {
     use sqlx::{ConnectOptions, PgPool};
     use tracing::{Instrument, info_span};
 
-    use crate::log::LOG;
+    use crate::worker::log::LOG;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn slow_migration_leaves_its_script_out_of_the_log(db: PgPool) {
         let options = (*db.connect_options()).clone();
         let always_slow = options.log_slow_statements("warn".parse().unwrap(), Duration::ZERO);

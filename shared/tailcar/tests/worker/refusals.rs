@@ -4,7 +4,7 @@ use std::future::{pending, ready};
 
 use tailcar::Failed;
 
-use super::*;
+use super::fixtures::*;
 
 async fn refusal(worker: Worker) -> String {
     let router = worker.router();
@@ -17,7 +17,7 @@ async fn refusal(worker: Worker) -> String {
     error
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_taken(db: PgPool) {
     add(&db, Call {}, 1).await;
     let service = Service::quick();
@@ -61,7 +61,7 @@ async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
     execute(&db, "delete from tailcar_outbox._sqlx_migrations where version = 31").await;
     assert!(refusal(Service::quick().worker(&db)).await.contains("needs migration 0031"));
@@ -73,7 +73,7 @@ async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn user_without_permissions_is_told_the_grant_which_is_then_enough(db: PgPool) {
         // An outbox in its own schema is copied for the test without its roles.
         tailcar::migrate(&db).await.unwrap();

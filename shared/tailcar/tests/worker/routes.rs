@@ -3,9 +3,9 @@
 use axum::routing;
 use tailcar::api::Caller;
 
-use super::*;
+use super::fixtures::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn metrics_have_dead_jobs_and_the_oldest_age_of_each_destination_whatever_its_name(db: PgPool) {
     add(&db, Call {}, 2).await;
     execute(&db, r#"select tailcar_enqueue_job(E'a"b\\c\nd')"#).await;
@@ -28,7 +28,7 @@ async fn metrics_have_dead_jobs_and_the_oldest_age_of_each_destination_whatever_
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPool) {
     let worker = Service::quick().worker(&db);
     let own = |text| routing::get(async move || text);
@@ -40,7 +40,7 @@ async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPo
     assert_eq!(get(&worker.monitoring(), "/pipeline").await, "404 ");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
     add(&db, Call {}, 2).await;
     execute(&db, "update job set status = 'DEAD', dead_reason = 'NO', finished_at = now() where job_id = (select min(job_id) from job)").await;
@@ -65,7 +65,7 @@ async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
     assert!(visited > 10, "{pages:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn action_is_recorded_with_the_services_user_and_refused_from_another_site(db: PgPool) {
     execute(&db, "insert into lane (destination) values ('calls')").await;
     let service = Service::quick().worker(&db).router().layer(axum::Extension(Caller("ada".to_owned())));
@@ -87,7 +87,7 @@ async fn action_is_recorded_with_the_services_user_and_refused_from_another_site
     assert_eq!(text(&db, "select string_agg(who, ' ') from operator_action").await, "ada ada");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own_posts_alone(db: PgPool) {
     execute(&db, "insert into lane (destination) values ('calls')").await;
     let worker = Service::quick().worker(&db);
@@ -108,7 +108,7 @@ async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own
     assert!(get(&service, "/pipeline/metrics").await.starts_with("200 "));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_worker_is_full(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (service, pool) = (Service::silent(), pool(&db, 3));
@@ -126,7 +126,7 @@ async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_wo
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn address_with_a_trailing_slash_leads_to_the_console(db: PgPool) {
     let nested = Router::new().nest("/admin", Service::quick().worker(&db).router());
     for (router, console) in [(nested, "/admin/pipeline"), (tailcar::api::direct(db), "/pipeline")] {

@@ -5,7 +5,7 @@ use std::future::ready;
 use sqlx::PgConnection;
 use tailcar::Backoff;
 
-use super::*;
+use super::fixtures::*;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Row {}
@@ -15,7 +15,7 @@ impl Payload for Row {
         JobType::new("row").destination("rows").backoff(Backoff { base: LEASE, cap: LEASE });
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_worker_takes_only_what_it_can_start_and_a_full_destination_delays_no_other(db: PgPool) {
     add(&db, Call {}, 20).await;
     let services = [Service::silent(), Service::silent()];
@@ -42,7 +42,7 @@ async fn each_worker_takes_only_what_it_can_start_and_a_full_destination_delays_
     assert_eq!(text(&db, "select bool_and(status = 'PUBLISHED') from outbox_event").await, "true");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transactions_leave_half_of_the_pool_to_the_service(db: PgPool) {
     add(&db, Row {}, 10).await;
     let (service, shared) = (Service::silent(), pool(&db, 4));
@@ -61,7 +61,7 @@ async fn transactions_leave_half_of_the_pool_to_the_service(db: PgPool) {
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn retry_waits_in_the_outbox_so_that_any_worker_can_take_it(db: PgPool) {
     add(&db, Row {}, 1).await;
     let pipeline = || {
@@ -80,7 +80,7 @@ async fn retry_waits_in_the_outbox_so_that_any_worker_can_take_it(db: PgPool) {
     second.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db: PgPool) {
     add(&db, Call {}, 1).await;
     execute(&db, "update job set status = 'SUCCEEDED', attempt_count = 1, job_key = 'old', finished_at = now() - interval '3 days'").await;
@@ -99,7 +99,7 @@ async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db:
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn paused_destination_starts_nothing_and_an_integration_event_is_never_marked(db: PgPool) {
     let service = Service::quick();
     let worker = Running::spawn(service.worker(&db));
@@ -116,7 +116,7 @@ async fn paused_destination_starts_nothing_and_an_integration_event_is_never_mar
     assert_eq!(text(&db, "select status || send_round from outbox_event where job_id is null").await, "NEW0");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(db: PgPool) {
     add(&db, Call {}, 1).await;
     let jobs = || {
@@ -136,7 +136,7 @@ async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(d
     assert_eq!(text(&db, "select attempt_count from job").await, "0");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_runs_only_its_destinations_but_keeps_the_schedules_of_all(db: PgPool) {
     let service = Service::quick();
     let calls = service.pipeline();

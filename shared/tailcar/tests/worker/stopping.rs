@@ -2,9 +2,9 @@
 
 use sqlx::PgConnection;
 
-use super::*;
+use super::fixtures::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn running_job_is_finished_and_no_other_is_begun(db: PgPool) {
     add(&db, Call {}, 3).await;
     let service = Service::silent();
@@ -24,7 +24,7 @@ async fn running_job_is_finished_and_no_other_is_begun(db: PgPool) {
     assert_eq!(get(&router, "/pipeline/health").await, "503 stopped");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_outlasts_the_grace_time_is_given_back_without_its_rows_and_keeps_its_attempt(db: PgPool) {
     execute(&db, "create table effect ()").await;
     add(&db, Call {}, 1).await;
@@ -49,7 +49,7 @@ async fn job_that_outlasts_the_grace_time_is_given_back_without_its_rows_and_kee
     assert_eq!(text(&db, "select count(*) from effect").await, "1");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool) {
     let apply = async |tx: &mut PgConnection, _: Job<Call>| {
         sqlx::query("select pg_sleep(600)").execute(tx).await.map(drop)
@@ -66,7 +66,7 @@ async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool)
     until_true(&db, &sleepers(0)).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn call_that_is_stopped_never_starts_again_if_it_has_one_attempt(db: PgPool) {
     add(&db, Once {}, 1).await;
     add(&db, Call {}, 1).await;

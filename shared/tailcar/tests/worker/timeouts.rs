@@ -2,7 +2,7 @@
 
 use sqlx::PgConnection;
 
-use super::*;
+use super::fixtures::*;
 
 const BRIEF: Duration = Duration::from_millis(200);
 const ERROR: &str = "it was stopped at its type's timeout of 200ms";
@@ -26,7 +26,7 @@ fn computing(service: &Arc<Service>) -> impl FnOnce() -> Pipeline + Send + use<>
     || Pipeline::new().external(compute)
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn timeout_costs_an_attempt_stops_a_thread_and_keeps_no_rows_in_a_worker_or_a_batch(db: PgPool) {
     execute(&db, "create table effect ()").await;
     let hang = async |tx: &mut PgConnection, _: Job<Once>| {
@@ -54,7 +54,7 @@ async fn timeout_costs_an_attempt_stops_a_thread_and_keeps_no_rows_in_a_worker_o
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_attempt(db: PgPool) {
     add(&db, Call {}, 2).await;
     let service = Service::silent();
@@ -71,7 +71,7 @@ async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_at
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn signal_wakes_a_task_that_has_outlived_its_attempt(db: PgPool) {
     add(&db, Call {}, 1).await;
     let service = Service::quick();

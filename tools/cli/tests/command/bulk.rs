@@ -8,8 +8,6 @@ use sqlx::{ConnectOptions, PgPool};
 use crate::{assert_says, tailcar};
 
 async fn outbox_with(db: &PgPool, jobs: i32) -> String {
-    testkit::pools::empty(db).await;
-    tailcar::migrate(db).await.unwrap();
     let enqueue = "select count(tailcar_outbox.tailcar_enqueue_job('mail')) from generate_series(1, $1)";
     sqlx::query(enqueue).bind(jobs).execute(db).await.unwrap();
     db.connect_options().to_url_lossy().to_string()
@@ -19,7 +17,7 @@ async fn count(db: &PgPool, query: &'static str) -> i64 {
     sqlx::query_scalar(query).fetch_one(db).await.unwrap()
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn all_goes_on_after_the_first_thousand_and_only_if_asked(db: PgPool) {
     let url = outbox_with(&db, 2_100).await;
     let cancel = "cancel --destination mail --state queued --why unwanted --yes";
@@ -31,7 +29,7 @@ async fn all_goes_on_after_the_first_thousand_and_only_if_asked(db: PgPool) {
     assert_eq!(count(&db, waiting).await, 0);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn interrupted_redrive_is_finished_by_the_same_command_and_takes_no_job_twice(db: PgPool) {
     let url = outbox_with(&db, 1_200).await;
     let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
@@ -55,7 +53,7 @@ async fn interrupted_redrive_is_finished_by_the_same_command_and_takes_no_job_tw
     assert_eq!(count(&db, redriven_once).await, 1_200);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn search_says_how_far_back_it_has_looked_and_all_goes_on_to_the_end(db: PgPool) {
     let url = outbox_with(&db, 1_100).await;
     let history = "update tailcar_outbox.job set status = 'SUCCEEDED', attempt_count = 1, last_error = 'for ada',
@@ -73,7 +71,7 @@ async fn search_says_how_far_back_it_has_looked_and_all_goes_on_to_the_end(db: P
     assert_eq!(listed("jobs --contains ada --all"), 1_100);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn owner_copies_and_deletes_without_a_setting(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => e'order:1\\033[2J');
@@ -100,7 +98,7 @@ async fn owner_copies_and_deletes_without_a_setting(db: PgPool) {
     assert_says(run("audit --table"), 0, "1 deleted");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn operator_who_is_not_the_owner_needs_the_setting(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
@@ -125,7 +123,7 @@ async fn operator_who_is_not_the_owner_needs_the_setting(db: PgPool) {
     assert_eq!(count(&db, "select count(*) from tailcar_outbox.job").await, 1);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn audit_log_says_when_it_shows_only_the_newest_actions(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let insert = "insert into tailcar_outbox.operator_action (action, who, why, selection, dry_run, result)
@@ -137,7 +135,7 @@ async fn audit_log_says_when_it_shows_only_the_newest_actions(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn audit_log_s_json_says_so_too(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let insert = "insert into tailcar_outbox.operator_action (action, who, why, selection, dry_run, result)
@@ -150,7 +148,7 @@ async fn audit_log_s_json_says_so_too(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn all_reaches_every_finished_job_whatever_fills_its_first_list(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let enqueue = "select count(tailcar_outbox.tailcar_enqueue_job('mail', key => 'ada:' || n)) from generate_series(1, 1100) n;
@@ -179,7 +177,7 @@ async fn all_reaches_every_finished_job_whatever_fills_its_first_list(db: PgPool
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without_a_trend(db: PgPool) {
     let url = outbox_with(&db, 2_000).await;
     let measure = "insert into tailcar_outbox.tailcar_backlog (destination, jobs, measured_at)
@@ -195,7 +193,7 @@ async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without
     assert!(said.contains("That was 10 min ago, and no worker") && !said.contains("a minute"), "{said}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn copy_and_deletion_say_why_they_do_less_than_was_asked(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let paused = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');

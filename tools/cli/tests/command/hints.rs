@@ -3,7 +3,7 @@
 use sqlx::PgPool;
 
 use super::manual::on_a_terminal;
-use crate::{assert_says, installed, tailcar, tailcar_in};
+use crate::{assert_says, tailcar, tailcar_in, url_after};
 
 async fn two_dead_mails(db: &PgPool) -> String {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => name) from unnest(array['ada', 'bob']) as name;
@@ -13,7 +13,7 @@ async fn two_dead_mails(db: &PgPool) -> String {
     url
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn pause_is_named_only_where_it_holds_a_job_back(db: PgPool) {
     let url = two_dead_mails(&db).await;
     let shows_pause = |key| on_a_terminal(&url, &format!("show {key}")).contains("destination resumes at");
@@ -31,7 +31,7 @@ async fn pause_is_named_only_where_it_holds_a_job_back(db: PgPool) {
     assert_eq!(["ada", "bob"].map(shows_pause), [false, false]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn misspelt_destination_is_named_and_keeps_its_exit_code(db: PgPool) {
     let url = two_dead_mails(&db).await;
     assert_says(tailcar(&url, "jobs --destination mial"), 0, "no destination \"mial\"");
@@ -39,7 +39,7 @@ async fn misspelt_destination_is_named_and_keeps_its_exit_code(db: PgPool) {
     assert!(!tailcar(&url, "jobs --destination mail --state running").1.contains("no destination"));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn misspelt_type_is_named_and_keeps_its_exit_code(db: PgPool) {
     let url = two_dead_mails(&db).await;
     assert_says(tailcar(&url, "jobs --type mial"), 0, "has the type \"mial\"");
@@ -47,10 +47,10 @@ async fn misspelt_type_is_named_and_keeps_its_exit_code(db: PgPool) {
     assert!(!tailcar(&url, "jobs --type mail --state running").1.contains("has the type"));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn type_behind_a_large_backlog_is_not_called_misspelt(db: PgPool) {
     let backlog = "select count(tailcar_outbox.tailcar_enqueue_job('mail')) from generate_series(1, 5100)";
-    let url = installed(&db, backlog).await;
+    let url = url_after(&db, backlog).await;
     let last = "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')";
     sqlx::raw_sql(last).execute(&db).await.unwrap();
 
@@ -60,22 +60,22 @@ async fn type_behind_a_large_backlog_is_not_called_misspelt(db: PgPool) {
     assert_says(tailcar(&url, "jobs --type invoice"), 0, r#""partial_backlog": true"#);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn pause_of_a_job_type_names_its_destination(db: PgPool) {
     let url =
-        installed(&db, "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')").await;
+        url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')").await;
     assert_says(tailcar(&url, "pause invoice --why outage"), 2, "all of its destination \"mail\"");
     assert_says(tailcar(&url, "pause invoize --why outage"), 2, "`tailcar status` lists them");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn reason_in_place_of_a_key_leads_to_its_flag(db: PgPool) {
     let url = two_dead_mails(&db).await;
     assert_says(tailcar(&url, "redrive BOUNCED --why back --yes"), 1, "use --reason");
     assert!(!tailcar(&url, "redrive 5f1c0e9a77d2b3c4 --why back --yes").1.contains("--reason"));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn mistaken_argument_is_answered_with_the_flag_that_fits(db: PgPool) {
     let url = two_dead_mails(&db).await;
     for (command, code, words) in [
@@ -90,7 +90,7 @@ async fn mistaken_argument_is_answered_with_the_flag_that_fits(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn search_by_text_says_what_it_passes_over_whether_or_not_it_finds_a_job(db: PgPool) {
     let url = two_dead_mails(&db).await;
     for text in ["ada", "-17"] {
@@ -105,14 +105,14 @@ fn missing_stack_or_module_is_asked_for() {
     assert_says(tailcar_in(&std::env::temp_dir(), "", "init --check"), 2, "`tailcar init shop.jobs`");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn only_a_check_fails_on_a_missing_worker_or_names_a_lock_as_a_problem(db: PgPool) {
     let gone = r#"select tailcar_outbox.tailcar_enqueue_job('mail');
                   insert into tailcar_outbox.lane values ('mail');
                   insert into tailcar_outbox.tailcar_worker
                   values (gen_random_uuid(), 'web' || chr(27) || '[2J', 7, '0.1.3', 'v41', '{"mail": 4}', false, '30 s', 0, '{}', null, null,
                           now(), now(), true)"#;
-    let url = installed(&db, gone).await;
+    let url = url_after(&db, gone).await;
     assert_says(tailcar(&url, "status --check"), 0, r#""problems": []"#);
     let workers = on_a_terminal(&url, "workers");
     assert!(["web [2J", "stopped", "v41", "mail=4"].iter().all(|cell| workers.contains(cell)), "{workers}");

@@ -15,7 +15,7 @@ use sqlx::PgPool;
 use tailcar::{Failure, Job, JobType, Limit, Payload, Pipeline, Worker};
 use tower::ServiceExt;
 
-use crate::{assert_says, installed, tailcar};
+use crate::{assert_says, tailcar, url_after};
 
 #[derive(Serialize, Deserialize)]
 struct Receipt {}
@@ -41,9 +41,9 @@ impl Payload for Booking {
     const TYPE: JobType = JobType::new("booking");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn dead_jobs_their_redrive_and_a_stranded_job_look_as_in_the_manual(db: PgPool) {
-    let url = installed(&db, "").await;
+    let url = url_after(&db, "").await;
     for key in ["A-51", "A-52", "A-53"] {
         Receipt {}.key(key).enqueue(&mut db.acquire().await.unwrap()).await.unwrap();
     }
@@ -72,9 +72,9 @@ async fn dead_jobs_their_redrive_and_a_stranded_job_look_as_in_the_manual(db: Pg
     assert_shown(&url, "troubleshooting", "status");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn job_behind_a_dead_one_looks_as_in_the_manual(db: PgPool) {
-    let url = installed(&db, "").await;
+    let url = url_after(&db, "").await;
     let jobs = (41..=44).map(|number| Booking { id: 17, cents: 1000 }.key(format!("B-{number}")).group("17"));
     tailcar::enqueue_all(&mut db.acquire().await.unwrap(), jobs).await.unwrap();
     let refuse = async |_: Job<Booking>| Err(Failure::permanent("REFUSED", "the account is closed"));
@@ -84,11 +84,11 @@ async fn job_behind_a_dead_one_looks_as_in_the_manual(db: PgPool) {
     assert_shown(&url, "reference/groups", "show");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn pause_and_a_redrive_of_thousands_look_as_in_the_manual(db: PgPool) {
     let dead = "select count(tailcar_outbox.tailcar_enqueue_job('mail')) from generate_series(1, 1100);
                 update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
-    let url = installed(&db, dead).await;
+    let url = url_after(&db, dead).await;
     tailcar::relay::lease::declare(&db, &["mail".to_owned()]).await.unwrap();
 
     for command in ["pause", "resume"] {

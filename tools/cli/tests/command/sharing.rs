@@ -98,9 +98,9 @@ fn assert_status(response: &str, status: &str, case: &str) {
     assert!(response.starts_with(status), "{case}: {response}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn own_forms_act_through_tunnels_and_proxies_and_those_of_other_sites_never(db: PgPool) {
-    let console = Console::start(&installed(&db, JOBS).await, None, "--port 0");
+    let console = Console::start(&url_after(&db, JOBS).await, None, "--port 0");
     let own = [
         "host: localhost:9999 | origin: http://localhost:9999",
         "host: Jobs.example | origin: https://jobs.example",
@@ -132,9 +132,9 @@ async fn own_forms_act_through_tunnels_and_proxies_and_those_of_other_sites_neve
     assert_eq!(callers(&db).await, ["database user postgres"; 6]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn links_redirects_and_cookies_do_not_name_the_address_behind_a_proxy(db: PgPool) {
-    let console = Console::start(&installed(&db, JOBS).await, None, "--listen 127.0.0.2:0");
+    let console = Console::start(&url_after(&db, JOBS).await, None, "--listen 127.0.0.2:0");
 
     let welcome =
         console.send(&format!("GET /pipeline?key={}", console.key), "host: localhost:9999", "").await;
@@ -146,9 +146,9 @@ async fn links_redirects_and_cookies_do_not_name_the_address_behind_a_proxy(db: 
     assert_status(&console.send("GET /pipeline", "host: localhost:9999", "").await, "403", "no key");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn fixed_key_works_on_every_replica_is_named_in_the_audit_log_and_is_never_printed(db: PgPool) {
-    let url = installed(&db, JOBS).await;
+    let url = url_after(&db, JOBS).await;
     let [first, second] =
         [KEY, &format!("{KEY}\n")].map(|key| Console::start(&url, Some(key), "--listen 127.0.0.1:0"));
 
@@ -164,10 +164,10 @@ async fn fixed_key_works_on_every_replica_is_named_in_the_audit_log_and_is_never
     assert!(![preview, done, first.stop(), second.stop()].concat().contains(KEY));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn fixed_key_counts_only_as_the_password_of_a_login(db: PgPool) {
     let key = "k".repeat(32);
-    let console = Console::start(&installed(&db, JOBS).await, Some(&key), "--port 0");
+    let console = Console::start(&url_after(&db, JOBS).await, Some(&key), "--port 0");
 
     for (request, header) in [
         ("GET /v1/pipeline/jobs", "accept: */*"),
@@ -191,9 +191,9 @@ async fn fixed_key_counts_only_as_the_password_of_a_login(db: PgPool) {
     assert_status(&console.act("DELETE /pipeline/actions", "").await, "405", "DELETE");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn key_that_is_too_weak_stops_the_start_and_is_not_quoted(db: PgPool) {
-    let url = installed(&db, JOBS).await;
+    let url = url_after(&db, JOBS).await;
     // Were a key accepted, the command would fail on this port instead of serving for ever.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let flags = format!("--listen {}", taken.local_addr().unwrap());
@@ -212,9 +212,9 @@ async fn key_that_is_too_weak_stops_the_start_and_is_not_quoted(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn read_only_console_offers_no_action_and_refuses_all_but_reads(db: PgPool) {
-    let console = Console::start(&installed(&db, JOBS).await, Some(KEY), "--port 0 --read-only");
+    let console = Console::start(&url_after(&db, JOBS).await, Some(KEY), "--port 0 --read-only");
     let dead = tailcar::Identity::new("mail").text("key", "dead").job_id();
 
     for path in ["", "/jobs?state=dead", "/jobs?state=queued", "/jobs?group=acme", &format!("/jobs/{dead}")] {
@@ -247,9 +247,9 @@ async fn read_only_console_offers_no_action_and_refuses_all_but_reads(db: PgPool
     assert!(callers(&db).await.is_empty());
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn script_acts_with_json_unless_its_origin_is_another_site(db: PgPool) {
-    let console = Console::start(&installed(&db, JOBS).await, Some(KEY), "--port 0");
+    let console = Console::start(&url_after(&db, JOBS).await, Some(KEY), "--port 0");
     let pause = r#"{"action": "pause", "destination": "mail", "why": "test"}"#;
 
     for (origin, status) in [("evil.example", "403"), ("jobs.example", "200")] {

@@ -13,7 +13,7 @@ use serde_json::json;
 use sqlx::{ConnectOptions, PgPool};
 use tokio::net::TcpListener;
 
-use crate::{assert_says, installed};
+use crate::{assert_says, url_after};
 
 const CANCEL: &str = "cancel --state scheduled --why unwanted --yes";
 /// Enough of a response for each command.
@@ -82,11 +82,11 @@ impl Stack {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn database_url_that_cannot_be_read_never_leads_to_the_stack(db: PgPool) {
     let stack = Stack::with(&[], &[]).await;
     let two_outboxes =
-        installed(&db, "create function public.tailcar_insert_jobs() returns int return 1").await;
+        url_after(&db, "create function public.tailcar_insert_jobs() returns int return 1").await;
     let options = || (*db.connect_options()).clone();
     for url in [
         "postgres://127.0.0.1:1/shop".as_bytes(),
@@ -107,11 +107,11 @@ async fn database_url_that_cannot_be_read_never_leads_to_the_stack(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn default_is_the_stack_unless_the_database_has_an_outbox_in_its_own_schema(db: PgPool) {
     let stack = Stack::with(&[], &[]).await;
-    let url = installed(&db, "select").await;
-    assert_says(stack.run(&url, "status").await, 0, "Using the database _sqlx_test");
+    let url = url_after(&db, "select").await;
+    assert_says(stack.run(&url, "status").await, 0, "Using the database test_");
     assert_eq!(stack.take_requests(), [""; 0]);
 
     assert_says(stack.run("", CANCEL).await, 0, "Using the stack tailcar");
@@ -121,13 +121,12 @@ async fn default_is_the_stack_unless_the_database_has_an_outbox_in_its_own_schem
     assert_says(stack.run(&url, CANCEL).await, 0, "Using the stack tailcar");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn missing_outbox_is_named_if_the_stack_cannot_be_used_either(db: PgPool) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stack =
         Stack { address: format!("http://{}", listener.local_addr().unwrap()), requests: Arc::default() };
     tokio::spawn(axum::serve(listener, Router::new()).into_future());
-    testkit::pools::empty(&db).await;
     let said = stack.run(db.connect_options().to_url_lossy().as_str(), "status").await;
     assert_says(said, 2, "`tailcar migrate` installs; and cannot read the stack");
 }
@@ -311,9 +310,9 @@ async fn database_url_says_which_stacks_have_one() {
     assert_says(stack.run("", "database-url --database").await, 2, "not --database");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(OwnSchema)]
 async fn action_on_a_database_reports_a_wake_up_that_fails(db: PgPool) {
-    let url = installed(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', '{}', 'ada')").await;
+    let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', '{}', 'ada')").await;
     let variables = [("TAILCAR_WAKE_URL", "no URL")];
 
     let said = Stack::with(&[], &[]).await.run_with(&variables, url, "cancel ada --why unwanted --yes").await;

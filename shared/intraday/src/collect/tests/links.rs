@@ -33,7 +33,7 @@ async fn histories(db: &PgPool, link: &str) -> Vec<String> {
     sqlx::query_scalar(titles).bind(link).fetch_all(db).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn items_of_one_link_are_stored_once_each_however_they_arrive(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (link, first) in [("a", &[CUT][..]), ("b", &[TALK]), ("c", &[TALK, CUT]), ("d", &[CUT, TALK, TALK])] {
@@ -44,7 +44,7 @@ async fn items_of_one_link_are_stored_once_each_however_they_arrive(db: PgPool) 
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn edit_with_a_new_title_and_time_revises_its_own_item(db: PgPool) {
     let bench = CollectorBench::new(&db);
     collect(&bench, "a", &[CUT, TALK]).await;
@@ -54,7 +54,7 @@ async fn edit_with_a_new_title_and_time_revises_its_own_item(db: PgPool) {
     assert_eq!(histories(&db, "a").await, ["Guidance cut > Guidance halved", "Talk in May > Talk in June"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn changed_or_missing_guid_makes_no_second_item(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for item in [("1", "A", 1), ("2", "A", 2), ("3", "B", 1), ("", "C", 3), ("http://e.org/a", "D", 4)] {
@@ -63,7 +63,7 @@ async fn changed_or_missing_guid_makes_no_second_item(db: PgPool) {
     assert_eq!(histories(&db, "a").await, ["A > B > C > D"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_of_an_earlier_release_keeps_its_id_and_the_one_that_it_replaced_comes_back(db: PgPool) {
     let bench = CollectorBench::new(&db);
     // Without guids, the rows are those that earlier releases wrote.
@@ -77,7 +77,7 @@ async fn item_of_an_earlier_release_keeps_its_id_and_the_one_that_it_replaced_co
     assert_eq!(histories(&db, "a").await, ["Guidance cut", "Guidance cut > Talk in May"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_with_the_link_and_time_of_another_is_named_and_does_not_alternate_with_it(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (link, [one, other]) in [("a", ["1", "2"]), ("b", ["", ""]), ("c", ["N/A", "N/A"])] {
@@ -91,7 +91,7 @@ async fn item_with_the_link_and_time_of_another_is_named_and_does_not_alternate_
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn only_its_sender_adds_items_to_a_link_until_a_feed_takes_it_over(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (sender, item) in [("ada", CUT), ("bob", ("3", "Mine", 3)), ("ada", TALK)] {

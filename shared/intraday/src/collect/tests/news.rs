@@ -23,7 +23,7 @@ fn atom(title: &str) -> String {
     )
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_is_committed_with_its_artifact_job_and_event_outside_the_session_too(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("f.xml", &rss("Apple beats", "02:00"));
@@ -39,7 +39,7 @@ async fn item_is_committed_with_its_artifact_job_and_event_outside_the_session_t
     assert!(artifact.starts_with("artifacts/news/"), "{artifact}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn same_item_in_two_feeds_is_one_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -51,7 +51,7 @@ async fn same_item_in_two_feeds_is_one_job(db: PgPool) {
     assert_eq!((counts.news_jobs, counts.revisions, counts.objects), (1, 1, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn stored_item_keeps_its_id_when_its_link_becomes_readable(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Market wrap", "13:29").replace("<link>https://e.org/apple</link>", ""));
@@ -67,7 +67,7 @@ async fn stored_item_keeps_its_id_when_its_link_becomes_readable(db: PgPool) {
     assert_eq!(namesake.items, ItemReport { new: 1, ..ItemReport::default() });
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn seen_again_it_leaves_no_row_and_no_object(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -81,7 +81,7 @@ async fn seen_again_it_leaves_no_row_and_no_object(db: PgPool) {
     assert_eq!(bench.counts().await, before);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn headline_edited_later_is_a_new_revision_and_a_new_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -96,7 +96,7 @@ async fn headline_edited_later_is_a_new_revision_and_a_new_job(db: PgPool) {
     assert_eq!(items.fetch_one(&db).await.unwrap(), 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_is_not_visible_before_it_was_published(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:31"));
@@ -108,7 +108,7 @@ async fn item_is_not_visible_before_it_was_published(db: PgPool) {
     assert_eq!(replayed.items.new, 1, "published at 13:31:30, inside the window that ends at 13:32");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_without_a_date_counts_as_published_when_first_seen(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:31").replace("pubDate", "unknown"));
@@ -120,7 +120,7 @@ async fn item_without_a_date_counts_as_published_when_first_seen(db: PgPool) {
     assert_eq!(published, instant("13:31:00"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn of_two_collectors_of_one_feed_one_makes_the_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -136,7 +136,7 @@ async fn of_two_collectors_of_one_feed_one_makes_the_job(db: PgPool) {
     assert_eq!((counts.news_jobs, counts.events, counts.artifacts), (1, 1, 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn feed_that_is_no_feed_affects_no_other(db: PgPool) {
     let news = Folder::with(&[("a.xml", "<html>gone</html>"), ("b.xml", &rss("Apple beats", "13:29"))]);
     let bench = CollectorBench::over(&db, Folder::with(&[]), news, "");
@@ -162,7 +162,7 @@ async fn titles(db: &PgPool) -> Vec<String> {
     sqlx::query_scalar!("select title from news_revision order by sequence").fetch_all(db).await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn odd_texts_stop_neither_windows_nor_other_news(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -179,7 +179,7 @@ async fn odd_texts_stop_neither_windows_nor_other_news(db: PgPool) {
     assert!(first.starts_with("artifacts/window/"), "windows come first: {first}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_that_the_database_refuses_affects_no_other_and_leaves_no_object_each_minute(db: PgPool) {
     let bench = CollectorBench::new(&db);
     sqlx::raw_sql("alter table news_revision add constraint no_bad check (title <> 'bad')")
@@ -200,7 +200,7 @@ async fn item_that_the_database_refuses_affects_no_other_and_leaves_no_object_ea
     assert_eq!(bench.counts().await.objects, before);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn edit_that_is_taken_back_is_the_newest_revision(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for title in ["A", "B", "B", "A", "A", "B"] {
@@ -211,7 +211,7 @@ async fn edit_that_is_taken_back_is_the_newest_revision(db: PgPool) {
     assert_eq!(bench.counts().await.news_jobs, 4);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn only_the_source_that_brought_an_item_first_may_change_it(db: PgPool) {
     let other = Folder::with(&[]);
     let source = format!(
@@ -230,7 +230,7 @@ async fn only_the_source_that_brought_an_item_first_may_change_it(db: PgPool) {
     assert_eq!(titles(&db).await, ["Apple beats", "Another day"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn text_that_changes_with_each_fetch_makes_a_bounded_number_of_revisions(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let mut last = DatasetReport::default();
@@ -245,7 +245,7 @@ async fn text_that_changes_with_each_fetch_makes_a_bounded_number_of_revisions(d
     assert_eq!(messages(&last), [expected]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &feed(&[("1", "Apple beats"), ("2", "Another day")]));
@@ -261,7 +261,7 @@ async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     assert_eq!((places[0].0, places[1].0), (0, places[0].1 + 1), "a line each");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..1_080).map(|number| number.to_string()).collect();
@@ -274,7 +274,7 @@ async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     assert_eq!((second.items.new, second.items.known), (0, 1_080));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn edit_is_collected_from_the_source_that_had_the_item_first_whatever_other_sources_say(db: PgPool) {
     let other = Folder::with(&[]);
     // Listed before `news`, so its texts are read first.
@@ -295,7 +295,7 @@ async fn edit_is_collected_from_the_source_that_had_the_item_first_whatever_othe
     assert_eq!(titles(&db).await, ["Apple beats", "Apple misses"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn address_that_changes_with_each_fetch_makes_a_bounded_number_of_jobs(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for token in 0..12 {
@@ -305,7 +305,7 @@ async fn address_that_changes_with_each_fetch_makes_a_bounded_number_of_jobs(db:
     assert_eq!(bench.counts().await.news_jobs, 10);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn text_at_many_addresses_of_one_feed_makes_a_bounded_number_of_jobs(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..12).map(|token| format!("1?token={token}")).collect();
@@ -319,7 +319,7 @@ async fn text_at_many_addresses_of_one_feed_makes_a_bounded_number_of_jobs(db: P
     assert_eq!(messages(&report), [expected, expected]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn document_that_was_sent_is_stored_with_its_jobs_and_once(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let send = async |title: &str| {
@@ -342,7 +342,7 @@ async fn send(bench: &CollectorBench, sender: &str, document: &str) -> bool {
     bench.collector.receive(dataset, sender, document.as_bytes()).await.unwrap().items.new == 1
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn only_its_sender_revises_an_item_unless_none_was_recorded(db: PgPool) {
     let bench = CollectorBench::new(&db);
     assert!(send(&bench, "ada", &atom("First")).await);
@@ -354,7 +354,7 @@ async fn only_its_sender_revises_an_item_unless_none_was_recorded(db: PgPool) {
     assert!(!send(&bench, "ada", &atom("Fourth")).await);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn feed_takes_its_article_over_from_a_sender_who_has_used_up_the_revisions(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for edit in 0..10 {
@@ -369,7 +369,7 @@ async fn feed_takes_its_article_over_from_a_sender_who_has_used_up_the_revisions
     assert_eq!(items.await.ok(), Some(1_i64));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn copies_of_a_sender_do_not_keep_an_article_out(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for copy in 0..10 {
@@ -379,7 +379,7 @@ async fn copies_of_a_sender_do_not_keep_an_article_out(db: PgPool) {
     assert_eq!(bench.at("13:30:00").await.items.new, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn item_is_stored_with_the_tickers_of_all_its_copies(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (file, tickers) in [("a.xml", "AAPL"), ("b.xml", "AMD,AAPL")] {

@@ -258,7 +258,7 @@ mod tests {
 
     use super::*;
 
-    #[sqlx::test(migrations = false)]
+    #[testkit::test(Shared)]
     async fn old_password_stays_in_use_while_the_secret_cannot_be_read(db: PgPool) {
         let url = sqlx::ConnectOptions::to_url_lossy(&*db.connect_options());
         let manager = SecretsManager::with(&json!({

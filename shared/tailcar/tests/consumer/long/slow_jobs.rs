@@ -5,13 +5,13 @@ use std::time::Duration;
 use sqlx::PgPool;
 use testkit::number::whole;
 
-use crate::statements::{
+use crate::consumer::statements::{
     APPLY_HANGS, OWN, PREPARE_HANGS, SHARED, WRITE, create_effects, effects, run, run_within,
 };
 
 const SHORT: Duration = Duration::from_secs(6);
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn prepare_that_hangs_loses_an_attempt_and_its_neighbours_are_done(db: PgPool) {
     create_effects(&db).await;
 
@@ -20,7 +20,7 @@ async fn prepare_that_hangs_loses_an_attempt_and_its_neighbours_are_done(db: PgP
     assert_eq!(ends, ["RETRY 1", "SUCCEEDED 1", "SUCCEEDED 1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_that_outlasts_the_function_costs_only_its_own_job_an_attempt(db: PgPool) {
     create_effects(&db).await;
     let mut migration = db.begin().await.unwrap();
@@ -33,14 +33,14 @@ async fn statement_that_outlasts_the_function_costs_only_its_own_job_an_attempt(
     assert!(effects(&db).await.is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_ran_out_of_time_behind_a_slow_neighbour_keeps_its_attempt(db: PgPool) {
     let ends = run_within(&db, OWN, &["select pg_sleep(0.6)", APPLY_HANGS, "select"], SHORT).await;
 
     assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "SUCCEEDED 1"]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_hangs_in_a_shared_transaction_leaves_its_neighbours_to_finish(db: PgPool) {
     create_effects(&db).await;
 
@@ -50,7 +50,7 @@ async fn job_that_hangs_in_a_shared_transaction_leaves_its_neighbours_to_finish(
     assert_eq!(effects(&db).await, [1, 1]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn blocked_job_is_given_back_while_its_neighbour_still_waits(db: PgPool) {
     create_effects(&db).await;
     let mut migration = db.begin().await.unwrap();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::pool;
 
-use crate::execute;
+use crate::database::fixtures::execute;
 
 pub const COORDINATOR: usize = 0;
 pub const NODES: [usize; 3] = [COORDINATOR, 1, 2];

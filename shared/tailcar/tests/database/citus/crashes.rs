@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::cluster::{COORDINATOR, Cluster, NODES, until};
 use super::shop::{self, Counts, Receipt, id_on, place, settle, with_pipelines};
-use crate::execute;
+use crate::database::fixtures::execute;
 
 /// The worker that has the order, while the outbox is on another node.
 const REMOTE: usize = 2;

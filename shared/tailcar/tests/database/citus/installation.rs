@@ -8,8 +8,7 @@ use testkit::number::whole;
 use super::cluster::{COORDINATOR, Cluster, NODES};
 use super::shop::{self, id_on};
 use super::{WRITES, refusal_to_start};
-use crate::long::guest::{enqueue, refusal};
-use crate::{execute, texts};
+use crate::database::fixtures::{enqueue, execute, refusal, texts};
 
 /// Creates a user for each of [`WRITES`]' roles, as a superuser, as the manual says.
 async fn create_users(cluster: &Cluster) {

@@ -13,7 +13,7 @@ use testkit::number::whole;
 use tokio::sync::Barrier;
 
 use super::cluster::{COORDINATOR, Cluster, until};
-use crate::{execute, texts};
+use crate::database::fixtures::{execute, texts};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -6,7 +6,7 @@ use tailcar::{Pipeline, migrate, migration_sql};
 use testkit::number::whole;
 
 use super::{WRITES, refusal_to_start};
-use crate::{execute, texts};
+use crate::database::fixtures::{execute, texts};
 
 /// Makes the database look like a coordinator.
 const CATALOGS: &str = "
@@ -19,14 +19,12 @@ const CATALOGS: &str = "
 
 /// An outbox in its own schema, on a database that has become a coordinator since.
 async fn installed_before_citus(db: &PgPool) {
-    testkit::pools::empty(db).await;
     migrate(db).await.unwrap();
     execute(db, CATALOGS).await;
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn plain_postgres_gets_no_fence(db: PgPool) {
-    testkit::pools::empty(&db).await;
     migrate(&db).await.unwrap();
 
     let parts = "select relname::text from pg_class where relname ~ 'fence'
@@ -35,7 +33,7 @@ async fn plain_postgres_gets_no_fence(db: PgPool) {
     assert_eq!(texts(&db, parts).await, [""; 0]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn every_write_that_may_share_a_transaction_passes_the_fence_in_both_layouts(db: PgPool) {
     execute(&db, CATALOGS).await;
     for is_shared in [false, true] {
@@ -55,7 +53,7 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence_in_both_layou
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator_restores_it(db: PgPool) {
     installed_before_citus(&db).await;
     let local_run = Pipeline::new().event_queue("audit").run_until(&db, async {}).await;
@@ -81,7 +79,7 @@ async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn default_privileges_do_not_reach_the_fence(db: PgPool) {
     installed_before_citus(&db).await;
     execute(&db, "alter default privileges grant all on tables to pg_monitor").await;
@@ -93,7 +91,7 @@ async fn default_privileges_do_not_reach_the_fence(db: PgPool) {
     assert_eq!(texts(&db, may_block).await, ["false"]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn what_the_migrator_cannot_repair_stops_it_and_the_functions_with_the_remedy(db: PgPool) {
     installed_before_citus(&db).await;
     for (cause, remedy) in [

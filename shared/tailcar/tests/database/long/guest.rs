@@ -1,31 +1,14 @@
 //! An installation in a service's own database touches nothing of the service's, and lets nobody else in.
 
-use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::migrate::{install_shared, migration_sql_without_roles, require};
 use tailcar::database::pool;
 use tailcar::database::roles::create_logins;
-use tailcar::{JobType, NewEvent, Payload, migrate, migration_sql};
+use tailcar::{NewEvent, migrate, migration_sql};
 use testkit::number::whole;
 
-use crate::{execute, texts};
+use crate::database::fixtures::{enqueue, execute, refusal, texts};
 use testkit::server::Server;
-
-#[derive(Serialize, Deserialize)]
-struct Ping;
-
-impl Payload for Ping {
-    const TYPE: JobType = JobType::new("ping");
-}
-
-/// The error is what a `main` would print.
-pub async fn enqueue(db: &PgPool) -> Result<(), String> {
-    Ping.enqueue(&mut db.acquire().await.unwrap()).await.map(drop).map_err(|error| format!("{error:?}"))
-}
-
-pub async fn refusal(db: &PgPool, statement: &str) -> String {
-    sqlx::raw_sql(AssertSqlSafe(statement)).execute(db).await.expect_err(statement).to_string()
-}
 
 /// What the role `anon` can read, write or run as the owner.
 pub const OPEN_TO_ANON: &str = "
@@ -207,9 +190,8 @@ async fn encoding_other_than_utf8_is_named_in_a_warning_or_in_the_refusal() {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn printed_sql_installs_the_same_in_one_transaction_and_may_run_again(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let sql = migration_sql();
     execute(&db, &format!("begin; {sql} rollback")).await;
     assert_eq!(objects(&db, "tailcar_outbox").await, [""; 0]);
@@ -224,9 +206,8 @@ async fn printed_sql_installs_the_same_in_one_transaction_and_may_run_again(db: 
     assert!(!sql.contains("${"), "Flyway takes that for a placeholder");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn interrupted_installation_leaves_nothing_and_of_several_at_once_one_installs(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let die_halfway = "
         create function die() returns event_trigger language plpgsql
             as 'begin perform pg_terminate_backend(pg_backend_pid()); end';
@@ -242,9 +223,8 @@ async fn interrupted_installation_leaves_nothing_and_of_several_at_once_one_inst
     require(&db).await.unwrap();
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn older_schema_is_refused_until_either_kind_of_migrator_has_upgraded_it(db: PgPool) {
-    testkit::pools::empty(&db).await;
     migrate(&db).await.unwrap();
     enqueue(&db).await.unwrap();
     let current = objects(&db, "tailcar_outbox").await;
@@ -269,9 +249,8 @@ async fn older_schema_is_refused_until_either_kind_of_migrator_has_upgraded_it(d
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn dump_without_permissions_is_repaired_and_one_without_data_is_explained(db: PgPool) {
-    testkit::pools::empty(&db).await;
     migrate(&db).await.unwrap();
     execute(&db, "update pg_namespace set nspacl = null where nspname = 'tailcar_outbox'").await;
     migrate(&db).await.unwrap();

@@ -9,7 +9,7 @@ use tailcar::database::pool;
 use tailcar::lambda::telemetry::Chain;
 use tokio::task::JoinHandle;
 
-use crate::{execute, first_release, texts};
+use crate::database::fixtures::{execute, first_release, texts};
 
 const INVALID: &str = "select indexrelid::regclass::text from pg_index where not indisvalid order by 1";
 /// Ten times the lock timeout of [`impatient`].
@@ -55,12 +55,11 @@ async fn session(db: &PgPool, condition: &str) -> i32 {
 
 /// A database of the first release, in which a transaction that writes jobs is open.
 async fn busy_database(db: &PgPool) -> Transaction<'static, Postgres> {
-    testkit::pools::empty(db).await;
     first_release(db).await;
     db.begin_with("begin; lock table job in row exclusive mode").await.unwrap()
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(db: PgPool) {
     let open = busy_database(&db).await;
     let first = migrator(&db, "first");
@@ -76,7 +75,7 @@ async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(
     assert_eq!(texts(&db, INVALID).await, [""; 0]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn migrator_waits_for_the_lock_of_an_earlier_release(db: PgPool) {
     let mut earlier = db.acquire().await.unwrap();
     earlier.lock().await.unwrap();
@@ -89,7 +88,7 @@ async fn migrator_waits_for_the_lock_of_an_earlier_release(db: PgPool) {
     second.await.unwrap().unwrap();
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn build_that_was_killed_is_done_again(db: PgPool) {
     let open = busy_database(&db).await;
     let killed = migrator(&db, "first");
@@ -104,7 +103,7 @@ async fn build_that_was_killed_is_done_again(db: PgPool) {
     execute(&db, "select 'job_by_artifact'::regclass").await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
     let index = "select 'job_by_artifact'::regclass::oid::text";
     let before = texts(&db, index).await;
@@ -114,7 +113,7 @@ async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
     assert_eq!(texts(&db, index).await, before);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_left(db: PgPool) {
     let open = busy_database(&db).await;
     for interrupted in [
@@ -134,7 +133,7 @@ async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_
     execute(&db, "select 'job_by_artifact'::regclass").await;
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn failed_build_of_a_pipeline_succeeds_once_its_cause_is_gone(db: PgPool) {
     for sql in [
         "create unique index concurrently Once on shop.\"Order\"(n)",
@@ -152,7 +151,7 @@ async fn failed_build_of_a_pipeline_succeeds_once_its_cause_is_gone(db: PgPool) 
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
     let _open = busy_database(&db).await;
     let blocking = own("-- not: create index concurrently a on job\ncreate index a on job (job_type)");
@@ -162,7 +161,7 @@ async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
     assert!(Chain(&error).to_string().contains("lock timeout"), "{error:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn drop_outwaits_a_long_transaction_too(db: PgPool) {
     execute(&db, "create table item (id int); create index item_by_id on item (id)").await;
     let open = db.begin_with("begin; select from item").await.unwrap();

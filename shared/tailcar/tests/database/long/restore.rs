@@ -7,7 +7,7 @@ use sqlx::PgPool;
 use tailcar::database::migrate::{migrate, require};
 use tailcar::database::roles::create_logins;
 
-use crate::{execute, first_release, texts};
+use crate::database::fixtures::{execute, first_release, texts};
 use testkit::server::Server;
 
 const OPEN_FUNCTIONS: &str =
@@ -146,7 +146,7 @@ async fn steps_of_the_manual_restore_an_outbox_in_its_own_schema() {
     assert_eq!(tailcar::migrate(&new.owner).await.unwrap().applied, [""; 0]);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn migrator_grants_what_is_missing_and_revokes_no_grant_of_a_user(db: PgPool) {
     migrate(&db).await.unwrap();
     let own = "grant select on job to tailcar_relay, pg_monitor;
@@ -162,7 +162,7 @@ async fn migrator_grants_what_is_missing_and_revokes_no_grant_of_a_user(db: PgPo
     assert_eq!(permissions(&db).await, before);
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn schema_that_a_restore_has_opened_is_closed_again(db: PgPool) {
     migrate(&db).await.unwrap();
     let before = permissions(&db).await;
@@ -179,7 +179,7 @@ async fn schema_that_a_restore_has_opened_is_closed_again(db: PgPool) {
     );
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn objects_that_a_later_release_dropped_are_skipped(db: PgPool) {
     migrate(&db).await.unwrap();
     let contract =

@@ -5,13 +5,12 @@ use tailcar::database::migrate::install_shared;
 use tailcar::{migrate, migration_sql};
 use testkit::number::whole;
 
-use super::guest::{DEFAULT_GRANTS, OPEN_TO_ANON, enqueue, refusal};
-use crate::{execute, first_release, texts};
+use super::guest::{DEFAULT_GRANTS, OPEN_TO_ANON};
+use crate::database::fixtures::{enqueue, execute, first_release, refusal, texts};
 use testkit::server::Server;
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn no_migrator_moves_an_outbox_or_makes_a_second_whatever_the_search_path(db: PgPool) {
-    testkit::pools::empty(&db).await;
     execute(&db, r#"create schema "My App""#).await;
     let mut old = db.acquire().await.unwrap().detach();
     sqlx::query(r#"set search_path = "My App""#).execute(&mut old).await.unwrap();

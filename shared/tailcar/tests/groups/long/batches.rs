@@ -3,7 +3,7 @@
 use sqlx::PgPool;
 use tailcar::{JobRequest, Payload, enqueue_all};
 
-use crate::outbox::{Outbox, Sync, job, jobs};
+use crate::groups::outbox::{Outbox, Sync, job, jobs};
 
 const JOBS: u32 = 2_100;
 /// Rows have the number of the statement that inserted them.
@@ -16,7 +16,7 @@ async fn commit(outbox: &Outbox, jobs: &[JobRequest]) -> Vec<bool> {
     enqueued.iter().map(|job| job.is_new).collect()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn parts_lock_by_id_and_answer_in_the_order_of_the_jobs(db: PgPool) {
     let outbox = Outbox { db };
     let batch: Vec<_> = jobs("", 1..=JOBS).chain([job("7")]).collect();
@@ -30,7 +30,7 @@ async fn parts_lock_by_id_and_answer_in_the_order_of_the_jobs(db: PgPool) {
     assert_eq!(outbox.text(by_id).await, "true");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn group_keeps_its_order_with_and_without_keys(db: PgPool) {
     let outbox = Outbox { db };
     let without_keys: Vec<_> = (0..JOBS).map(|_| Sync {}.group("a")).collect();
@@ -45,7 +45,7 @@ async fn group_keeps_its_order_with_and_without_keys(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_outside_a_transaction_stays_whole(db: PgPool) {
     let outbox = Outbox { db };
 

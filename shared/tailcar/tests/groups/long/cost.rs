@@ -5,7 +5,7 @@ use tailcar::Limit;
 use tailcar::relay::admission::admit;
 use testkit::outbox::buffers_in;
 
-use crate::outbox::{HOUR, Outbox, SYNC, TABLES, jobs};
+use crate::groups::outbox::{HOUR, Outbox, SYNC, TABLES, jobs};
 
 /// Adds parked jobs and their turns as `tailcar_insert_jobs` and its triggers would, in a fraction of their time.
 async fn crowd(outbox: &Outbox, numbers: &str, group: &str, state: &str) {
@@ -35,7 +35,7 @@ async fn cost(outbox: &Outbox, key: &str) -> i64 {
     buffers
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn admission_reads_about_the_same_beside_endless_jobs_and_groups(db: PgPool) {
     let rules = [Limit::concurrency(1), Limit::group_rate(5, HOUR), Limit::destination_rate(100, HOUR)];
     let outbox = Outbox::new(db, &rules, &["full0"]).await;
@@ -65,11 +65,11 @@ async fn admission_reads_about_the_same_beside_endless_jobs_and_groups(db: PgPoo
     assert!(beside_jobs.max(beside_groups) < 3 * few, "{few}, {beside_jobs}, {beside_groups}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_a_group_touches_no_table_of_groups(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     let whole_life = async |db: &mut sqlx::PgConnection| {
-        let id = crate::outbox::job("1").enqueue(db).await.unwrap().id;
+        let id = crate::groups::outbox::job("1").enqueue(db).await.unwrap().id;
         let life = "set constraints all immediate;
                     select tailcar_complete(array[job_id], array[claimed_by], '{1}', '{0}')
                       from tailcar_claim_new('sync', array(select job_id from job), '1 minute')";
@@ -83,7 +83,7 @@ async fn job_without_a_group_touches_no_table_of_groups(db: PgPool) {
     assert_eq!((state, buffers), (Some(tailcar::JobState::Succeeded), 0));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_under_a_quota_reads_at_most_twice_as_much_as_under_concurrency(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let mut costs = Vec::new();
@@ -100,7 +100,7 @@ async fn job_under_a_quota_reads_at_most_twice_as_much_as_under_concurrency(db: 
     assert!(costs.iter().all(|cost| *cost <= 2 * costs[0]), "{costs:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn admission_does_not_read_all_jobs_that_wait_in_sqs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(5_000, HOUR)], &[]).await;
     outbox.enqueue(jobs("a", 1..=2_000)).await;

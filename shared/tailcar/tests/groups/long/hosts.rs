@@ -8,7 +8,7 @@ use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tailcar::{Failure, Job, JobRequest, Limit, Pipeline, Worker};
 
-use crate::outbox::{HOUR, Outbox, SYNC, Sync, job, jobs};
+use crate::groups::outbox::{HOUR, Outbox, SYNC, Sync, job, jobs};
 
 fn of_two_groups(each: u32) -> Vec<JobRequest> {
     (0..each).flat_map(|number| ["a", "b"].map(|group| job(&format!("{group}{number}")))).collect()
@@ -32,7 +32,7 @@ async fn run(
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool) {
     let outbox = Outbox { db };
     for in_workers in [false, true] {
@@ -67,7 +67,7 @@ async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool)
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rate_of_a_destination_holds_for_jobs_without_a_group(db: PgPool) {
     let outbox = Outbox { db };
     for in_workers in [false, true] {
@@ -91,7 +91,7 @@ async fn rate_of_a_destination_holds_for_jobs_without_a_group(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn busy_group_starts_none_of_its_other_jobs_and_delays_no_other_group(db: PgPool) {
     let outbox = Outbox { db };
     outbox.enqueue(of_two_groups(30)).await;
@@ -107,7 +107,7 @@ async fn busy_group_starts_none_of_its_other_jobs_and_delays_no_other_group(db: 
     assert_eq!(outbox.text("select max(last_error) from job where deferred_count > 0").await, "429");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn throttled_customer_leaves_the_rest_of_a_quota_to_the_others(db: PgPool) {
     let outbox = Outbox { db };
     let handler = async |job: Job<Sync>| match job.group() {
@@ -126,7 +126,7 @@ async fn throttled_customer_leaves_the_rest_of_a_quota_to_the_others(db: PgPool)
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_whose_claim_was_slow_starts_without_another_wait_for_the_database(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["1"]).await;
     // A worker that asked again would find the job expired.
@@ -142,7 +142,7 @@ async fn job_whose_claim_was_slow_starts_without_another_wait_for_the_database(d
     assert_eq!(outbox.state("1").await, "SUCCEEDED");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claimed_job_starts_while_its_worker_waits_for_the_next_admission(db: PgPool) {
     let outbox = Outbox::new(testkit::pools::crowd(&db, 12).await, &[], &["1"]).await;
     let gate = "create function gate() returns trigger language plpgsql
@@ -174,7 +174,7 @@ async fn claimed_job_starts_while_its_worker_waits_for_the_next_admission(db: Pg
     Box::pin(Worker::new(outbox.db.clone(), pipeline).concurrency(SYNC, 1).run_until(scene)).await.unwrap();
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn ticks_of_a_schedule_join_their_group(db: PgPool) {
     let outbox = Outbox { db };
     let pipeline = || {
@@ -190,7 +190,7 @@ async fn ticks_of_a_schedule_join_their_group(db: PgPool) {
     assert_eq!(outbox.text("select distinct group_name from job").await, "report");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn limit_that_cannot_hold_stops_the_start_with_its_place(db: PgPool) {
     let (second, zero) = (Duration::from_secs(1), Duration::ZERO);
     let pipeline = || Pipeline::new().external(async |_: Job<Sync>| Ok::<_, Failure>(()));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sqlx::PgPool;
 use tailcar::Limit;
 
-use crate::outbox::HOUR;
+use crate::groups::outbox::HOUR;
 
 /// In hours, of both rates.
 const PERIOD: u32 = 3;

@@ -22,7 +22,7 @@ fn setting(name: &str, default: u64) -> u64 {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn no_limit_is_passed_and_all_jobs_end_whatever_the_interleaving(db: PgPool) {
         let (db, first) = (testkit::pools::crowd(&db, 8).await, setting("MODEL_SEED", 0));
         let mut reached = BTreeSet::new();

@@ -18,7 +18,7 @@ use tailcar::{Backoff, DeadReason, JobId, Payload};
 use testkit::direct;
 
 use super::judge::{Judge, Rules, Turns};
-use crate::outbox::{HOUR, Index, Outbox, SYNC, Sync, order};
+use crate::groups::outbox::{HOUR, Index, Outbox, SYNC, Sync, order};
 
 /// So that an hour which passes ends it.
 const WAIT: Duration = Duration::from_mins(50);

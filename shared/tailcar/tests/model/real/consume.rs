@@ -12,9 +12,9 @@ use tailcar::{Backoff, DeadReason, Enqueued, WindowRef, enqueue};
 use testkit::windows::{digest, empty, first_minute};
 
 use super::{CLAIM_LEASE, Held, PAUSE, PAUSE_MAX, RETRY_DELAY, Real};
-use crate::outcome::{Ended, Outcome};
-use crate::reference::Message;
-use crate::subject::{DESTINATION, LAST_GENERATION, Slot, hours};
+use crate::model::outcome::{Ended, Outcome};
+use crate::model::reference::Message;
+use crate::model::subject::{DESTINATION, LAST_GENERATION, Slot, hours};
 
 impl Real {
     pub(super) async fn enqueue(&self, slot: Slot) -> Outcome {

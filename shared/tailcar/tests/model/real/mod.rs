@@ -19,10 +19,10 @@ use tailcar::relay::lease::{self, Lease};
 use tailcar::relay::outbox::EventKey;
 
 use self::sql_consumer::SqlClaim;
-use crate::operations::Operation;
-use crate::outcome::Outcome;
-use crate::reference::Reference;
-use crate::subject::{DESTINATION, hours};
+use crate::model::operations::Operation;
+use crate::model::outcome::Outcome;
+use crate::model::reference::Reference;
+use crate::model::subject::{DESTINATION, hours};
 
 /// Hours until a claim's lease ends.
 pub const CLAIM_LEASE: i64 = 2;

@@ -7,10 +7,10 @@ use tailcar::relay::outbox::{self, Bounds, Cursor, EventKey, Postponed};
 use testkit::direct;
 
 use super::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, Real, Relay, STRAY_GRACE};
-use crate::operations::Step;
-use crate::outcome::{Outcome, Took};
-use crate::reference;
-use crate::subject::{DESTINATION, Slot, hours};
+use crate::model::operations::Step;
+use crate::model::outcome::{Outcome, Took};
+use crate::model::reference;
+use crate::model::subject::{DESTINATION, Slot, hours};
 
 /// More than a case can have.
 const BOUNDS: Bounds = Bounds { events: 1_000, bytes: 1 << 20, body_bytes: 1 << 20 };

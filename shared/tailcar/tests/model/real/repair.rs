@@ -8,9 +8,9 @@ use tailcar::repair::reconciler::{self, Pace, Position};
 
 use super::consume::asked;
 use super::{LONGEST_DELAY, Real, SAFE_DELAY, SPACING, SPACING_MAX};
-use crate::outcome::{Decision, Moved, Outcome};
-use crate::reference::Message;
-use crate::subject::{DESTINATION, Slot, hours};
+use crate::model::outcome::{Decision, Moved, Outcome};
+use crate::model::reference::Message;
+use crate::model::subject::{DESTINATION, Slot, hours};
 
 impl Real {
     pub(super) async fn dead_letter(&self, messages: &[Message]) -> Outcome {

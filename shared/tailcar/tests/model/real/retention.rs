@@ -3,8 +3,8 @@
 use tailcar::repair::janitor;
 
 use super::{RETENTION, Real};
-use crate::outcome::Outcome;
-use crate::subject::{Slot, hours};
+use crate::model::outcome::Outcome;
+use crate::model::subject::{Slot, hours};
 
 impl Real {
     pub(super) async fn purge(&self) -> Outcome {

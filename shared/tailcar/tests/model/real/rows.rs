@@ -4,8 +4,8 @@ use sqlx::types::Uuid;
 use tailcar::job::JobStatus;
 
 use super::Real;
-use crate::rows::{EventRow, JobRow, LaneRow, Rows};
-use crate::subject::Slot;
+use crate::model::rows::{EventRow, JobRow, LaneRow, Rows};
+use crate::model::subject::Slot;
 
 #[derive(sqlx::FromRow)]
 #[expect(clippy::struct_field_names, reason = "named like the columns")]

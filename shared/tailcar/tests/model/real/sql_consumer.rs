@@ -5,10 +5,10 @@ use tailcar::job::Message;
 
 use super::consume::ended;
 use super::{CLAIM_LEASE, Held, PAUSE, RETRY_DELAY, Real};
-use crate::operations::Operation;
-use crate::outcome::{Ended, Outcome};
-use crate::reference;
-use crate::subject::DESTINATION;
+use crate::model::operations::Operation;
+use crate::model::outcome::{Ended, Outcome};
+use crate::model::reference;
+use crate::model::subject::DESTINATION;
 
 pub(super) struct SqlClaim {
     job_id: String,

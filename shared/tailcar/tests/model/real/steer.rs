@@ -8,8 +8,8 @@ use tailcar::{Enqueued, JobRequest, cancel, reschedule};
 
 use super::Real;
 use super::repair::order;
-use crate::outcome::Outcome;
-use crate::subject::{DESTINATION, Slot, hours};
+use crate::model::outcome::Outcome;
+use crate::model::subject::{DESTINATION, Slot, hours};
 
 impl Real {
     pub(super) async fn schedule(&self, slot: Slot, hours: i64) -> Outcome {

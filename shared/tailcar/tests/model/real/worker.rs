@@ -5,8 +5,8 @@ use tailcar::relay::outbox::EventKey;
 
 use super::relay::slotted;
 use super::{CLAIM_LEASE, Held, POSTPONED, Real};
-use crate::outcome::Outcome;
-use crate::subject::{DESTINATION, Slot, hours};
+use crate::model::outcome::Outcome;
+use crate::model::subject::{DESTINATION, Slot, hours};
 
 impl Real {
     pub(super) async fn exchange(&mut self, worker: usize, hides: bool) -> Outcome {

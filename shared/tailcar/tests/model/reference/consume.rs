@@ -6,9 +6,9 @@ use tailcar::job::window::{Correction, Opened};
 use tailcar::job::{JobStatus, Transition};
 
 use super::{Event, Held, Instant, Job, Message, Reference};
-use crate::outcome::{Ended, Outcome};
-use crate::real::{CLAIM_LEASE, PAUSE, PAUSE_MAX, RETRY_DELAY};
-use crate::subject::{LAST_GENERATION, Slot};
+use crate::model::outcome::{Ended, Outcome};
+use crate::model::real::{CLAIM_LEASE, PAUSE, PAUSE_MAX, RETRY_DELAY};
+use crate::model::subject::{LAST_GENERATION, Slot};
 
 /// Every 20th claim in a row that something was in the way of counts.
 const BLOCKED_MAX: i32 = 20;

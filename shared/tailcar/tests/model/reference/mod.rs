@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 
 use tailcar::job::{JobStatus, Transition};
 
-use crate::operations::Operation;
-use crate::outcome::Outcome;
-use crate::subject::Slot;
+use crate::model::operations::Operation;
+use crate::model::outcome::Outcome;
+use crate::model::subject::Slot;
 
 /// A point in time: whole hours, and the step within the hour, since no two steps are simultaneous.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,10 +4,10 @@ use tailcar::relay::burial::Burial;
 use tailcar::relay::lease::LaneWrite;
 
 use super::{Event, EventKey, Lane, Message, Reference};
-use crate::operations::Step;
-use crate::outcome::{Outcome, Took};
-use crate::real::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, STRAY_GRACE};
-use crate::subject::DESTINATION;
+use crate::model::operations::Step;
+use crate::model::outcome::{Outcome, Took};
+use crate::model::real::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, STRAY_GRACE};
+use crate::model::subject::DESTINATION;
 
 impl Reference {
     pub(super) fn step(&mut self, relay: usize, step: Step) -> Outcome {

@@ -4,9 +4,9 @@ use tailcar::job::{JobStatus, Transition};
 use tailcar::repair::dead_letter::decide::Mismatch;
 
 use super::{Event, Job, Message, Reference};
-use crate::outcome::{Decision, Moved, Outcome};
-use crate::real::{LONGEST_DELAY, SAFE_DELAY, SPACING, SPACING_MAX};
-use crate::subject::Slot;
+use crate::model::outcome::{Decision, Moved, Outcome};
+use crate::model::real::{LONGEST_DELAY, SAFE_DELAY, SPACING, SPACING_MAX};
+use crate::model::subject::Slot;
 
 impl Reference {
     pub(super) fn duplicate(&mut self, number: usize) -> Outcome {

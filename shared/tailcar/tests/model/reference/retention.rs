@@ -4,9 +4,9 @@ use tailcar::job::JobStatus;
 use tailcar::repair::janitor::Removed;
 
 use super::{Instant, Job, Reference};
-use crate::outcome::Outcome;
-use crate::real::RETENTION;
-use crate::subject::Slot;
+use crate::model::outcome::Outcome;
+use crate::model::real::RETENTION;
+use crate::model::subject::Slot;
 
 fn settled(job: &Job) -> Option<Instant> {
     job.dismissed.or(job.finished)

@@ -1,7 +1,7 @@
 //! The reference's rows in the form in which they are compared.
 
 use super::{Event, Instant, Reference};
-use crate::rows::{EventRow, JobRow, LaneRow, Rows};
+use crate::model::rows::{EventRow, JobRow, LaneRow, Rows};
 
 impl Reference {
     pub fn rows(&self) -> Rows {
@@ -23,7 +23,7 @@ impl Reference {
         instant.hour - self.now.hour
     }
 
-    fn job_row(&self, slot: crate::subject::Slot) -> JobRow {
+    fn job_row(&self, slot: crate::model::subject::Slot) -> JobRow {
         let job = &self.jobs[&slot];
         JobRow {
             status: job.status,

@@ -3,8 +3,8 @@
 use tailcar::consumer::Answer;
 
 use super::Reference;
-use crate::operations::Operation;
-use crate::outcome::Outcome;
+use crate::model::operations::Operation;
+use crate::model::outcome::Outcome;
 
 impl Reference {
     pub(super) fn is_of_sql_consumer(&self, operation: &Operation) -> bool {

@@ -4,8 +4,8 @@ use tailcar::job::{JobStatus, Transition};
 use tailcar::{Cancellation, JobState, Rescheduling};
 
 use super::{Event, Reference};
-use crate::outcome::Outcome;
-use crate::subject::{DESTINATION, Slot};
+use crate::model::outcome::Outcome;
+use crate::model::subject::{DESTINATION, Slot};
 
 impl Reference {
     pub(super) fn schedule(&mut self, slot: Slot, hours: i64) -> Outcome {

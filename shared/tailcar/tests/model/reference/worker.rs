@@ -5,8 +5,8 @@ use tailcar::consumer::finish::Completion;
 use tailcar::job::JobStatus;
 
 use super::{Held, Message, Reference};
-use crate::operations::Step;
-use crate::outcome::Outcome;
+use crate::model::operations::Step;
+use crate::model::outcome::Outcome;
 
 impl Reference {
     pub(super) fn exchange(&mut self, worker: usize, hides: bool) -> Outcome {

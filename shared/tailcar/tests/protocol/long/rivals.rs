@@ -20,7 +20,7 @@ async fn jobs(db: &PgPool, count: usize) -> Vec<JobId> {
     ids
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_is_won_by_exactly_one_of_eight_rivals(db: PgPool) {
     let crowd = crowd(&db, 8).await;
     for id in jobs(&db, 25).await {
@@ -39,7 +39,7 @@ async fn claim_is_won_by_exactly_one_of_eight_rivals(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn suspect_is_won_by_exactly_one_of_eight_rivals(db: PgPool) {
     let crowd = crowd(&db, 8).await;
     for id in jobs(&db, 25).await {
@@ -54,7 +54,7 @@ async fn suspect_is_won_by_exactly_one_of_eight_rivals(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn overlapping_batches_in_opposite_order_neither_deadlock_nor_both_win(db: PgPool) {
     let crowd = crowd(&db, 2).await;
     for _ in 0..20 {
@@ -77,7 +77,7 @@ async fn overlapping_batches_in_opposite_order_neither_deadlock_nor_both_win(db:
 }
 
 /// The same, with the first batch held open in the middle: the second one skips the locked rows.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn batch_passes_over_what_another_has_locked(db: PgPool) {
     let ids = jobs(&db, 4).await;
     let asked = |ids: &[JobId]| -> Vec<JobRef> {

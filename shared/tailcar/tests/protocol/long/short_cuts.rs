@@ -42,7 +42,7 @@ async fn result(db: impl PgExecutor<'_>, answers: Vec<Answered>) -> (Vec<String>
     (told.collect(), sqlx::query_scalar(rows).fetch_all(db).await.unwrap())
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: PgPool) {
     corrected(&db, &opened(&db, first_minute()).await).await;
     for (paused, generations) in [(false, [0, 0]), (false, [1, 0]), (true, [0, 1])] {
@@ -73,7 +73,7 @@ async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: P
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_job_is_claimed_although_the_claim_of_its_neighbour_fails(db: PgPool) {
     let expired = queued(&db, &NewJob { max_age: Some(Duration::from_secs(1)), ..new_job("expired") }).await;
     age(&db, &expired).await;
@@ -86,7 +86,7 @@ async fn new_job_is_claimed_although_the_claim_of_its_neighbour_fails(db: PgPool
     assert!(claim_new_first(&db, DESTINATION, &messages[..1], LEASE).await.is_err());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) {
     sqlx::raw_sql("alter table job set (autovacuum_enabled = false); analyze job")
         .execute(&db)
@@ -119,7 +119,7 @@ async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) 
     assert!((1..60).contains(&buffers), "{buffers} buffers beside 5,000 jobs");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_has_the_same_rows_alone_as_among_others(db: PgPool) {
     let job = NewJob {
         payload: json!({ "text": "it's \"주문\"\n", "number": 1.5e30 }),
@@ -145,7 +145,7 @@ async fn job_has_the_same_rows_alone_as_among_others(db: PgPool) {
     assert_eq!(written[0], written[1]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
     let window = Some(opened(&db, first_minute()).await);
     queued(&db, &new_job("plain")).await;
@@ -168,7 +168,7 @@ async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
 }
 
 /// Causes are in links and in the audit log.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cause_of_any_error_is_that_of_the_first_release(db: PgPool) {
     let first = include_str!("../../../migrations/0001_base.sql");
     let (_, function) = first.split_once("create function tailcar_cause").unwrap();

@@ -5,25 +5,23 @@ use sqlx::{PgPool, SqlSafeStr};
 use tailcar::Error;
 use tailcar::database::migrate::{migrate, migrate_own};
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn empty_database_gets_every_migration_once(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let applied = migrate(&db).await.unwrap();
 
     assert_eq!(applied.first().map(String::as_str), Some("0001 base"));
     assert_eq!(migrate(&db).await.unwrap(), Vec::<String>::new());
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn two_migrators_at_once_apply_each_migration_once(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let (one, other) = futures::join!(migrate(&db), migrate(&db));
 
     let (one, other) = (one.unwrap(), other.unwrap());
     assert_ne!(one.is_empty(), other.is_empty(), "{one:?} {other:?}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn edited_migration_is_refused_and_leaves_no_lock_behind(db: PgPool) {
     migrate(&db).await.unwrap();
     sqlx::query("update _sqlx_migrations set checksum = '\\x00' where version = 1")
@@ -38,7 +36,7 @@ async fn edited_migration_is_refused_and_leaves_no_lock_behind(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn migration_of_a_newer_release_is_passed_over(db: PgPool) {
     migrate(&db).await.unwrap();
     sqlx::query(
@@ -52,7 +50,7 @@ async fn migration_of_a_newer_release_is_passed_over(db: PgPool) {
     assert_eq!(migrate(&db).await.unwrap(), Vec::<String>::new());
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn own_migrations_may_have_any_number_and_refer_to_the_tables_of_the_protocol(db: PgPool) {
     let statement = "create table receipt (job_id text not null references job (job_id))".into_sql_str();
     let first = Migration::new(1, "receipts".into(), MigrationType::Simple, statement, false);

@@ -53,7 +53,7 @@ async fn is_refused(db: &PgPool, statement: &'static str) -> bool {
     error.as_database_error().unwrap().code().as_deref() == Some("42501")
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn role_reads_exactly_the_tables_it_needs(db: PgPool) {
     for (table, readers) in READERS {
         for role in ROLES {
@@ -69,7 +69,7 @@ async fn role_reads_exactly_the_tables_it_needs(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn relay_can_not_touch_a_job(db: PgPool) {
     let relay = logged_in(&db, "tailcar_relay").await;
     for statement in [
@@ -85,7 +85,7 @@ async fn relay_can_not_touch_a_job(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_job(db: PgPool) {
     let sweeper = logged_in(&db, "tailcar_sweeper").await;
     let reconciler = logged_in(&db, "tailcar_reconciler").await;
@@ -99,7 +99,7 @@ async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_jo
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn monitor_writes_nothing_anywhere(db: PgPool) {
     let monitor = logged_in(&db, "tailcar_monitor").await;
     let writable: Vec<String> = sqlx::query(
@@ -117,7 +117,7 @@ async fn monitor_writes_nothing_anywhere(db: PgPool) {
     assert!(writable.is_empty(), "{writable:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn login_has_its_limits_of_its_own(db: PgPool) {
     let relay = logged_in(&db, "tailcar_relay").await;
     for (setting, limit) in [("statement_timeout", "30s"), ("lock_timeout", "5s")] {
@@ -136,9 +136,8 @@ async fn login_has_its_limits_of_its_own(db: PgPool) {
 }
 
 /// On RDS nobody is a superuser. The master may create roles and databases, and owns what it creates.
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn master_that_is_no_superuser_migrates_and_makes_the_logins(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let master = format!("master_{}", uuid::Uuid::new_v4().simple());
     for statement in [
         format!("create role {master} login createrole createdb"),
@@ -166,9 +165,8 @@ async fn master_that_is_no_superuser_migrates_and_makes_the_logins(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn schema_that_is_too_old_is_refused_by_name_and_a_newer_one_is_not(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let refusal = tailcar::database::migrate::require(&db).await.unwrap_err().to_string();
     assert!(refusal.contains("no outbox in the schema tailcar_outbox; run the migrator"), "{refusal}");
 
@@ -190,9 +188,8 @@ async fn schema_that_is_too_old_is_refused_by_name_and_a_newer_one_is_not(db: Pg
 }
 
 /// As in PostgreSQL 14, and in every database that was upgraded from it.
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn migration_takes_the_right_to_create_in_the_schema_from_everybody(db: PgPool) {
-    testkit::pools::empty(&db).await;
     sqlx::query("grant create on schema public to public").execute(&db).await.unwrap();
 
     tailcar::database::migrate::migrate(&db).await.unwrap();
@@ -201,7 +198,7 @@ async fn migration_takes_the_right_to_create_in_the_schema_from_everybody(db: Pg
     assert!(!sqlx::query_scalar::<_, bool>(open).fetch_one(&db).await.unwrap());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(Shared)]
 async fn reconciler_enqueues_periodic_jobs_but_cannot_cancel(db: PgPool) {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Tick;

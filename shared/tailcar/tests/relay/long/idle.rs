@@ -10,7 +10,7 @@ use testkit::network::Network;
 use testkit::outbox::fill;
 use tokio::time::sleep;
 
-use crate::fixtures::{BUDGET, NEWS, execute, settings, until};
+use crate::relay::fixtures::{BUDGET, NEWS, execute, settings, until};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -51,7 +51,7 @@ async fn sent(db: &PgPool, label: &str) {
     until(db, "select (bool_and(status = 'PUBLISHED') and every(lease_token is null))::int::bigint from outbox_event, lane").await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn twenty_idle_destinations_cost_six_round_trips_a_second_also_after_work(db: PgPool) {
     beside_relay(&db, 4, async |network| {
         assert!(runner::since_relay(&db).await.unwrap().is_some(), "workers have to stand by");
@@ -68,7 +68,7 @@ async fn twenty_idle_destinations_cost_six_round_trips_a_second_also_after_work(
     .await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_that_a_newer_one_outlasts_looks_seldom_but_stands_in_if_that_dies(db: PgPool) {
     beside_relay(&db, 4, async |network| {
         let newer = lingering(db.clone(), 10 * BUDGET);
@@ -83,12 +83,12 @@ async fn relay_that_a_newer_one_outlasts_looks_seldom_but_stands_in_if_that_dies
     .await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn watch_leaves_the_only_connection_to_the_lanes(db: PgPool) {
     beside_relay(&db, 1, async |_| sent(&db, "a").await).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn relay_goes_on_when_the_connection_that_watches_is_closed_or_falls_silent(db: PgPool) {
     beside_relay(&db, 4, async |network| {
         sent(&db, "a").await;
@@ -107,7 +107,7 @@ async fn relay_goes_on_when_the_connection_that_watches_is_closed_or_falls_silen
     .await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lanes_look_for_themselves_if_the_watch_cannot(db: PgPool) {
     execute(&db, "drop function tailcar_outbox.tailcar_due_destinations").await;
     beside_relay(&db, 4, async |_| {

@@ -12,7 +12,7 @@ use testkit::network::Network;
 use testkit::queues::QueueFault;
 use tokio::time::timeout;
 
-use crate::fixtures::{BUDGET, NEWS, execute, on_demand, settings, until};
+use crate::relay::fixtures::{BUDGET, NEWS, execute, on_demand, settings, until};
 
 const HOUR: Duration = Duration::from_hours(1);
 const SENT: &str = "select count(*) from outbox_event where status = 'PUBLISHED'";
@@ -26,7 +26,7 @@ async fn run(relay: &Relay<Queues>, wake_up: Option<&str>) -> RelayReport {
     timeout(BUDGET, Box::pin(relay.run_on_demand(&on_demand(), wake_ups, HOUR))).await.unwrap().unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn scheduled_run_without_work_asks_little_and_has_workers_stand_by(db: PgPool) {
     let network = Network::before(&db.connect_options()).await;
     let relay = relay(&pool::lazy(network.options.clone(), 1), HOUR);
@@ -40,7 +40,7 @@ async fn scheduled_run_without_work_asks_little_and_has_workers_stand_by(db: PgP
     assert!(runner::since_relay(&db).await.unwrap().is_some());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn late_commit_is_sent_by_the_first_wake_up_while_further_ones_exit(db: PgPool) {
     let (relay, job, mut tx) = (relay(&db, HOUR), new_job("late"), db.begin().await.unwrap());
     tailcar::enqueue_one(&mut tx, &job).await.unwrap();
@@ -59,7 +59,7 @@ async fn late_commit_is_sent_by_the_first_wake_up_while_further_ones_exit(db: Pg
     assert_eq!(relay.sender().calls(&on_demand().queue_url), 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn run_that_is_still_needed_near_its_end_wakes_a_successor_even_at_the_second_try(db: PgPool) {
     let (job, first, queue) =
         (queued_job(&db).await, relay(&db, Duration::from_secs(12)), on_demand().queue_url);
@@ -80,7 +80,7 @@ async fn run_that_is_still_needed_near_its_end_wakes_a_successor_even_at_the_sec
     assert_eq!(first.sender().calls(&queue), 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn scheduled_run_sends_although_the_holder_is_dead_or_the_duty_is_locked(db: PgPool) {
     execute(&db, "insert into tailcar_wake_up values (true, 'dead', now() + '1 hour', 1, now())").await;
     let send = async |linger| {
@@ -94,7 +94,7 @@ async fn scheduled_run_sends_although_the_holder_is_dead_or_the_duty_is_locked(d
     assert_eq!(send(Duration::from_secs(3)).await, 1);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wake_up_that_meets_a_leaving_relay_takes_over_also_where_the_default_is_serializable(db: PgPool) {
     let strict = (*db.connect_options()).clone().options([("default_transaction_isolation", "serializable")]);
     let (relay, mut tx) = (relay(&pool::lazy(strict, 3), HOUR), db.begin().await.unwrap());
@@ -113,7 +113,7 @@ async fn wake_up_that_meets_a_leaving_relay_takes_over_also_where_the_default_is
     assert!(report.destinations.contains_key(NEWS));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn statement_that_outlasts_its_run_leaves_the_whole_pool_to_the_next(db: PgPool) {
     let (relays, mut tx) = (pool::lazy((*db.connect_options()).clone(), 2), db.begin().await.unwrap());
     sqlx::query("lock tailcar_wake_up").execute(&mut *tx).await.unwrap();

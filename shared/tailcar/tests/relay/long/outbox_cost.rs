@@ -56,7 +56,7 @@ async fn connection(db: &PgPool) -> PoolConnection<Postgres> {
     db.acquire().await.unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn healthy_lane_reads_three_buffers_an_event_at_most_beside_history_and_a_broken_lane(db: PgPool) {
     bad_weather(&db).await;
     fill(&db, "news", "new", 1_000, "{}").await.unwrap();
@@ -71,7 +71,7 @@ async fn healthy_lane_reads_three_buffers_an_event_at_most_beside_history_and_a_
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lane_with_everything_in_back_off_reads_next_to_nothing(db: PgPool) {
     bad_weather(&db).await;
     let mut db = connection(&db).await;
@@ -85,7 +85,7 @@ async fn lane_with_everything_in_back_off_reads_next_to_nothing(db: PgPool) {
     assert!(buffers <= 10, "{buffers} buffers for nothing");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn read_behind_the_cursor_costs_the_same_while_an_old_snapshot_is_held(db: PgPool) {
     bad_weather(&db).await;
     let mut holder = db.begin().await.unwrap();
@@ -113,7 +113,7 @@ async fn read_behind_the_cursor_costs_the_same_while_an_old_snapshot_is_held(db:
     assert!(from_start > BUFFERS_MAX, "{from_start}: without the cursor the snapshot would be felt");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn mark_reads_no_backlog_under_the_statistics_of_an_idle_outbox(db: PgPool) {
     bad_weather(&db).await;
     fill(&db, "news", "new", 20_000, "{}").await.unwrap();
@@ -129,7 +129,7 @@ async fn mark_reads_no_backlog_under_the_statistics_of_an_idle_outbox(db: PgPool
 }
 
 /// The session keeps the plans that it made while there were hardly any jobs.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let new = |number| NewJob::new(&MAIL, MAIL.identity().integer("n", number), json!({}));
@@ -193,7 +193,7 @@ async fn cost<T>(db: &mut PgConnection, act: impl AsyncFnOnce(&mut PgConnection)
     (value, (buffers, scans))
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
     execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
@@ -205,7 +205,7 @@ async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
     assert_eq!(costly_statements(&mut relay, 500).await, [""; 0]);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
     execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
@@ -223,7 +223,7 @@ async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     execute(&db, "alter table job set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;

@@ -11,7 +11,7 @@ use sqlx::{AssertSqlSafe, PgPool, PgTransaction};
 use tailcar::relay::OnDemand;
 use tailcar::relay::duty::{Duty, Step};
 
-use crate::fixtures::{NEWS, execute, number, on_demand};
+use crate::relay::fixtures::{NEWS, execute, number, on_demand};
 
 static DESTINATIONS: LazyLock<Vec<String>> = LazyLock::new(|| vec![NEWS.to_owned()]);
 const CASES: u64 = 200;
@@ -226,12 +226,12 @@ async fn first_stranded(db: &PgPool, flaw: Option<Flaw>) -> Option<(u64, Vec<Str
     None
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn no_event_is_stranded_and_the_relay_leaves_in_the_end(db: PgPool) {
     assert_eq!(first_stranded(&db, None).await, None);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn without_any_one_of_the_rules_an_event_is_stranded(db: PgPool) {
     for flaw in [
         Flaw::WakesAfterCommit,

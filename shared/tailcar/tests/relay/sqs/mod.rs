@@ -48,7 +48,7 @@ async fn arrived(aws: &SdkConfig, queue_url: &str) -> usize {
     asked.send().await.unwrap().attributes.unwrap()[&name].parse().unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await;
@@ -65,7 +65,7 @@ async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(d
     assert_eq!(arrived(&aws, &queue_url).await, 111);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, 1_024).await;
@@ -77,7 +77,7 @@ async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
     assert_eq!((report.published, report.dead, report.batches), (3, 1, 1), "{report:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await.replace("relay-", "missing-");
@@ -90,7 +90,7 @@ async fn queue_that_is_missing_is_the_lanes_trouble(db: PgPool) {
     assert!(reason.contains("QueueDoesNotExist") || reason.contains("NonExistentQueue"), "{reason}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn endpoint_that_can_not_be_reached_is_the_lanes_trouble(db: PgPool) {
     // Bound but not listening: it refuses connections, and nobody else can have the port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();

@@ -72,7 +72,7 @@ async fn end_lease(db: &PgPool) {
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn each_key_arrives_whole_and_in_order_while_relays_fail_die_and_overlap(db: PgPool) {
         let aws = emulator().await;
         let sqs = tailcar::lambda::aws::sqs(&aws);

@@ -71,7 +71,7 @@ async fn sdk_reads_each_of_these_responses_as_the_error_of_its_model() {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn error_of_the_queue_or_its_key_costs_no_event_an_attempt(db: PgPool) {
     fill(&db, NEWS, "a", 1, "{}").await.unwrap();
     let common = ["AccessDenied", "InvalidAction", "NotAuthorized", "RequestExpired", "ThrottlingException"];
@@ -86,7 +86,7 @@ async fn error_of_the_queue_or_its_key_costs_no_event_an_attempt(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn outage_without_a_known_code_costs_no_event_an_attempt(db: PgPool) {
     fill(&db, NEWS, "a", 1, "{}").await.unwrap();
     for status in [403, 429, 500] {
@@ -95,7 +95,7 @@ async fn outage_without_a_known_code_costs_no_event_an_attempt(db: PgPool) {
     assert_only_the_lane_backs_off(&db, &sqs(|_| Response::new(502, "<h1>Bad Gateway</h1>")), "502").await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn call_that_sqs_finds_too_long_is_split(db: PgPool) {
     fill(&db, NEWS, "a", 2, "{}").await.unwrap();
     let aws = sqs(|entries| match entries {
@@ -108,7 +108,7 @@ async fn call_that_sqs_finds_too_long_is_split(db: PgPool) {
     assert_eq!((report.published, report.splits), (2, 1), "{report:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_a_trace_header_of_x_ray_reaches_sqs_and_without_its_lineage(db: PgPool) {
     let (sent, received) = mpsc::channel();
     let aws = sqs(move |entries| {

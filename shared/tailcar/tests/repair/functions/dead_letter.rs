@@ -69,7 +69,7 @@ async fn kept(db: &PgPool) -> Vec<(String, String)> {
         .unwrap()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_message_is_acknowledged_or_left_by_what_its_job_is(db: PgPool) {
     let [waiting, done, redriven, held] =
         [job(&db, "1").await, job(&db, "2").await, job(&db, "3").await, job(&db, "4").await];
@@ -108,7 +108,7 @@ async fn each_message_is_acknowledged_or_left_by_what_its_job_is(db: PgPool) {
     assert!(hidden[0].0 == "r-held" && (60..=90).contains(&hidden[0].1), "{hidden:?}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn undecidable_messages_leave_their_evidence_once_and_are_never_acknowledged(db: PgPool) {
     let known = job(&db, "known").await;
     let unknown = JobId::try_from("0".repeat(64)).unwrap();
@@ -152,7 +152,7 @@ async fn undecidable_messages_leave_their_evidence_once_and_are_never_acknowledg
     assert_eq!(status(&db, &known).await, "PENDING");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_of_a_queue_nobody_knows_is_kept_and_left(db: PgPool) {
     let job_id = job(&db, "a").await;
     let mut stray = record("stray", body(&job_id, 0));
@@ -167,7 +167,7 @@ async fn message_of_a_queue_nobody_knows_is_kept_and_left(db: PgPool) {
     assert!(curtain.hidden.into_inner().unwrap().is_empty());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn event_that_can_not_be_answered_fails_before_anything_moves(db: PgPool) {
     let job_id = job(&db, "a").await;
     let curtain = Curtain::default();
@@ -188,7 +188,7 @@ async fn event_that_can_not_be_answered_fails_before_anything_moves(db: PgPool) 
     assert_eq!(dead_letter.handle(&event(&[])).await.unwrap(), left(&[]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn database_away_fails_the_invocation_as_a_whole(db: PgPool) {
     let job_id = job(&db, "a").await;
     let curtain = Curtain::default();
@@ -201,7 +201,7 @@ async fn database_away_fails_the_invocation_as_a_whole(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn message_that_can_not_be_hidden_is_left_all_the_same(db: PgPool) {
     let curtain = Curtain { broken: true, ..Curtain::default() };
 

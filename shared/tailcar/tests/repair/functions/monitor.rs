@@ -15,7 +15,7 @@ async fn jobs_of_unknown_destinations(db: &PgPool) -> Value {
     found.next().unwrap()["UnknownDestinationJobs"].take()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn waiting_and_dead_jobs_of_a_destination_that_nobody_configured_are_counted(db: PgPool) {
     job(&db, "known").await;
     assert_eq!(jobs_of_unknown_destinations(&db).await, 0);
@@ -30,7 +30,7 @@ async fn waiting_and_dead_jobs_of_a_destination_that_nobody_configured_are_count
     assert_eq!(jobs_of_unknown_destinations(&db).await, 2);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn each_dead_job_counts_for_the_alarm_of_one_destination_and_every_alarm_gets_a_number(db: PgPool) {
     let dead = "select tailcar_enqueue_job(name) from unnest('{news, misspelt, removed}'::text[]) as name;
                 update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()";

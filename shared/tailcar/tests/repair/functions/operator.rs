@@ -9,7 +9,7 @@ use super::{execute, job, status};
 const BURY: &str =
     "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now() where job_id = $1";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_job_is_found_by_a_dry_run_redriven_and_inspected(db: PgPool) {
     let job_id = job(&db, "a").await;
     execute(&db, BURY, &job_id).await;
@@ -34,7 +34,7 @@ async fn dead_job_is_found_by_a_dry_run_redriven_and_inspected(db: PgPool) {
     assert_eq!(seen["missing"], json!(["0".repeat(64)]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn dead_job_is_dismissed(db: PgPool) {
     let job_id = job(&db, "a").await;
     execute(&db, BURY, &job_id).await;
@@ -46,7 +46,7 @@ async fn dead_job_is_dismissed(db: PgPool) {
     assert_eq!(done["result"]["dismissed"], json!([job_id]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn request_that_is_not_clear_does_nothing_and_leaves_no_record(db: PgPool) {
     let job_id = job(&db, "a").await;
     execute(&db, BURY, &job_id).await;

@@ -10,7 +10,7 @@ use tailcar::repair::reconciler::{self, Pace};
 
 use super::{execute, job};
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_they_did(db: PgPool) {
     for name in ["a", "b"] {
         job(&db, name).await;

@@ -18,7 +18,7 @@ use testkit::jobs::{DESTINATION, LEASE, asked, new_job, put_in_state, queued, qu
 use testkit::number::whole;
 use testkit::outbox::{buffers_of, count, fill, vacuum};
 
-use crate::fixtures::{events, relay};
+use crate::repair::fixtures::{events, relay};
 
 /// The events of this many jobs stay.
 const KEPT: i64 = 10_000;
@@ -48,7 +48,7 @@ async fn succeed(db: &PgPool, jobs: i64) {
     execute(db, &rows).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_sent_events_of_jobs_that_succeed_after_the_first_run_go(db: PgPool) {
     let earlier = queued_job(&db).await;
     put_in_state(&db, &earlier, JobStatus::Succeeded).await;
@@ -92,7 +92,7 @@ async fn only_sent_events_of_jobs_that_succeed_after_the_first_run_go(db: PgPool
     assert_eq!(clean(&db).await, JanitorReport::default());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_without_its_event_still_answers_for_its_message_and_its_key(db: PgPool) {
     clean(&db).await;
     let job = new_job("trimmed");
@@ -116,7 +116,7 @@ async fn job_without_its_event_still_answers_for_its_message_and_its_key(db: PgP
     assert_eq!(clean(&db).await, JanitorReport { jobs: 1, ..JanitorReport::default() });
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn plans_made_for_a_trimmed_outbox_hold_in_a_backlog(db: PgPool) {
     const BOUNDS: Bounds = Bounds { events: 100, bytes: 1 << 20, body_bytes: 1 << 20 };
     execute(&db, "alter table job set (autovacuum_enabled = false); alter table outbox_event set (autovacuum_enabled = false)").await;

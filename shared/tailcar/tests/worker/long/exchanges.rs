@@ -3,11 +3,11 @@
 use tailcar::consumer::exchange::Exchange;
 use tokio::time::{Instant, sleep};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 const HOUR: Duration = Duration::from_hours(1);
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_of_calls_takes_a_commit_for_many_jobs(db: PgPool) {
     add(&db, Call {}, 500).await;
     let worker = Running::spawn(Service::quick().worker(&db).concurrency("calls", 100));
@@ -20,7 +20,7 @@ async fn backlog_of_calls_takes_a_commit_for_many_jobs(db: PgPool) {
     assert!(commits <= 50, "{commits}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn completions_that_hang_leave_the_pool_to_the_service(db: PgPool) {
     add(&db, Call {}, 100).await;
     let (service, shared) = (Service::silent(), pool(&db, 10));
@@ -41,7 +41,7 @@ async fn completions_that_hang_leave_the_pool_to_the_service(db: PgPool) {
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn locked_jobs_events_and_lanes_delay_no_other_completion_and_repeat_no_call(db: PgPool) {
     add(&db, Call {}, 10).await;
     let service = Service::silent();
@@ -61,7 +61,7 @@ async fn locked_jobs_events_and_lanes_delay_no_other_completion_and_repeat_no_ca
     assert_eq!(service.calls(), 30);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn completion_that_is_refused_fails_only_its_own_job(db: PgPool) {
     execute(&db, &on_success("assert new.job_key is null, 'refused'")).await;
     execute(&db, "select tailcar_enqueue_job('call', key => 'bad', destination => 'calls')").await;
@@ -74,7 +74,7 @@ async fn completion_that_is_refused_fails_only_its_own_job(db: PgPool) {
     assert_eq!(text(&db, "select job_key from job where status <> 'SUCCEEDED'").await, "bad");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn exchange_whose_response_is_lost_repeats_no_call_and_loses_no_job(db: PgPool) {
     add(&db, Call {}, 15).await;
     let (service, (network, pool)) = (Service::silent(), behind_network(&db).await);
@@ -89,7 +89,7 @@ async fn exchange_whose_response_is_lost_repeats_no_call_and_loses_no_job(db: Pg
     assert_eq!((network.lost_responses(), service.calls()), (1, 15));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never_ends(db: PgPool) {
     let mut late = db.begin().await.unwrap();
     Call {}.key("late").enqueue(&mut late).await.unwrap();
@@ -106,7 +106,7 @@ async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: PgPool) {
     const READ: &str = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint from pg_class where relname ~ '^(job|outbox_event)'";
     add(&db, Call {}, 4_000).await;
@@ -128,7 +128,7 @@ async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: P
     assert!((10..200).contains(&read), "{read}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn twenty_idle_destinations_share_one_look_that_finds_a_job_and_a_group(db: PgPool) {
     struct Idle(JobType);
     impl tailcar::ExternalHandler for Idle {
@@ -162,7 +162,7 @@ async fn twenty_idle_destinations_share_one_look_that_finds_a_job_and_a_group(db
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_that_cannot_record_its_calls_stops_making_more(db: PgPool) {
     execute(&db, &on_success("raise query_canceled")).await;
     add(&db, Call {}, 100).await;
@@ -190,7 +190,7 @@ fn on_success(statement: &str) -> String {
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn retry_comes_on_time_after_a_failed_exchange_which_is_read_committed_whatever_the_default(
         db: PgPool,
     ) {

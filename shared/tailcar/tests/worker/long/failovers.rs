@@ -4,9 +4,9 @@ use sqlx::PgConnection;
 use tailcar::Limit;
 use tokio::time::sleep;
 
-use crate::*;
+use crate::worker::fixtures::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transactions_whose_server_goes_silent_run_again_and_keep_their_attempts(db: PgPool) {
     execute(&db, "create table pause as select 600 as seconds; create table effect ()").await;
     add(&db, Call {}, 3).await;
@@ -28,7 +28,7 @@ async fn transactions_whose_server_goes_silent_run_again_and_keep_their_attempts
     );
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attempt(db: PgPool) {
     add(&db, Once {}, 1).await;
     let apply = async |tx: &mut PgConnection, _: Job<Once>| {
@@ -43,7 +43,7 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
     assert_eq!(text(&db, "select (status, last_error ~ 'idle-in-transaction') from job").await, "(DEAD,t)");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_rival_is_back_first(
     db: PgPool,
 ) {
@@ -74,7 +74,7 @@ async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_ri
     assert_eq!((text(&db, ALL_DONE).await.as_str(), service.calls()), ("true", 3));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn outage_during_a_deploy_keeps_the_new_limit_and_a_rollback_removes_it(db: PgPool) {
     const IN_ORDER: &str = "select in_order from tailcar_limit";
     let (service, (network, behind)) = (Service::quick(), behind_network(&db).await);
@@ -104,7 +104,7 @@ mod needs_session {
         create table public.server as select now() - interval '1 day' as started_at;
         create function public.pg_postmaster_start_time() returns timestamptz language sql as 'table public.server'";
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn new_server_stops_only_handlers_that_took_the_finish_statement_before_and_still_run_three_leases_later(
         db: PgPool,
     ) {
@@ -143,7 +143,7 @@ mod needs_session {
         assert_eq!((text(&db, stopped).await.as_str(), service.calls()), ("(hangs,1,t)", 5));
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn worker_leaves_a_server_that_has_become_a_reader(db: PgPool) {
         let (service, shared) = (Service::quick(), pool(&db, 10));
         let worker = Running::spawn(Worker::new(shared.clone(), service.pipeline()));

@@ -1,8 +1,8 @@
 //! The row that each worker keeps.
 
-use crate::*;
+use crate::worker::fixtures::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn row_describes_its_worker_until_a_week_after_its_stop(db: PgPool) {
     add(&db, Call {}, 1).await;
     let service = Service::silent();
@@ -27,7 +27,7 @@ async fn row_describes_its_worker_until_a_week_after_its_stop(db: PgPool) {
     next.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn row_that_is_locked_and_removed_costs_no_lease_and_comes_back(db: PgPool) {
     add(&db, Call {}, 1).await;
     let service = Service::silent();

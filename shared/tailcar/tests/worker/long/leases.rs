@@ -3,11 +3,11 @@
 use sqlx::PgConnection;
 use tailcar::{FinishMode, Handler, Isolation};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 const ATTEMPTS: &str = "select attempt_count from job";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_lasts_many_leases_runs_once_although_its_pool_is_exhausted(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (service, exhausted) = (Service::silent(), pool(&db, 3));
@@ -25,7 +25,7 @@ async fn job_that_lasts_many_leases_runs_once_although_its_pool_is_exhausted(db:
     assert_eq!((service.calls(), text(&db, ATTEMPTS).await), (1, "1".to_owned()));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lease_is_renewed_while_a_handler_blocks_the_only_thread(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (own, left) = (pool(&db, 1), Arc::new(std::sync::OnceLock::new()));
@@ -70,7 +70,7 @@ impl Handler for Slow {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn transaction_that_lasts_several_leases_runs_once_at_any_isolation(db: PgPool) {
     let own = FinishMode::own_transaction();
     for (mode, default) in [
@@ -93,7 +93,7 @@ async fn transaction_that_lasts_several_leases_runs_once_at_any_isolation(db: Pg
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn cancellation_and_takeover_each_stop_the_handler(db: PgPool) {
     let service = Service::silent();
     let worker = Running::spawn(service.worker(&db));
@@ -113,7 +113,7 @@ async fn cancellation_and_takeover_each_stop_the_handler(db: PgPool) {
     assert_eq!(text(&db, "select string_agg(status, ' ' order by status) from job").await, "CLAIMED DEAD");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_of_a_worker_that_has_vanished_all_run_again_side_by_side(db: PgPool) {
     add(&db, Call {}, 5).await;
     let (service, other) = (Service::silent(), Service::silent());
@@ -130,7 +130,7 @@ async fn jobs_of_a_worker_that_has_vanished_all_run_again_side_by_side(db: PgPoo
     assert_eq!(text(&db, "select bool_and(attempt_count = 2) from job").await, "true");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_of_a_worker_that_has_vanished_overtake_a_backlog(db: PgPool) {
     add(&db, Call {}, 2_000).await;
     let service = Service::silent();
@@ -150,7 +150,7 @@ async fn jobs_of_a_worker_that_has_vanished_overtake_a_backlog(db: PgPool) {
     assert_eq!(text(&db, "select count(*) > 500 from job where status = 'PENDING'").await, "true");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_worker_shares_its_slots_between_crashed_jobs_and_a_backlog_of_long_ones(db: PgPool) {
     add(&db, Call {}, 100).await;
     let (service, other) = (Service::silent(), Service::silent());

@@ -4,7 +4,7 @@ use sqlx::PgConnection;
 use tailcar::Handler;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 const CANCEL_ALL: &str = "begin; select tailcar_cancel_job(job_id) from job";
 const WAITING: &str =
@@ -29,7 +29,7 @@ async fn statements_a_second(network: &Network) -> u64 {
     network.round_trips() as u64 / 3 / began.elapsed().as_secs()
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn locked_jobs_that_fail_keep_neither_connections_nor_slots_and_are_recorded_afterwards(db: PgPool) {
     add(&db, Call {}, 200).await;
     let (service, (network, pool)) = (Service::silent(), behind_network(&db).await);
@@ -50,7 +50,7 @@ async fn locked_jobs_that_fail_keep_neither_connections_nor_slots_and_are_record
     assert_eq!(text(&db, "select count(*) from job_failure where error = '503'").await, "200");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn due_jobs_that_are_locked_take_few_statements_and_run_after_a_rollback(db: PgPool) {
     add(&db, Call {}, 1_500).await;
     let writer = db.begin_with(CANCEL_ALL).await.unwrap();
@@ -69,7 +69,7 @@ async fn due_jobs_that_are_locked_take_few_statements_and_run_after_a_rollback(d
     assert_eq!(service.calls(), 1_501);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lease_that_ends_under_a_lock_stays_with_its_holder(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (service, (network, pool), lease) = (Service::silent(), behind_network(&db).await, 6 * LEASE);
@@ -92,7 +92,7 @@ async fn lease_that_ends_under_a_lock_stays_with_its_holder(db: PgPool) {
 }
 
 /// With more jobs, a busy machine could use up the time that a shutdown has.
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn shutdown_releases_many_jobs_in_a_few_statements(db: PgPool) {
     add(&db, Call {}, 100).await;
     let service = Service::silent();
@@ -128,7 +128,7 @@ impl Handler for Payout {
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn locked_table_leaves_the_service_its_pool_and_costs_no_job_an_attempt(db: PgPool) {
         execute(&db, "create table effect ()").await;
         add(&db, Call {}, 30).await;
@@ -156,7 +156,7 @@ mod needs_session {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn finish_statement_of_an_only_attempt_waits_for_a_lock_but_never_deadlocks_its_holder(db: PgPool) {
     execute(&db, "create table account as select 0 as paid").await;
     let (service, own) = (Service::silent(), pool(&db, 1));

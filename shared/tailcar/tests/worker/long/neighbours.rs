@@ -6,7 +6,7 @@ use sqlx::PgConnection;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Poison {}
@@ -15,7 +15,7 @@ impl Payload for Poison {
     const TYPE: JobType = JobType::new("poison").max_attempts(4);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stuck_transactions_leave_a_place_to_another_destination_and_their_backlog_to_other_workers(
     db: PgPool,
 ) {
@@ -43,7 +43,7 @@ async fn stuck_transactions_leave_a_place_to_another_destination_and_their_backl
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_named(db: PgPool) {
     add(&db, Call {}, 3).await;
     add(&db, Poison {}, 1).await;
@@ -80,7 +80,7 @@ async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_
     assert_eq!(text(&db, spared).await, "3");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_longer_and_no_other_job(
     db: PgPool,
 ) {
@@ -103,7 +103,7 @@ async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_lo
     assert_eq!((text(&db, unhindered).await.as_str(), service.calls()), ("ordinary", 1));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_waits_behind_a_blocking_handler_is_not_taken_over(db: PgPool) {
     add(&db, Call {}, 2).await;
     let (other, (blocks, has_begun)) = (Service::quick(), std::sync::mpsc::channel());
@@ -134,7 +134,7 @@ async fn job_that_waits_behind_a_blocking_handler_is_not_taken_over(db: PgPool) 
     assert_eq!(other.calls(), 0);
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn apply_that_never_gets_its_lock_is_given_back(db: PgPool) {
     struct Locked;
     impl tailcar::Handler for Locked {

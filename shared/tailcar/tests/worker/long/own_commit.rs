@@ -5,7 +5,7 @@ use tailcar::consumer::{Engine, Limits};
 use tailcar::process::time_left::TimeLeft;
 use testkit::{Inbox, inbox};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 /// What a handler runs, one message after the other, and whether that ends the transaction. Then it hangs.
 const CASES: [(&str, bool); 8] = [
@@ -48,7 +48,7 @@ async fn assert_verdicts(db: &PgPool) {
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn only_a_handler_that_ended_its_transaction_is_dead_after_a_timeout(db: PgPool) {
         add_cases(&db).await;
         let jobs = || Pipeline::new().transaction(run_key).timeout("call", 2 * LEASE);
@@ -60,7 +60,7 @@ mod needs_session {
         assert_verdicts(&db).await;
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn only_a_handler_that_ended_its_transaction_is_dead_after_a_deploy(db: PgPool) {
         add_cases(&db).await;
         let worker =
@@ -72,7 +72,7 @@ mod needs_session {
         assert_verdicts(&db).await;
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn only_a_handler_that_ended_its_transaction_is_dead_after_lambdas_deadline(db: PgPool) {
         add_cases(&db).await;
         let limits = Limits { start_time_min: Duration::ZERO, ..Limits::default() };

@@ -3,7 +3,7 @@
 use testkit::server::Server;
 use tokio::time::sleep;
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 /// The login assumes a role, which hides its sessions from a plain look at `pg_stat_activity`.
 const SERVICE: &str = "create role service login in role owner;

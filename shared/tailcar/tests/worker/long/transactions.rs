@@ -3,7 +3,7 @@
 use sqlx::PgConnection;
 use tailcar::{FinishMode, Handler, Isolation};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 const EFFECTS: &str = "create table effect (
     job_id    text collate \"C\" primary key,
@@ -61,7 +61,7 @@ async fn add_many(db: &PgPool, job_type: &str, jobs: u32, key: &str) {
     .await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_takes_six_round_trips_a_row_at_most_and_the_pool_gets_its_connections_back(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let worker = start(&db, pool.clone()).await;
@@ -81,7 +81,7 @@ async fn backlog_takes_six_round_trips_a_row_at_most_and_the_pool_gets_its_conne
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_inherits_neither_settings_nor_isolation_nor_time_from_the_one_before(db: PgPool) {
     let worker = start(&db, pool(&db, 3)).await;
     worker.until_health("200").await;
@@ -99,7 +99,7 @@ async fn job_inherits_neither_settings_nor_isolation_nor_time_from_the_one_befor
     assert_eq!(text(&db, unspoilt).await, "40");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_share_transactions_and_one_that_fails_or_commits_costs_the_others_nothing(db: PgPool) {
     add_many(&db, "shared", 200, "null").await;
     let worker = start(&db, pool(&db, 10)).await;
@@ -123,7 +123,7 @@ async fn jobs_share_transactions_and_one_that_fails_or_commits_costs_the_others_
     assert_eq!(text(&db, "select count(*) from job where dead_reason = 'TRANSACTION_ENDED'").await, "2");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_has_waited_for_a_connection_starts_after_no_pause_expiry_or_shutdown(db: PgPool) {
     #[derive(Serialize, Deserialize)]
     struct Outside {}
@@ -166,7 +166,7 @@ async fn job_that_has_waited_for_a_connection_starts_after_no_pause_expiry_or_sh
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn only_attempt_is_not_claimed_before_it_has_a_connection(db: PgPool) {
     #[derive(Serialize, Deserialize)]
     struct Outside {}
@@ -192,7 +192,7 @@ async fn only_attempt_is_not_claimed_before_it_has_a_connection(db: PgPool) {
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn claim_of_an_only_attempt_waits_for_the_disk_and_weakens_no_setting(db: PgPool) {
     for (attempts, setting, expected) in
         [(1, "off", "local"), (2, "off", "off"), (1, "remote_apply", "remote_apply")]

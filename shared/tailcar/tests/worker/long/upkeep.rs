@@ -2,15 +2,15 @@
 
 use tailcar::Limit;
 
-use crate::log::LOG;
-use crate::*;
+use crate::worker::fixtures::*;
+use crate::worker::log::LOG;
 
 const LOSE: &str = "update outbox_event set status = 'PUBLISHED', published_at = now() - interval '2 h'
                      where job_id in (select job_id from job where job_key is not null);
                     update job set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = now() - interval '2 h'";
 const REQUEUED: &str = "select string_agg(job_key, ' ' order by job_key) from job where requeue_count > 0";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn one_worker_looks_for_lost_jobs_a_few_pages_at_a_time_and_another_takes_over(db: PgPool) {
     execute(&db, "select tailcar_enqueue_job('once', key => 'first')").await;
     add(&db, Once {}, 6_000).await;
@@ -29,7 +29,7 @@ async fn one_worker_looks_for_lost_jobs_a_few_pages_at_a_time_and_another_takes_
     quick.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn new_limit_another_pipeline_and_another_retention_are_each_logged(db: PgPool) {
     #[derive(Serialize, Deserialize)]
     struct Stranger {}
@@ -53,7 +53,7 @@ async fn new_limit_another_pipeline_and_another_retention_are_each_logged(db: Pg
     tokio::join!(first.stop(), second.stop());
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn two_workers_give_each_tick_one_job_also_those_that_they_have_missed(db: PgPool) {
     execute(&db, "insert into tailcar_schedule values ('call', now() - interval '5 min')").await;
     let service = Service::quick();

@@ -62,9 +62,8 @@ fn a_minute() -> TimeLeft {
     TimeLeft::lasting(Duration::from_mins(1))
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn create_and_update_migrate_and_name_the_same_resource(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let migration = migration(sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string()).await;
 
     let created = response_to("Create", &migration, a_minute()).await;
@@ -78,9 +77,8 @@ async fn create_and_update_migrate_and_name_the_same_resource(db: PgPool) {
     assert_eq!((&created["StackId"], &created["RequestId"]), (&json!("stack"), &json!("one")));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn pipeline_needs_a_database_name_unless_its_stack_already_runs_without_one(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let market = migration(sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string()).await;
     let pipeline = Migration { plan: Plan::new(Tables::OwnSchema), ..market };
 
@@ -109,7 +107,7 @@ async fn pipeline_needs_a_database_name_unless_its_stack_already_runs_without_on
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails(db: PgPool) {
     let name = format!("misspelt_{}", std::process::id());
     let url = sqlx::ConnectOptions::to_url_lossy(&(*db.connect_options()).clone().database(&name));
@@ -136,9 +134,8 @@ async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails
     }
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn second_stack_is_refused_before_any_migration(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let mut released = sqlx::migrate::Migrator::new(std::path::Path::new("../../migrations")).await.unwrap();
     released.migrations.to_mut().retain(|migration| migration.version <= 42);
     released.run(&db).await.unwrap();

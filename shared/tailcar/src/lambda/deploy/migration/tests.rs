@@ -47,7 +47,7 @@ async fn deploy(migration: &Migration<'_>) -> Result<Migrated, String> {
         .map_err(|error| Chain(&error).to_string())
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn deploy_fails_until_the_functions_can_log_in_with_their_secret(db: PgPool) {
     let there = db.connect_options().get_database().unwrap().to_owned();
     let owner = SecretsManager::with(&secret(&db, "postgres", &there));
@@ -76,7 +76,7 @@ async fn deploy_fails_until_the_functions_can_log_in_with_their_secret(db: PgPoo
     deploy(&direct).await.unwrap();
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn port_that_only_the_secret_names_is_blamed_if_it_does_not_answer(db: PgPool) {
     let mut secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
     let in_vpc =
@@ -91,9 +91,8 @@ async fn port_that_only_the_secret_names_is_blamed_if_it_does_not_answer(db: PgP
     assert!(error.contains(&format!("give DatabaseHost as host:{port}")), "{error}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn deploy_waits_until_its_new_rights_take_effect(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let there = db.connect_options().get_database().unwrap().to_owned();
     let manager = SecretsManager::with(&secret(&db, "postgres", &there));
     manager.refuse(1);
@@ -104,7 +103,7 @@ async fn deploy_waits_until_its_new_rights_take_effect(db: PgPool) {
     assert!(!migrated.applied.is_empty());
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Shared)]
 async fn missing_database_is_created_if_the_user_has_the_right(db: PgPool) {
     let name = format!("missing-{}", std::process::id());
     execute(&db, format!("create role \"{name}\" login")).await;
@@ -125,9 +124,8 @@ async fn missing_database_is_created_if_the_user_has_the_right(db: PgPool) {
     assert!(found.is_some(), "{created:?}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn market_is_not_deployed_onto_the_outbox_of_a_service(db: PgPool) {
-    testkit::pools::empty(&db).await;
     crate::migrate(&db).await.unwrap();
     let secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
 
@@ -136,9 +134,8 @@ async fn market_is_not_deployed_onto_the_outbox_of_a_service(db: PgPool) {
     assert!(error.contains("give the market a database of its own"), "{error}");
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn deploy_fails_if_the_functions_cannot_log_in_by_iam(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let manager =
         SecretsManager::with(&secret(&db, "postgres", db.connect_options().get_database().unwrap()));
     let function_login =
@@ -163,11 +160,10 @@ async fn lasting_refusal_is_reported_before_the_timeout() {
     assert!(Chain(&error).to_string().contains("AccessDeniedException"), "{}", Chain(&error));
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn consumer_may_use_new_tables_only_in_the_stacks_own_cluster_and_gains_nothing_in_the_outbox(
     db: PgPool,
 ) {
-    testkit::pools::empty(&db).await;
     let manager =
         SecretsManager::with(&secret(&db, "postgres", db.connect_options().get_database().unwrap()));
     let outbox_privileges = async || {

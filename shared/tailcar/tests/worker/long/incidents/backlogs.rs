@@ -6,7 +6,7 @@ use super::*;
 
 const A_MINUTE_PASSES: &str = "update tailcar_backlog set measured_at = measured_at - interval '1 min'";
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db: PgPool) {
     let service = Service::silent();
     let calls = service.pipeline();
@@ -36,7 +36,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgPool) {
     add(&db, Call {}, 200).await;
     execute(&db, HAVE_WAITED).await;
@@ -60,7 +60,7 @@ async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgP
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_that_pile_up_behind_a_rate_are_healthy(db: PgPool) {
     let calls = Service::quick().pipeline();
     let jobs = || calls().limit("calls", Limit::destination_rate(5, Duration::from_hours(1)));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn migration_that_waits_for_its_lock_is_named_with_the_transaction_that_it_waits_for(db: PgPool) {
     let mut forgotten = db.begin_with("begin; select from job").await.unwrap();
     let pid: i32 = sqlx::query_scalar("select pg_backend_pid()").fetch_one(&mut *forgotten).await.unwrap();
@@ -23,7 +23,7 @@ async fn migration_that_waits_for_its_lock_is_named_with_the_transaction_that_it
 mod needs_session {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn holder_of_a_lock_on_the_outbox_is_named_although_the_pool_is_waiting_for_it(db: PgPool) {
         let service_pool = pool(&db, 3);
         let worker = Running::spawn(Worker::new(service_pool.clone(), Service::quick().pipeline()));
@@ -51,7 +51,7 @@ mod needs_session {
         worker.stop().await;
     }
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn read_only_database_is_named_in_place_of_its_silent_worker(db: PgPool) {
         add(&db, Call {}, 2).await;
         execute(&db, HAVE_WAITED).await;

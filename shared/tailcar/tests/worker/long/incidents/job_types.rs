@@ -24,7 +24,7 @@ async fn backdate_claims(db: &PgPool, minutes: u32) {
     execute(db, &text(db, &earlier).await).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn type_that_fails_among_good_ones_is_named_with_its_error_and_fires_the_alarm(db: PgPool) {
     let worker = Running::spawn(with_resets(&Service::quick(), &db));
     add(&db, Call {}, 100).await;
@@ -54,7 +54,7 @@ async fn type_that_fails_among_good_ones_is_named_with_its_error_and_fires_the_a
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn type_with_long_backoffs_stays_failing_between_its_attempts(db: PgPool) {
     let worker = Running::spawn(with_resets(&Service::quick(), &db));
     add(&db, Reset {}, 5).await;
@@ -69,7 +69,7 @@ async fn type_with_long_backoffs_stays_failing_between_its_attempts(db: PgPool) 
     expect_problem(&db, &["failing: <reset> is failing: ", "The most common error: KeyError"]).await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn one_bad_job_among_good_ones_is_a_problem_only_once_it_is_dead(db: PgPool) {
     let worker = Running::spawn(with_resets(&Service::quick(), &db));
     add(&db, Call {}, 50).await;
@@ -98,7 +98,7 @@ async fn one_bad_job_among_good_ones_is_a_problem_only_once_it_is_dead(db: PgPoo
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn type_without_a_handler_is_a_problem_once_a_deploy_should_be_over(db: PgPool) {
     let worker = Running::spawn(Service::quick().worker(&db));
     add(&db, Reset {}, 2).await;
@@ -111,7 +111,7 @@ async fn type_without_a_handler_is_a_problem_once_a_deploy_should_be_over(db: Pg
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_worker(db: PgPool) {
     let service = Service::silent();
     service.answers.add_permits(10);
@@ -133,7 +133,7 @@ async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_w
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn jobs_of_an_hour_are_healthy_from_the_first_on(db: PgPool) {
     backdate_claims(&db, 60).await;
     let service = Service::silent();

@@ -9,7 +9,7 @@ mod workers;
 use serde_json::Value;
 use tailcar::monitor::throughput;
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 const HAVE_WAITED: &str = "update job set enqueued_at = enqueued_at - interval '20 min'";
 

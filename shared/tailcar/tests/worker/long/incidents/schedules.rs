@@ -18,7 +18,7 @@ impl Payload for Report {
 static YEARLY: LazyLock<String> =
     LazyLock::new(|| format!("0 3 1 {} *", (Utc::now() + Months::new(6)).month()));
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn stopped_worker_is_missed_only_once_a_tick_is_due(db: PgPool) {
     let calls = Service::quick().pipeline();
     let worker = Running::spawn(Worker::new(pool(&db, 3), || calls().every(&YEARLY, Call {})).lease(LEASE));
@@ -34,7 +34,7 @@ async fn stopped_worker_is_missed_only_once_a_tick_is_due(db: PgPool) {
     assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/types").await.contains("not enqueued yet"));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
     execute(&db, "insert into tailcar_schedule values ('report', now() - interval '367 days')").await;
     let jobs = || Pipeline::new().external(async |_: Job<Report>| anyhow::Ok(())).every(&YEARLY, Report {});

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPool) {
     add(&db, Call {}, 3).await;
     execute(&db, HAVE_WAITED).await;
@@ -32,7 +32,7 @@ async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPoo
     next.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db: PgPool) {
     let service = Service::silent();
     let old = Running::spawn(service.worker(&db).lease(LEASE).grace(Duration::ZERO));
@@ -54,7 +54,7 @@ async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db
     new.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn wait_behind_the_suspects_of_a_crash_is_shown_with_its_bound(db: PgPool) {
     add(&db, Call {}, 2).await;
     let crashed_twice = "update job set status = 'CLAIMED', attempt_count = 2, claimed_by = gen_random_uuid(), lease_until = now()";
@@ -72,7 +72,7 @@ async fn wait_behind_the_suspects_of_a_crash_is_shown_with_its_bound(db: PgPool)
     worker.stop().await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn workers_that_die_one_after_another_are_a_problem_while_the_next_one_runs(db: PgPool) {
     let service = Service::quick();
     for killed in 1..=3 {

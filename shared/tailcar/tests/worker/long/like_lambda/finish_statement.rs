@@ -211,7 +211,7 @@ async fn handler_that_is_given_a_transaction_gets_no_statement(db: PgPool, host:
     assert!(error.starts_with("only an external handler"), "{error}");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn worker_stops_a_handler_with_the_statement_whose_job_another_has_ended(db: PgPool) {
     arrange(&db, &["cancelled", "taken over"]).await;
     let service = Service::silent();
@@ -234,7 +234,7 @@ async fn worker_stops_a_handler_with_the_statement_whose_job_another_has_ended(d
         .await;
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn lambda_keeps_only_the_message_of_the_job_that_hangs_before_its_commit(db: PgPool) {
     let own = arrange(&db, &["returns", "hangs before", "hangs after"]).await;
     let handler = external(async move |job: Job<Credit>| {

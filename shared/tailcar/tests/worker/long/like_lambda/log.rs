@@ -4,7 +4,7 @@ use anyhow::Context;
 use tailcar::external;
 
 use super::*;
-use crate::log::LOG;
+use crate::worker::log::LOG;
 
 in_each_host!(each_dead_job_has_one_error_with_its_reason_and_its_cause);
 

@@ -5,18 +5,18 @@ use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, JobId, JobRequest};
 use testkit::{Inbox, inbox};
 
-use crate::*;
+use crate::worker::fixtures::*;
 
 /// Makes two tests of each `async fn(PgPool, Host)`.
 macro_rules! in_each_host {
     ($($test:ident),+ $(,)?) => {$(
         mod $test {
-            #[sqlx::test(migrator = "testkit::MIGRATOR")]
+            #[testkit::test(OwnSchema)]
             async fn in_lambda(db: sqlx::PgPool) {
                 Box::pin(super::$test(db, super::Host::Lambda)).await;
             }
 
-            #[sqlx::test(migrator = "testkit::MIGRATOR")]
+            #[testkit::test(OwnSchema)]
             async fn in_a_worker(db: sqlx::PgPool) {
                 Box::pin(super::$test(db, super::Host::Worker)).await;
             }

@@ -5,7 +5,7 @@ use tailcar::transaction;
 
 use super::*;
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn rival_consumers_keep_the_order_of_a_group_although_a_job_fails(db: PgPool) {
     let limit =
         "insert into tailcar_limit (destination, concurrency, in_order, digest, held_until, applied_until)

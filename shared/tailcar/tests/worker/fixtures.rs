@@ -1,91 +1,66 @@
-//! A worker in the test's own process. `make chaos` and `make faults` kill real ones.
+//! A service with a worker, and the names that most tests of workers import.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
+#![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
 
-mod beside_stack;
-mod hook;
-mod log;
-mod migrating;
-mod refusals;
-mod routes;
-mod sharing;
-mod stopping;
-mod timeouts;
+pub use std::sync::Arc;
+pub use std::sync::atomic::{AtomicU32, Ordering};
+pub use std::time::Duration;
 
-mod long {
-    mod exchanges;
-    mod failovers;
-    mod heartbeat;
-    mod incidents;
-    mod leases;
-    mod like_lambda;
-    mod locks;
-    mod neighbours;
-    mod own_commit;
-    mod stalls;
-    mod transactions;
-    mod upkeep;
-}
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
-
-use axum::Router;
-use axum::body::{Body, to_bytes};
-use axum::http::Request;
-use serde::{Deserialize, Serialize};
-use sqlx::postgres::PgPoolOptions;
-use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::{Failure, Job, JobType, Payload, Pipeline, StartError, Worker};
-use testkit::network::Network;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::task::JoinHandle;
-use tower::ServiceExt;
+pub use axum::Router;
+pub use axum::body::{Body, to_bytes};
+pub use axum::http::Request;
+pub use serde::{Deserialize, Serialize};
+pub use sqlx::postgres::PgPoolOptions;
+pub use sqlx::{AssertSqlSafe, PgPool};
+pub use tailcar::{Failure, Job, JobType, Payload, Pipeline, StartError, Worker};
+pub use testkit::network::Network;
+pub use tokio::sync::{Semaphore, oneshot};
+pub use tokio::task::JoinHandle;
+pub use tower::ServiceExt;
 
 /// The shortest there is.
-const LEASE: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_mins(1);
-const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
+pub const LEASE: Duration = Duration::from_secs(1);
+pub const PATIENCE: Duration = Duration::from_mins(1);
+pub const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Call {}
+pub struct Call {}
 
 impl Payload for Call {
     const TYPE: JobType = JobType::new("call").destination("calls");
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Once {}
+pub struct Once {}
 
 impl Payload for Once {
     const TYPE: JobType = JobType::new("once").max_attempts(1);
 }
 
 /// A service that answers as many calls as the test allows.
-struct Service {
-    answers: Semaphore,
-    begun: AtomicU32,
+pub struct Service {
+    pub answers: Semaphore,
+    pub begun: AtomicU32,
     /// Those that have ended in any way.
-    over: AtomicU32,
+    pub over: AtomicU32,
 }
 
 impl Service {
-    fn silent() -> Arc<Self> {
+    pub fn silent() -> Arc<Self> {
         Arc::new(Self { answers: Semaphore::new(0), begun: AtomicU32::new(0), over: AtomicU32::new(0) })
     }
 
-    fn quick() -> Arc<Self> {
+    pub fn quick() -> Arc<Self> {
         let service = Self::silent();
         service.answer();
         service
     }
 
-    fn answer(&self) {
+    pub fn answer(&self) {
         self.answers.add_permits(1_000_000);
     }
 
-    async fn call(&self) -> Result<(), Failure> {
+    pub async fn call(&self) -> Result<(), Failure> {
         struct Over<'a>(&'a AtomicU32);
         impl Drop for Over<'_> {
             fn drop(&mut self) {
@@ -98,63 +73,63 @@ impl Service {
         Ok(())
     }
 
-    fn calls(&self) -> u32 {
+    pub fn calls(&self) -> u32 {
         self.begun.load(Ordering::SeqCst)
     }
 
-    async fn until_called(&self, times: u32) {
+    pub async fn until_called(&self, times: u32) {
         until(async || self.calls() >= times).await;
     }
 
-    async fn until_over(&self, times: u32) {
+    pub async fn until_over(&self, times: u32) {
         until(async || self.over.load(Ordering::SeqCst) >= times).await;
     }
 
-    fn pipeline(self: &Arc<Self>) -> impl FnOnce() -> Pipeline + Send + use<> {
+    pub fn pipeline(self: &Arc<Self>) -> impl FnOnce() -> Pipeline + Send + use<> {
         let service = Arc::clone(self);
         move || Pipeline::new().external(async move |_: Job<Call>| service.call().await)
     }
 
-    fn worker(self: &Arc<Self>, db: &PgPool) -> Worker {
+    pub fn worker(self: &Arc<Self>, db: &PgPool) -> Worker {
         Worker::new(pool(db, 4), self.pipeline())
     }
 }
 
-/// A service's pool. The test's own shares its few connections with all other tests.
-fn pool(db: &PgPool, size: u32) -> PgPool {
+/// A service's pool. The test keeps its own for looking at the rows.
+pub fn pool(db: &PgPool, size: u32) -> PgPool {
     PgPoolOptions::new().max_connections(size).connect_lazy_with((*db.connect_options()).clone())
 }
 
-async fn behind_network(db: &PgPool) -> (Network, PgPool) {
+pub async fn behind_network(db: &PgPool) -> (Network, PgPool) {
     let network = Network::before(&db.connect_options()).await;
     let pool = PgPoolOptions::new().connect_lazy_with(network.options.clone());
     (network, pool)
 }
 
-struct Running {
-    router: Router,
-    signal: oneshot::Sender<()>,
-    task: JoinHandle<Result<(), StartError>>,
+pub struct Running {
+    pub router: Router,
+    pub signal: oneshot::Sender<()>,
+    pub task: JoinHandle<Result<(), StartError>>,
 }
 
 impl Running {
-    fn spawn(worker: Worker) -> Self {
+    pub fn spawn(worker: Worker) -> Self {
         let (signal, shutdown) = oneshot::channel();
         Self { router: worker.router(), signal, task: tokio::spawn(worker.run_until(shutdown)) }
     }
 
-    async fn until_health(&self, begins: &str) {
+    pub async fn until_health(&self, begins: &str) {
         until(async || get(&self.router, "/pipeline/health").await.starts_with(begins)).await;
     }
 
-    async fn stop(self) {
+    pub async fn stop(self) {
         drop(self.signal);
         tokio::time::timeout(PATIENCE, self.task).await.unwrap().unwrap().unwrap();
     }
 }
 
 /// The status and the body.
-async fn send(router: &Router, request: Request<Body>) -> String {
+pub async fn send(router: &Router, request: Request<Body>) -> String {
     let (head, body) = router.clone().oneshot(request).await.unwrap().into_parts();
     format!(
         "{} {}",
@@ -163,24 +138,24 @@ async fn send(router: &Router, request: Request<Body>) -> String {
     )
 }
 
-async fn get(router: &Router, path: &str) -> String {
+pub async fn get(router: &Router, path: &str) -> String {
     send(router, Request::get(path).body(Body::empty()).unwrap()).await
 }
 
-async fn add(db: &PgPool, payload: impl Payload + Clone, jobs: usize) {
+pub async fn add(db: &PgPool, payload: impl Payload + Clone, jobs: usize) {
     tailcar::enqueue_all(&mut db.acquire().await.unwrap(), vec![payload; jobs]).await.unwrap();
 }
 
-async fn execute(db: &PgPool, statements: &str) {
+pub async fn execute(db: &PgPool, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
 }
 
-async fn text(db: &PgPool, query: &str) -> String {
+pub async fn text(db: &PgPool, query: &str) -> String {
     let query = format!("select coalesce(({query})::text, '')");
     sqlx::query_scalar(AssertSqlSafe(query)).fetch_one(db).await.unwrap()
 }
 
-async fn until(holds: impl AsyncFn() -> bool) {
+pub async fn until(holds: impl AsyncFn() -> bool) {
     let poll = async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -189,20 +164,20 @@ async fn until(holds: impl AsyncFn() -> bool) {
     tokio::time::timeout(PATIENCE, poll).await.expect("it never came true");
 }
 
-async fn until_true(db: &PgPool, query: &str) {
+pub async fn until_true(db: &PgPool, query: &str) {
     println!("waiting for {query}");
     until(async || text(db, query).await == "true").await;
 }
 
 /// The query whether so many statements are in `pg_sleep`.
-fn sleepers(count: u32) -> String {
+pub fn sleepers(count: u32) -> String {
     format!(
         "select count(*) = {count} from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'"
     )
 }
 
 /// Waits until the only job has been held for more than three leases.
-async fn until_three_leases_have_passed(db: &PgPool) {
+pub async fn until_three_leases_have_passed(db: &PgPool) {
     let first = text(db, "select lease_until from job").await;
     until_true(db, &format!("select lease_until > timestamptz '{first}' + interval '3 s' from job")).await;
 }

@@ -2,8 +2,6 @@
 //!
 //! Times are not asserted, except that an invocation ends in time.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod answers;
 mod draining;
 mod duty;
@@ -17,10 +15,3 @@ mod repairs;
 mod sizes;
 mod sqs;
 mod trouble;
-
-mod long {
-    mod idle;
-    mod on_demand;
-    mod outbox_cost;
-    mod wake_model;
-}

@@ -1,7 +1,5 @@
 //! The protocol's statements against a real PostgreSQL, with a database for each test.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod artifacts;
 mod attempts;
 mod claim_answers;
@@ -21,11 +19,6 @@ mod statements;
 mod transitions;
 mod typed_jobs;
 mod windows;
-
-mod long {
-    mod rivals;
-    mod short_cuts;
-}
 
 mod shared_only {
     mod migrations;

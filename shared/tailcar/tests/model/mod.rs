@@ -5,8 +5,6 @@
 //! always the same unless `MODEL_CASES`, `MODEL_STEPS` or `MODEL_SEED` is set. Time is moved by hand in both,
 //! and operations run one after another; `rivals.rs` tests what happens at the same moment.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod calm;
 mod operations;
 mod outcome;
@@ -24,10 +22,10 @@ use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, Test
 use sqlx::PgPool;
 use tokio::runtime::Handle;
 
-use crate::operations::Operation;
-use crate::real::Real;
-use crate::reference::Reference;
-use crate::seen::Seen;
+use crate::model::operations::Operation;
+use crate::model::real::Real;
+use crate::model::reference::Reference;
+use crate::model::seen::Seen;
 
 /// Cases per run, and operations per case: as many as `make test` can afford.
 const CASES: u32 = 24;
@@ -38,7 +36,7 @@ const SEED: u64 = 1;
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn store_moves_every_row_as_the_reference_says_whatever_the_interleaving(db: PgPool) {
         Real::prepare(&db).await;
         let handle = Handle::current();

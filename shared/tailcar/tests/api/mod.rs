@@ -1,8 +1,7 @@
 //! The pages and the JSON about the pipeline, and actions on dead jobs, as a browser or a script asks for them.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod copy;
+mod copy_and_redrive;
 mod delete;
 mod lists;
 mod ordinary_day;
@@ -91,7 +90,7 @@ async fn dead(db: &PgPool, error: &str) -> JobId {
     id
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn errors_that_differ_in_numbers_ids_and_addresses_are_one_cause(db: PgPool) {
     dead(&db, "item 17 of 3f2a9c81-0001-4000-8000-000000000001 was refused by <ada@example.com>").await;
     let newest =
@@ -108,7 +107,7 @@ async fn errors_that_differ_in_numbers_ids_and_addresses_are_one_cause(db: PgPoo
     assert_eq!((&news["dead"], &news["unfinished"], &news["retrying"]), (&json!(3), &json!(1), &json!(1)));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn text_from_outside_is_shown_as_text_on_every_page(db: PgPool) {
     let id = dead(&db, "<script>alert(1)</script>").await;
     let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
@@ -121,7 +120,7 @@ async fn text_from_outside_is_shown_as_text_on_every_page(db: PgPool) {
     }
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn every_failed_attempt_is_kept_also_that_of_a_process_that_died(db: PgPool) {
     let id = queued_job(&db).await;
     claimed(&db, &id).await;
@@ -145,7 +144,7 @@ async fn every_failed_attempt_is_kept_also_that_of_a_process_that_died(db: PgPoo
     assert_eq!(job["actions"][0]["who"], "ada");
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn action_touches_exactly_what_its_preview_listed_and_has_not_changed_since(db: PgPool) {
     let [kept, again, dismissed] =
         [dead(&db, "away").await, dead(&db, "away").await, dead(&db, "away").await];
@@ -175,7 +174,7 @@ async fn action_touches_exactly_what_its_preview_listed_and_has_not_changed_sinc
     assert_eq!(newest["job_ids"], json!([kept]));
 }
 
-#[sqlx::test(migrator = "testkit::MIGRATOR")]
+#[testkit::test(OwnSchema)]
 async fn request_that_cannot_be_answered_says_why_in_the_form_that_was_asked_for(db: PgPool) {
     let id = dead(&db, "away").await;
     for (request, reason) in [
@@ -208,7 +207,7 @@ async fn request_that_cannot_be_answered_says_why_in_the_form_that_was_asked_for
 mod long {
     use super::*;
 
-    #[sqlx::test(migrator = "testkit::MIGRATOR")]
+    #[testkit::test(OwnSchema)]
     async fn no_page_reads_finished_history(db: PgPool) {
         fill(&db, "news", "history", 30_000, "{}").await.unwrap();
         for statement in [

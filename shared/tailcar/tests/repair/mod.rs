@@ -1,7 +1,6 @@
 //! Repair: how half-finished work is found again, and what an operator can do about it.
 //!
 //! Each statement is tried on every state of a job. Time passes by moving timestamps back, never by sleeping.
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue stops here")]
 
 mod by_hand;
 mod dead_letter;
@@ -15,7 +14,3 @@ mod reconcile;
 mod redrive;
 mod steering;
 mod workflows;
-
-mod long {
-    mod trimming;
-}

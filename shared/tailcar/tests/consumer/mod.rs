@@ -1,7 +1,5 @@
 //! The consumer's engine on a real PostgreSQL, with a scripted handler and a queue in memory.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod batches;
 mod calls;
 mod cancelling;
@@ -20,7 +18,3 @@ mod sharing;
 mod smoke;
 mod statements;
 mod waiting;
-
-mod long {
-    mod slow_jobs;
-}

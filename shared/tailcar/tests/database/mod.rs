@@ -3,39 +3,20 @@
 //!
 //! The tests with TLS and secrets need a server with TLS and passwords: `make database-tls`.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod citus;
 mod failover;
+mod fixtures;
 mod logins;
 mod migrator_start;
 mod secret;
 mod secret_format;
 
-mod long {
-    pub mod guest;
-    mod index_builds;
-    mod restore;
-    mod shared_layout;
-}
-
 use aws_config::{BehaviorVersion, SdkConfig};
-use sqlx::{AssertSqlSafe, PgPool};
+use sqlx::PgPool;
 use tailcar::database::settings::{Access, Database, Pooler, Tls};
 use tailcar::database::{Error, Postgres};
 
-async fn execute(db: &PgPool, statements: &str) {
-    sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
-}
-
-async fn texts(db: &PgPool, query: &'static str) -> Vec<String> {
-    sqlx::query_scalar(query).fetch_all(db).await.unwrap()
-}
-
-/// Migrates an empty database as the first release did.
-async fn first_release(db: &PgPool) {
-    sqlx::migrate!("../../migrations").run_to(2, db).await.unwrap();
-}
+use self::fixtures::{execute, texts};
 
 fn settings(url: String, tls: Tls) -> Database {
     Database { access: Access::Url(url), connections_max: 1, tls, pooler: Pooler::None }
@@ -101,9 +82,8 @@ async fn tls_connection_that_was_dropped_in_silence_gives_its_place_to_a_new_one
     );
 }
 
-#[sqlx::test(migrations = false)]
+#[testkit::test(Empty)]
 async fn function_works_on_no_event_before_the_schema_is_new_enough(db: PgPool) {
-    testkit::pools::empty(&db).await;
     let url = sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string();
     let postgres = postgres(&settings(url, Tls::AsUrl)).unwrap();
 

@@ -1,0 +1,84 @@
+//! The store's tests that try many cases, fill tables, wait for timeouts or start servers.
+//!
+//! They are a binary of their own, so that `make test` need not compile them. Each subject takes its fixtures from
+//! the same files as in `store.rs`.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
+
+mod model;
+
+mod consumer {
+    mod statements;
+
+    mod long {
+        mod slow_jobs;
+    }
+}
+
+mod database {
+    mod fixtures;
+
+    mod long {
+        mod guest;
+        mod index_builds;
+        mod restore;
+        mod shared_layout;
+    }
+}
+
+mod groups {
+    mod outbox;
+
+    mod long {
+        mod batches;
+        mod cost;
+        mod hosts;
+    }
+}
+
+mod protocol {
+
+    mod long {
+        mod rivals;
+        mod short_cuts;
+    }
+}
+
+mod relay {
+    mod fixtures;
+
+    mod long {
+        mod idle;
+        mod on_demand;
+        mod outbox_cost;
+        mod wake_model;
+    }
+}
+
+mod repair {
+    mod fixtures;
+
+    mod long {
+        mod trimming;
+    }
+}
+
+mod worker {
+    mod fixtures;
+    mod log;
+
+    mod long {
+        mod exchanges;
+        mod failovers;
+        mod heartbeat;
+        mod incidents;
+        mod leases;
+        mod like_lambda;
+        mod locks;
+        mod neighbours;
+        mod own_commit;
+        mod stalls;
+        mod transactions;
+        mod upkeep;
+    }
+}

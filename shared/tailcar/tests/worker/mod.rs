@@ -1,0 +1,12 @@
+//! A worker in the test's own process. `make chaos` and `make faults` kill real ones.
+
+mod beside_stack;
+mod fixtures;
+mod hook;
+mod log;
+mod migrating;
+mod refusals;
+mod routes;
+mod sharing;
+mod stopping;
+mod timeouts;
