@@ -1,6 +1,7 @@
 """What a release showed its users, unchanged, in a workspace with today's crates."""
 
 import functools
+import json
 import os
 import re
 import shutil
@@ -48,6 +49,14 @@ def workspace_around(examples: Path) -> Workspace:
         if entry.name not in ("Cargo.toml", "Cargo.lock", "examples", "target", ".git", HOME.name):
             (root / entry.name).symlink_to(entry)
     return Workspace(examples.name, root, TARGET / "compat" / examples.name)
+
+
+def example_targets(workspace: Workspace) -> list[str]:
+    """Cargo's arguments for the examples' programs and tests. Naming their packages would compile the AWS SDK again."""
+    command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
+    packages = json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]
+    targets = (target for each in packages if f"/{workspace.name}/" in each["manifest_path"] for target in each["targets"])
+    return [f"--{kind}={target['name']}" for target in targets for kind in target["kind"] if kind in ("bin", "test")]
 
 
 def _write_greetings(source: Path, examples: Path) -> None:

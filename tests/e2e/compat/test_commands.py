@@ -12,7 +12,7 @@ import pytest
 
 from e2e.support.release import LAST
 
-from .workspace import TODAY
+from .workspace import TODAY, released
 
 pytestmark = pytest.mark.releases(LAST)
 
@@ -33,7 +33,7 @@ class TestCommands:
             workspace.build(*programs)
         self.assert_kept(old, lambda workspace: (f"{name} {each}" for name in programs for each in usage(workspace.program(name))))
 
-    def test_command_tells_its_version_from_the_release_s(self, old):
+    def test_command_tells_its_version_from_the_release_s(self, release):
         def version(workspace):
             manifest = (workspace.root / "Cargo.toml").read_text()
             return tuple(map(int, re.search(r'(?m)^version = "(\d+)\.(\d+)\.(\d+)', manifest).groups()))
@@ -41,31 +41,31 @@ class TestCommands:
         TODAY.build("tailcar")
         printed = subprocess.check_output([TODAY.program("tailcar"), "--version"], text=True)
         assert printed.split()[-1] == "{}.{}.{}".format(*version(TODAY))
-        assert version(TODAY) > version(old)
+        assert version(TODAY) > version(released(release))
 
-    def test_crate_keeps_its_features_and_the_workspace_its_functions(self, old):
+    def test_crate_keeps_its_features_and_the_workspace_its_functions(self, release):
         def offered(workspace):
             command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
             packages = {each["name"]: each for each in json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]}
             return [*packages["tailcar"]["features"], *(f"--bin {each['name']}" for each in packages["functions"]["targets"])]
 
-        self.assert_kept(old, offered)
+        self.assert_kept(released(release), offered)
 
-    def test_makefile_keeps_its_targets_and_their_variables(self, old):
+    def test_makefile_keeps_its_targets_and_their_variables(self, release):
         def targets(workspace):
             for target, description in re.findall(r"(?m)^([\w-]+):.*## (.*)", (workspace.root / "Makefile").read_text()):
                 yield from (f"make {target} {variable}" for variable in ["", *re.findall(r"[A-Z_]+=", description)])
 
-        self.assert_kept(old, targets)
+        self.assert_kept(released(release), targets)
 
-    def test_local_stack_keeps_its_commands(self, old):
+    def test_local_stack_keeps_its_commands(self, release):
         def commands(workspace):
             text = subprocess.check_output([sys.executable, "-Em", "tools.stack", "help"], cwd=workspace.root, text=True)
             return re.findall(r"(?m)^  ([a-z-]+)", text)
 
-        self.assert_kept(old, commands)
+        self.assert_kept(released(release), commands)
 
     def assert_kept(self, old, offered):
-        released = set(offered(old))
-        assert released
-        assert released - set(offered(TODAY)) == set(), "no longer offered"
+        before = set(offered(old))
+        assert before
+        assert before - set(offered(TODAY)) == set(), "no longer offered"

@@ -18,6 +18,8 @@ class TestExamples:
     def test_programs_of_the_released_readme_and_tutorial_run_their_jobs(self, release, servers):
         shop.run(on_todays_crates(release), servers)
 
+    @pytest.mark.slow
+    @pytest.mark.every_release
     @pytest.mark.releases(WITH_WORKERS[0])  # the other READMEs have no worker
     def test_worker_of_the_released_readme_needs_only_the_feature_that_it_names(self, release):
         shop.check_without_aws(release.source())

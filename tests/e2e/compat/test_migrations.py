@@ -7,9 +7,10 @@ from tools.stack.paths import MIGRATIONS
 from tools.stack.say import Failed
 
 
+@pytest.mark.every_release
 class TestReleased:
-    def test_released_migrations_have_not_changed_by_a_byte(self, old):
-        changed = checksums.computed(old.root / "migrations").items() - checksums.computed(MIGRATIONS).items()
+    def test_released_migrations_have_not_changed_by_a_byte(self, release):
+        changed = checksums.computed(release.source() / "migrations").items() - checksums.computed(MIGRATIONS).items()
         assert not [name for name, _ in changed], "edited or removed since the release"
 
 

@@ -15,7 +15,7 @@ from .market import MarketStack
 from .stack import released_event
 from .workspace import TODAY
 
-pytestmark = [pytest.mark.releases(*WITH_NOTICES), pytest.mark.slow]
+pytestmark = pytest.mark.releases(*WITH_NOTICES)
 
 HEADLINES = {"AAPL": "Apple Inc paints its roof", "INTC": "Intel Corp plants a tree"}
 """The rules take neither for a cause."""

@@ -9,7 +9,7 @@ from .examples import on_todays_crates
 from .pipeline import PipelineStack
 from .workspace import TODAY
 
-pytestmark = [pytest.mark.releases(*WITH_ON_DEMAND), pytest.mark.slow]
+pytestmark = pytest.mark.releases(*WITH_ON_DEMAND)
 
 
 class OnDemandStack(PipelineStack):

@@ -4,7 +4,7 @@ import pytest
 
 from e2e.support.release import WITH_PIPELINE
 
-from . import snapshot
+from . import snapshot, stored
 from .examples import on_todays_crates
 from .pipeline import PipelineStack
 from .stack import released_event
@@ -28,7 +28,7 @@ FINISHED = dict.fromkeys(LEFT, "succeeded") | {"cancelled": "cancelled"}
 @pytest.mark.releases(*WITH_PIPELINE)
 class TestPipeline:
     def test_upgrade_and_rollback_of_a_pipeline_keep_every_row_and_finish_all_work_once(self, release, old, servers):
-        self.old, new = old, on_todays_crates(release)
+        self.release, self.old, new = release, old, on_todays_crates(release)
         self.stack = PipelineStack(servers.now, servers.folder, old)
         self.hand_over(1, old, new, template=TODAY)
         self.hand_over(2, new, old, template=old)
@@ -39,13 +39,15 @@ class TestPipeline:
         stack, self.keys = self.stack, {name: f"{name} № {turn}" for name in LEFT}
         self.leave_work_in_every_state(writer)
         assert self.states() == LEFT
+        if turn == 1:
+            stored.keep(self.release, "ledger", stack.now["postgres"])
         [[dead]] = stack.rows(f"select job_id from job where job_key = '{self.keys['dead']}'")
         tables = snapshot.columns(stack)
-        stored, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, dead)
+        before, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, dead)
 
         stack.install(reader, template)
 
-        assert stored - snapshot.rows(stack, tables) - snapshot.grants(stack) == set(), "lost in the deploy"
+        assert before - snapshot.rows(stack, tables) - snapshot.grants(stack) == set(), "lost in the deploy"
         if reader is not self.old:
             assert offered - snapshot.routes(stack, dead) == set(), "no longer offered"
         self.take_over(dead)

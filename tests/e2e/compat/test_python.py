@@ -13,7 +13,7 @@ from e2e.support.release import WITH_PYTHON, WITH_PYTHON_WORKERS
 from tools.stack import postgres
 from tools.stack.python import environment
 
-from .workspace import TODAY
+from .workspace import TODAY, released
 
 pytestmark = pytest.mark.releases(*WITH_PYTHON)
 
@@ -47,20 +47,21 @@ class Project:
         return run_until(lambda: self.rows(ALL_DONE), ["tailcar", command, module], **self.options)
 
 
-@pytest.fixture(params=["new-schema", "new-command", "new-library"])
-def project(request, tmp_path, servers, old):
-    """A project after each step of its upgrade."""
+@pytest.fixture(params=[pytest.param("new-schema", marks=pytest.mark.slow), "new-command", "new-library"])
+def project(request, tmp_path, servers, release):
+    """A project after each step of its upgrade. Only the first step has to build the release's command."""
+    old = released(release)
     library, command = {"new-schema": (old, old), "new-command": (old, TODAY), "new-library": (TODAY, TODAY)}[request.param]
     project = Project(tmp_path, servers, library, command)
-    for workspace in (old, TODAY):
+    for workspace in (command, TODAY):
         workspace.build("tailcar")
         project.run(workspace.program("tailcar"), "migrate")
     return project
 
 
-def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, old):
+def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, release):
     for page in ("python.md", "python-tutorial.md"):
-        pages.write(project.folder, pages.files(old.root / "docs" / page))
+        pages.write(project.folder, pages.files(release.source() / "docs" / page))
 
     project.run("python", "welcome.py")
     assert "Welcome, user 17!" in project.work("welcome")
@@ -71,8 +72,8 @@ def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, old)
     project.run("pytest", "-p", "tailcar.testing", "test_jobs.py")
 
 
-def test_django_example_runs_its_jobs(project, release, old):
-    shutil.copytree(old.root / "python/example", project.folder, dirs_exist_ok=True)
+def test_django_example_runs_its_jobs(project, release):
+    shutil.copytree(release.source() / "python/example", project.folder, dirs_exist_ok=True)
     project.run("python", "manage.py", "migrate")
     project.run("python", "manage.py", "shell", "--command", ORDER)
 
@@ -80,7 +81,6 @@ def test_django_example_runs_its_jobs(project, release, old):
     assert project.rows("select order_id from shop_receipt") == [[1]]
 
 
-@pytest.mark.slow
 @pytest.mark.releases(*WITH_PYTHON_WORKERS)
 def test_django_service_passes_its_test_and_runs_the_tasks_that_each_library_has_enqueued(project, old):
     shutil.copytree(old.root / "python/example", project.folder, dirs_exist_ok=True)
@@ -107,8 +107,10 @@ def test_template_that_the_release_wrote_is_updated_in_place(tmp_path, servers, 
     assert "Handler: tailcar.function.handler" in (tmp_path / "template.yaml").read_text()
 
 
-def test_library_keeps_its_public_names_and_their_parameters(old):
-    before, after = (griffe.load("tailcar", search_paths=[each.root / "python/src"], resolve_aliases=True) for each in (old, TODAY))
+@pytest.mark.every_release
+def test_library_keeps_its_public_names_and_their_parameters(release):
+    roots = (release.source(), TODAY.root)
+    before, after = (griffe.load("tailcar", search_paths=[root / "python/src"], resolve_aliases=True) for root in roots)
     assert "key" in before["JobType.enqueue"].parameters
     # The value of an attribute is the source text that computes it.
     breaks = [

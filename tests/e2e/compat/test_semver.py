@@ -42,7 +42,6 @@ def document(workspace):
     return workspace.target / "doc"
 
 
-@pytest.mark.slow
 @pytest.mark.releases(LAST)
 class TestSemver:
     def test_no_change_needs_a_major_version(self, old, subtests):

@@ -47,8 +47,8 @@ class TestMarket:
     """Parameters beside those of WAYS, as pairs."""
 
     @pytest.fixture(autouse=True)
-    def both(self, old):
-        self.before, self.after = template.translated(old.root / "template.yaml"), template.translated()
+    def both(self, release):
+        self.before, self.after = template.translated(release.source() / "template.yaml"), template.translated()
 
     def ways(self):
         known = self.before["Parameters"]

@@ -5,7 +5,8 @@ import pytest
 from e2e.support.release import FIRST
 from tools.stack import walk
 
-from .examples import on_todays_crates
+from . import shop
+from .examples import example_targets, on_todays_crates
 
 
 @pytest.mark.slow
@@ -14,6 +15,8 @@ class TestTutorial:
     def test_every_command_of_the_released_page_prints_what_it_says(self, old):
         walk.walk(old.root / "docs/extending.md")
 
-    def test_released_workflow_consumer_compiles(self, release):
-        program = "documents-consumer" if release == FIRST else "documents-pipeline"
-        on_todays_crates(release).cargo("check", "--workspace", f"--bin={program}")
+    @pytest.mark.every_release
+    def test_every_released_program_and_test_compiles(self, release, servers):
+        workspace = on_todays_crates(release)
+        servers.rows(shop.FILES["migrations/0001_shop.sql"])
+        workspace.cargo("check", "--workspace", *example_targets(workspace), **servers.variables)

@@ -8,7 +8,7 @@ from e2e.support.release import FIRST, WITH_GROUPS
 from tools.stack.rehearsal import session
 from tools.stack.say import step
 
-from . import snapshot
+from . import snapshot, stored
 from .backlog import Backlog
 from .market import MarketStack
 from .stack import released_event
@@ -156,12 +156,14 @@ class TestUpgrade:
         assert backlog.states() == FINAL | DUE | STUCK
         for queue in backlog.events:
             assert backlog.event_states(queue) == EVENTS
+        if minutes.start == 0:
+            stored.keep(self.release, "market", stack.now["postgres"])
         tables, job = snapshot.columns(stack), backlog.jobs["exhausted"]
-        stored, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, job)
+        before, offered = snapshot.rows(stack, tables) | snapshot.grants(stack), snapshot.routes(stack, job)
 
         stack.install(reader, template)
 
-        assert stored - snapshot.rows(stack, tables) - snapshot.grants(stack) == set(), "lost in the deploy"
+        assert before - snapshot.rows(stack, tables) - snapshot.grants(stack) == set(), "lost in the deploy"
         missing = offered - snapshot.routes(stack, job)
         if reader is TODAY:
             assert missing == set(), "no longer offered"

@@ -13,7 +13,7 @@ from tools.stack import postgres, sql
 from tools.stack.python import environment
 from tools.stack.servers import DATABASE
 
-from . import snapshot
+from . import snapshot, stored
 from .examples import on_todays_crates
 from .workspace import TODAY
 
@@ -98,7 +98,7 @@ class TestRust:
         return new
 
     @pytest.mark.parametrize("step", ["upgrade", "rollback"])
-    def test_parked_blocked_and_debounced_jobs_keep_waiting_and_then_run_once(self, bank, old, new, step):
+    def test_parked_blocked_and_debounced_jobs_keep_waiting_and_then_run_once(self, bank, release, old, new, step):
         first, second = (old, new) if step == "upgrade" else (new, old)
         waiting = {"booking REFUSED": 1, "booking queued": 1, "export queued": 2, "index queued": 5}
         left = waiting | {"booking succeeded": 3, "export succeeded": 3, "mail succeeded": 5}
@@ -106,12 +106,14 @@ class TestRust:
         bank.enqueue(first, range(5))
         with bank.worker(first):
             until(lambda: bank.states() == left)
+        if step == "upgrade":
+            stored.keep(release, "bank", bank.server)
         tables = snapshot.columns(bank)
-        stored = snapshot.rows(bank, tables) | snapshot.grants(bank)
+        before = snapshot.rows(bank, tables) | snapshot.grants(bank)
 
         bank.enqueue(second, range(5))
 
-        assert stored - snapshot.rows(bank, tables) - snapshot.grants(bank) == set(), "lost in the migration"
+        assert before - snapshot.rows(bank, tables) - snapshot.grants(bank) == set(), "lost in the migration"
         assert bank.states() == left, "both versions compute the same ids"
         with bank.worker(second):
             bank.enqueue(second, [6])
@@ -152,7 +154,6 @@ class TestRust:
         assert (len(bank.done("export")), bank.done("index")) == (3, [])
 
 
-@pytest.mark.slow
 @pytest.mark.releases(*WITH_PYTHON_WORKERS)
 class TestPython(TestRust):
     @pytest.fixture
