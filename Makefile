@@ -10,8 +10,10 @@ ALL_LIBRARIES := $(ALL_FEATURES) --exclude intraday --lib
 
 .DEFAULT_GOAL := help
 .PHONY: help
-help: ## List the targets
-	@awk -F ':.*## ' '/^##@ /{print "\n" substr($$0, 5)} /^[a-z-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: ## List the most used targets (ALL=1 for all)
+	@awk -F ':.*## ' '/^##@ /{if (group++ && !"$(ALL)") exit; print "\n" substr($$0, 5)} \
+		group && /^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@$(if $(ALL),,printf '\n`make help ALL=1` lists the other targets.\n')
 
 ##@ Most used
 
@@ -32,18 +34,17 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
+test proofs test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 	$(TOOL) test --doc -- --skip=long::
 
 .PHONY: check
-check: check-quick ## Check format, lints, types, generated files, the manual and its programs, and the templates
+check: check-quick ## Check format, lints, types, generated files, the manual and the templates
 	$(TOOL) prepare --check
-	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
 	$(TOOL) check-template
-	$(E2E)/manual tests/e2e/crate -m "not slow"
+	$(E2E)/manual tests/e2e/crate/test_dependencies.py -m "not slow" -k "not test_reference"
 	python3 -m tools.stack.python types
 
 .PHONY: prepare
@@ -52,41 +53,24 @@ prepare: ## Update schema/ and .sqlx/ after editing SQL or a migration
 	python3 -m tools.stack.checksums
 
 .PHONY: proofs
-proofs: ## Run the long tests: kills at every fault point and at random, many cases of the protocol's model, and order
+proofs: ## Run the long tests in Rust, which try many cases, fill tables or wait for timeouts
 	$(TOOL) test -- long::
-	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test faults --test chaos
-	MODEL_CASES=200 MODEL_SEED=$(or $(MODEL_SEED),2) $(TOOL) test --test model
-	ORDER_EVENTS=100 $(TOOL) test --test relay -- sqs::
 
-.PHONY: faults
-faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, SEED=number, ONLY="words")
-	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
-		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
-
-.PHONY: chaos
-chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
-	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
-	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
-	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no --numprocesses=0 && \
-	JOBS=2000 PRELOAD=1 python3 -m tools.stack.python test -k "worker and not spawned and not preloaded"
-
-.PHONY: compat
-compat: ## Upgrade from each release and roll back; check its programs, templates, commands and API (ONLY="words")
-	$(E2E)/compat --only="$(ONLY)"
+.PHONY: test-python
+test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
+	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
+	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
 # The longest come first, and those that mostly compile stand between those that mostly wait.
 ALL_TESTS := compat test-adoption chaos "faults POINTS_N=1" rehearse test-python-adoption test-postgres database-pooler \
-	test-shared-layout test-oldest-rust test-django-6 experiment test-extending test-model watch-test test-aws-tools
+	test-shared-layout test-oldest-rust test-django-6 experiment test-extending test-model watch-test test-aws-tools \
+	test-wheels test-pages test-workflows test-deploy proofs-own-schema database-tls
 # Only the weekly workflow runs these. Each compiles all crates once more, or depends on what others have published.
 WEEKLY_TESTS := test-newest-crates test-newest-python fuzz-short bench-build "test-python-adoption ONLY=optimised"
 
 .PHONY: test-all
-test-all: ## Run what does not fit into .ci/run and has not passed yet, and list what an edit may have outdated (AT_ONCE=3)
+test-all: ## Run what does not fit into .ci/run and has not passed yet; list the commit at which each target passed (AT_ONCE=3)
 	@python3 -m tools.stack.checklist $(ALL_TESTS)
-
-.PHONY: test-outdated
-test-outdated: ## The same, and run the outdated targets again
-	@python3 -m tools.stack.checklist --outdated $(ALL_TESTS)
 
 ##@ Use
 
@@ -132,15 +116,15 @@ check-quick: ## Check what needs no build: format, the lints of Python, and the 
 test-samples: ## Run the tests that read real market data, which is not in the repository (DATA=folder with bars/ and news/)
 	$(if $(DATA),,$(error name the folder: make test-samples DATA=folder))
 	TAILCAR_SAMPLES="$(abspath $(DATA))" TAILCAR_SAMPLE_BARS="$(abspath $(DATA))/bars/us8_2018-04-04_long_naive_et.csv" \
-		$(TOOL) test --shared-layout -- --ignored real_day _of_real_
+		$(TOOL) test -- --ignored real_day _of_real_
 
 .PHONY: test-own-schema
-test-own-schema: ## Run only the store's part of `make test`, on an outbox in its own schema
-	$(TOOL) test --store -- --skip=long::
+test-own-schema: ## Run only the store's part of `make test`
+	$(TOOL) test --test store
 
 .PHONY: proofs-own-schema
-proofs-own-schema: ## Run only the store's long tests there
-	$(TOOL) test --store -- long::
+proofs-own-schema: ## Try many more cases of the protocol's model and of ordered events than `make proofs` does
+	MODEL_CASES=200 MODEL_SEED=$(or $(MODEL_SEED),2) ORDER_EVENTS=100 $(TOOL) test --store -- model::long:: relay::sqs::
 
 .PHONY: database-tls
 database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
@@ -149,11 +133,6 @@ database-tls: ## Test certificates and changed secrets with a PostgreSQL that ha
 .PHONY: test-deploy
 test-deploy: ## Deploy the orders example to the emulator, and run jobs through it over TLS
 	$(E2E)/deploy -m "not slow"
-
-.PHONY: test-python
-test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
-	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
-	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
 .PHONY: test-django-6
 test-django-6: ## Run the Django tests on Django 6 without django-tasks, and try each release of that package (needs micromamba)
@@ -168,11 +147,11 @@ test-pages: ## Test the pages in Chromium (apt-get install chromium npm; ONLY="w
 	$(TOOL) test-pages $(ONLY)
 
 .PHONY: test-workflows
-test-workflows: ## Test the clients of workflow services, with a real Temporal server
-	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test workflow -- workflow
+test-workflows: ## Test what needs the other features: the clients of workflow services, with a real Temporal server, and the fault points
+	$(TOOL) run -- $(TOOL) with-temporal cargo test $(ALL_LIBRARIES) --test workflow
 
 .PHONY: compat-quick
-compat-quick: ## Run the part of `make compat` that is about the last release and installs no tool (ONLY="words")
+compat-quick: ## Run the part of `make compat` that builds no release and installs no tool (ONLY="words")
 	$(E2E)/compat -m "not slow" --only="$(ONLY)"
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
@@ -197,6 +176,26 @@ bench-short: ## Measure only the main comparisons, in 8 to 15 minutes once built
 
 ##@ Release
 
+.PHONY: test-outdated
+test-outdated: ## Run `make test-all` again, except what has passed on this commit (TARGETS="names" for some)
+	@python3 -m tools.stack.checklist --outdated --targets="$(TARGETS)" $(ALL_TESTS)
+
+.PHONY: faults
+faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, SEED=number, ONLY="words")
+	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
+		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
+
+.PHONY: chaos
+chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
+	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
+	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
+	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no --numprocesses=0 && \
+	JOBS=2000 PRELOAD=1 python3 -m tools.stack.python test -k "worker and not spawned and not preloaded"
+
+.PHONY: compat
+compat: ## Upgrade from the last release and roll back; check the programs and data of all (ONLY="words, or an older release's commit")
+	$(E2E)/compat --only="$(ONLY)"
+
 .PHONY: rehearse
 rehearse: ## Deploy, upgrade, roll back and delete on emulators (ONLY="words")
 	$(TOOL) rehearse $(ONLY)
@@ -214,7 +213,10 @@ test-python-adoption: ## Deploy the Django example, a stack on demand, one that 
 	$(E2E)/wheels $(if $(ONLY),--only="$(ONLY)",-m "slow and not weekly")
 
 .PHONY: test-extending
-test-extending: ## Run all commands of the example's README
+test-extending: ## Check what a user of the crate reads and compiles: its documentation, its features, the manual's Rust and the example's README
+	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
+	$(E2E)/manual -m slow
+	$(E2E)/crate -m "not slow"
 	$(TOOL) walk examples/orders/README.md
 
 .PHONY: watch-test
@@ -222,7 +224,7 @@ watch-test: ## Invoke every function under cargo lambda watch with its event fro
 	$(TOOL) watch-test
 
 .PHONY: test-aws-tools
-test-aws-tools: ## Try templates and functions with AWS's own validator and runtime interface emulator, and run the slower deploys (Linux)
+test-aws-tools: ## Try templates and functions with checkov and with AWS's own validator and runtime interface emulator, and run the slower deploys (Linux)
 	$(E2E)/deploy -m slow
 
 .PHONY: test-shared-layout

@@ -61,21 +61,19 @@ jobs:
         with:
           shared-key: ${{ startsWith(matrix.command, '.ci/run') && matrix.command || '.ci/run deploys' }}
           save-if: ${{ startsWith(matrix.command, '.ci/run') && github.ref == 'refs/heads/main' }}
-      - run: .ci/install
+      - run: .ci/install chromium
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      # Repeating the run repeats its seed. The short crash tests of .ci/run keep their own.
+      # Repeating the run repeats its seed.
       - name: Choose a new seed
         if: github.event_name == 'schedule'
-        env:
-          IS_TARGET: ${{ startsWith(matrix.command, 'make') }}
         run: |
           seed=$((GITHUB_RUN_ID % 1000000))
           {
             echo "MODEL_SEED=$seed"
-            if [ "$IS_TARGET" = true ]; then echo "SEED=$seed"; fi
+            echo "SEED=$seed"
           } | tee --append "$GITHUB_ENV" "$GITHUB_STEP_SUMMARY"
       - run: ${{ matrix.command }}
 

@@ -15,7 +15,7 @@ Usage: python3 -m tools.stack COMMAND
   smoke [STACK]            try the local stack, or STACK in your AWS account, with jobs that have no effect; leave no traces
   down                     stop both servers; their data remains in .tailcar/
   run -- COMMAND …         run a command against temporary servers, then remove them
-  test [ARGUMENT …]        run tests in Rust, each on the database layout that it needs; `test --help` explains the arguments
+  test [ARGUMENT …]        run tests in Rust against temporary servers; `test --help` explains the arguments
   pytest [ARGUMENT …]      run the tests of tests/e2e
   with-temporal COMMAND …  run a command with a Temporal server, whose address is in TEMPORAL_ADDRESS
   experiment               show what the outbox is for, with processes that die at the wrong moment
@@ -25,7 +25,7 @@ Usage: python3 -m tools.stack COMMAND
   new-template PIPELINE DESTINATION …
                            print a template for functions made with tailcar::serve; for a Pipeline use `tailcar init`
   walk PAGE …              run all commands of a documentation page in a copy of the project
-  check-template           lint, scan and test template.yaml and its translation
+  check-template           lint and test template.yaml and its translation
   parameters               update the parameters in docs/reference.md from template.yaml
   test-pages [WORD …]      test the pages in Chromium, against a temporary stack
   picture                  write docs/console.png, a screenshot of the console with made-up jobs

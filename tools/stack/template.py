@@ -20,11 +20,14 @@ from .say import run_logged, step
 
 
 def check():
+    _check("sam validate", [tools.tool("sam"), "validate", "--lint", "--template", TEMPLATE])
+    regions.lint({"market": translated(), "orders": translated(PROJECT / "examples/orders/template.yaml")})
+
+
+def scan() -> None:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "translated.json"
         file.write_text(json.dumps(translated(), indent=2))
-        _check("sam validate", [tools.tool("sam"), "validate", "--lint", "--template", TEMPLATE])
-        regions.lint({"market": translated(), "orders": translated(PROJECT / "examples/orders/template.yaml")})
         _check("checkov", [tools.checkov(), "--config-file", Path(__file__).with_name("checkov.yaml"), "--file", file])
 
 

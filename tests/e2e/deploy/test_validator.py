@@ -1,4 +1,4 @@
-"""AWS's own validator accepts every template, as SAM translates it."""
+"""AWS's own validator accepts every template, as SAM translates it, and checkov accepts the market's."""
 
 import json
 import re
@@ -45,3 +45,8 @@ class TestValidator:
         described = template.translated()
         times = described["Mappings"]["Times"]["standard"] | {"Visibility": 1}
         assert "visibility timeout (1) is less than" in " ".join(errors(described, SECRET, times))
+
+
+@pytest.mark.slow
+def test_checkov_finds_no_insecure_setting():
+    template.scan()

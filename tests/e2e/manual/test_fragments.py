@@ -6,6 +6,8 @@ A block that names its file is a whole program, which test_programs.py or `adopt
 import re
 from pathlib import Path
 
+import pytest
+
 from e2e.support.outside import SERDE_AND_TOKIO, TESTKIT, service
 from tools.stack.paths import PROJECT
 from tools.stack.say import Failed
@@ -30,6 +32,7 @@ let (app, db, job, worker): (axum::Router, PgPool, Job<Receipt>, Worker) = any()
 """
 
 
+@pytest.mark.slow
 def test_every_fragment_compiles_or_is_quoted_from_a_file_that_does():
     source = Path(__file__).with_name("stand_ins.rs").read_text()
     for page in sorted((PROJECT / "docs").rglob("*.md")):

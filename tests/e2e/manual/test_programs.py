@@ -2,11 +2,14 @@
 
 import subprocess
 
+import pytest
+
 from e2e.compat import examples, shop
 from tools.stack import postgres
 from tools.stack.paths import PROJECT
 
 
+@pytest.mark.slow
 def test_programs_of_the_readme_and_the_tutorial_run_their_jobs(servers):
     folder = examples.copy_examples(PROJECT, "today")
     shop.write(PROJECT, folder / "shop")

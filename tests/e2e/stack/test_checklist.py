@@ -1,4 +1,4 @@
-"""`make test-all` keeps what has passed, but never takes a pass of other files or of fewer tests for a current one."""
+"""`make test-all` keeps what has passed with its commit, but never takes a pass of fewer tests for a pass of all."""
 
 import os
 import re
@@ -30,7 +30,7 @@ def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(PROJECT))
     monkeypatch.delenv("AT_ONCE", raising=False)
-    pages.write(tmp_path, {"Makefile": MAKEFILE, ".gitignore": ".tailcar", "python/a.py": "", "docs/periodic.md": ""})
+    pages.write(tmp_path, {"Makefile": MAKEFILE, ".gitignore": ".tailcar"})
     shell(f"git init --quiet; {COMMIT}")
 
 
@@ -39,8 +39,7 @@ def shell(script):
 
 
 def results(printed):
-    rows = re.findall(r"(?m)^(?:compat|faults N=1|test-adoption) +(not run|\w+)(.*)", printed)
-    return ["outdated" if "outdated by" in rest else result for result, rest in rows]
+    return re.findall(r"(?m)^(?:compat|faults N=1|test-adoption) +(not run|\w+)", printed)
 
 
 def run(*options, **variables):
@@ -82,36 +81,35 @@ def test_table_has_the_commit_and_the_cpu_seconds_of_grandchildren():
     assert re.search(rf"faults N=1 +passed +{shell('git rev-parse HEAD')[:8]} +[\d:]+ +[1-9]", printed)
 
 
-@pytest.mark.parametrize(
-    ("change", "outdated"),
-    [
-        ("echo >>docs/periodic.md", []),
-        ("echo >>docs/extending.md", ["test-adoption"]),
-        ("echo >>python/a.py", ["compat"]),
-        ("rm python/a.py", ["compat"]),
-        ("git mv python/a.py a.md", ["compat"]),
-        ("echo >'néw file'", ALL),
-    ],
-)
-def test_change_outdates_only_its_readers_which_run_again_only_if_asked(change, outdated):
+@pytest.mark.parametrize("change", ["echo >>Makefile", "echo >'néw file'", COMMIT])
+def test_targets_run_again_after_a_change_only_if_asked(change):
     run()
-    status = shell(f"{change}; git status --porcelain")
+    shell(change)
 
-    assert run() == (int(bool(outdated)), [], ["outdated" if target in outdated else "passed" for target in ALL])
-    assert shell("git status --porcelain") == status
+    assert run() == (0, [], ["passed"] * 3)
+    assert run("--outdated") == (0, ALL, ["passed"] * 3)
+
+
+def test_only_the_named_targets_run_again_and_a_misspelt_one_is_refused():
+    run()
     shell(COMMIT)
-    assert run("--outdated") == (0, outdated, ["passed"] * 3)
+    assert run("--outdated", "--targets=faults kompat") == (1, [], [])
+    assert run("--outdated", "--targets=faults") == (0, ["faults1"], ["passed"])
+    assert run("--outdated")[1] == ["compat", "test-adoption"]
 
 
-def test_committing_the_tested_files_outdates_only_a_target_that_installs_the_last_commit():
+def test_pass_with_uncommitted_changes_is_always_outdated():
     shell("touch lib.rs")
     run()
-    shell(COMMIT)
-    assert run("--outdated") == (0, ["test-adoption"], ["passed"] * 3)
+    assert run("--outdated")[1] == ALL
+    shell("rm lib.rs")
+    assert run("--outdated")[1] == ALL
 
 
 def test_edit_while_a_target_runs_outdates_it():
-    assert run(FAULTS="touch lib.rs")[2][1] == "outdated"
+    run(FAULTS="touch lib.rs")
+    shell("rm lib.rs")
+    assert "faults1" in run("--outdated")[1]
 
 
 def test_failure_replaces_an_earlier_pass():

@@ -45,4 +45,4 @@ def test_failure_of_any_step_ends_the_run_and_its_output_comes_last(run, fails, 
     ended = run(fails, hangs)
     assert ended.returncode == 1
     *_, output, last = ended.stdout.splitlines()
-    assert (output, last.startswith(f"== make {fails} FAILED")) == (f"{fails} has failed", True)
+    assert (output, last.split()[2], " FAILED " in last) == (f"{fails} has failed", fails, True)
