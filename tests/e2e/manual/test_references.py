@@ -109,3 +109,9 @@ class References(unittest.TestCase):
         docs = PROJECT / "docs"
         listed = {docs / link for link in re.findall(r"\]\(([^)#]+)", (docs / "README.md").read_text())}
         self.assertEqual(set(docs.rglob("*.md")) - listed, {docs / "README.md"})
+
+    def test_first_example_of_the_readme_is_quoted_from_its_tested_program(self):
+        excerpt, program = re.findall(r"(?ms)^```rust\n(.*?)^```", (PROJECT / "README.md").read_text())
+        for line in excerpt.splitlines():
+            if not line.startswith("//"):
+                self.assertIn(line.strip(" ;"), program)
