@@ -1,6 +1,6 @@
 """A Django service with default settings, whose tasks run the code in their argument.
 
-SETTINGS has more settings as JSON, and TASKS_FROM names the framework that declares the tasks.
+SETTINGS and DATABASE have more settings as JSON, and TASKS_FROM names the framework that declares the tasks.
 """
 
 import json
@@ -10,12 +10,13 @@ from importlib import import_module
 
 import django
 import tailcar
+from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.db import connection
 from tailcar.django import Django
 
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql"}},
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **json.loads(os.environ.get("DATABASE", "{}"))}},
     TASKS={"default": {"BACKEND": "tailcar.django.tasks.Backend"}},
     ADMINS=["ops@example.com"] if django.VERSION >= (6, 0) else [("ops", "ops@example.com")],
     EMAIL_BACKEND="django.core.mail.backends.console.EmailBackend",
@@ -56,6 +57,11 @@ def atomic(source, **given):
 @options(timeout=timedelta(seconds=1))
 async def timed(source, **given):
     exec(source)
+
+
+@task
+async def awaited(source, **given):
+    await sync_to_async(exec)(source, globals())
 
 
 def receive(task_result, **_):

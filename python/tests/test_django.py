@@ -15,6 +15,7 @@ from tailcar.django import Django
 
 DJANGO = DRIVERS["django"]
 BEFORE = tailcar.JobType("before", Work, destination="work")
+END = "select pg_terminate_backend(pg_backend_pid())"
 
 
 def handling(handler, using="default"):
@@ -138,6 +139,26 @@ def test_tenant_that_a_backend_keeps_reaches_the_async_orm_and_ends_with_its_job
     outbox.deliver(handling(handle), outbox.add("acme"), outbox.add())
 
     assert seen == ["acme", "public"]
+
+
+@pytest.mark.parametrize(
+    ("source", "attempts"),
+    [
+        ("connection.cursor().execute(END)", 0),
+        ("with transaction.atomic(): connection.cursor().execute(END)", 0),
+        ("connection.cursor().cursor.execute(END)", 0),
+        ("asyncio.run(sync_to_async(DJANGO.execute)(connection, END))", 0),
+        ("cursor = connection.cursor(); connection.close(); cursor.execute('select')", 1),
+        ("connection.copy('third').cursor().execute(END)", 1),
+    ],
+)
+def test_only_the_loss_of_the_outboxs_database_costs_an_external_handler_no_attempt(outbox, source, attempts):
+    pipeline = DJANGO.pipeline()
+    pipeline.external(WORK)(lambda _: exec(source))
+
+    job = outbox.run(pipeline)
+
+    assert (job.status, job.attempt_count) == ("RETRY", attempts)
 
 
 def test_path_that_is_set_at_connect_stays(outbox, persistent):

@@ -8,7 +8,7 @@ import sqlalchemy.orm
 import tailcar
 from asgiref.sync import sync_to_async
 from django.db import connection, connections
-from subject import DRIVERS, LIBPQ, WORK
+from subject import DRIVERS, LIBPQ, WORK, Work
 from tailcar._consumer import Consumer
 from tailcar._deadline import Deadline
 from tailcar.sqlalchemy import SQLAlchemy
@@ -59,18 +59,27 @@ def test_django_or_null_pool_job_leaves_no_setting_table_or_lock_even_if_it_fail
     assert seen == [[None, None]] * 3
 
 
-@pytest.mark.parametrize("use", ["cursor().execute('select')", "connection.execute('select')", "connection.set_read_only(True)"])
-def test_django_keeps_a_session_until_a_job_has_used_it(outbox, use):
+def test_consumer_keeps_its_session_from_django_until_a_transaction_needs_it(outbox):
     pipeline, seen = DJANGO.pipeline(), []
+    atomic = tailcar.JobType("atomic", Work, destination="work")
+    pipeline.external(WORK)(lambda _: seen.append(DJANGO.value(connection, "select pg_backend_pid()")))
+    pipeline.transaction(atomic)(lambda _, db: seen.append(DJANGO.value(db, "select pg_backend_pid()")))
+    [own] = outbox.consumer(pipeline).database.call("select pg_backend_pid()", (), patience=0)
 
-    @pipeline.external(WORK)
-    def handle(job):
-        seen.append(connection.connection.info.backend_pid)
-        if job.key == "uses":
-            exec(f"connection.{use}")
+    outbox.deliver(pipeline, outbox.add(), outbox.add(), outbox.add(job_type=atomic))
 
-    assert [outbox.run(pipeline, name).status for name in ("first", "uses", "last")] == ["SUCCEEDED"] * 3
-    assert seen[0] == seen[1] != seen[2]
+    assert (len(set(seen)), seen[2]) == (3, own)
+
+
+def test_login_that_fails_at_a_first_query_costs_no_attempt_and_is_read_again(outbox):
+    pipeline = DJANGO.pipeline()
+    pipeline.external(WORK)(lambda job: DJANGO.write(job, None))
+    outbox.run(pipeline)
+
+    connection.settings_dict["USER"] = "rotated"
+    refused = outbox.run(pipeline)
+
+    assert (refused.status, refused.attempt_count, outbox.retry(pipeline, refused).effects) == ("RETRY", 0, 1)
 
 
 def sessions_of_two_jobs(outbox, driver, pipeline):

@@ -1,5 +1,7 @@
 """A process of `tailcar worker`: runs the jobs that its parent has claimed, one at a time.
 
+The parent also renews and completes them, so this process needs a connection only for a handler's transaction.
+
 The protocol is private, and described in the command's `worker/protocol.rs`.
 """
 
@@ -24,7 +26,6 @@ from ._errors import Later, causes, sqlstate
 from ._failure import Failure, explain, is_obstacle
 from ._handler import Handler, Isolation
 from ._hook import Seen
-from ._libpq import libpq
 from ._login import DEFAULTS, of_url
 from ._pipeline import WORKER_PROTOCOL, Pipeline
 from ._preload.fork_server import ForkServer
@@ -37,10 +38,10 @@ IDLE_MIN = timedelta(seconds=30)
 ISOLATED_LEASES = 11
 # A connection that was idle for longer is tried before a handler gets it.
 FRESH_SECONDS = 0.1
+# A connection that was idle for longer is closed. Opening one takes about a hundredth of this time.
+KEEP_SECONDS = 5.0
 RECONNECT_SECONDS = 1.0
 EXTEND = "select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)"
-# Otherwise the statement of a process that was killed would keep its locks until it ends.
-CHECK_CLIENT = "set client_connection_check_interval = '1s'"
 IDLE_TOO_LONG = "25P03"
 IDLE_REMEDY = (
     "PostgreSQL ends a job's transaction that is idle for {:g} s: give the handler a longer `timeout`, which is added to that, "
@@ -64,8 +65,9 @@ def main(app: str) -> None:
         login = DEFAULTS | of_url(variables["DATABASE_URL"])
         # After the import, in which the user may have set logging and signals up.
         _output.start(app, as_json=start.get("logs_json", False))
+        pipeline._driver._log_in(login)
         if fork_server:
-            _import_the_rest(pipeline, login)
+            _import_the_rest(pipeline)
             fork_server.prepare()
             parent.send({"ready": {"megabytes": 0}})
             if not fork_server.serve(parent.socket):
@@ -73,7 +75,7 @@ def main(app: str) -> None:
         _watchdog.start()
         clock.listen()
         child = Child(pipeline, login, parent, clock)
-        child.connect()
+        child.check()
     except BaseException as error:
         is_passing = isinstance(error, Exception) and is_obstacle(error)
         parent.send({"refused": {"error": explain(error), "is_passing": is_passing}})
@@ -84,9 +86,8 @@ def main(app: str) -> None:
         child.serve(_memory.unshared_peak_megabytes if fork_server and start["limits_memory"] else _memory.peak_megabytes)
 
 
-def _import_the_rest(pipeline: Pipeline[Any], login: Mapping[str, str]) -> None:
+def _import_the_rest(pipeline: Pipeline[Any]) -> None:
     """Each forked process would otherwise do this for itself, before or in its first job."""
-    pipeline._driver._preload(login)
     _log.enable()
     for handler in pipeline._handlers.values():
         # A type that pydantic refuses fails only its own jobs.
@@ -152,16 +153,22 @@ class Clock:
 
 class Child(Runner):
     def __init__(self, pipeline: Pipeline[Any], login: Mapping[str, str], parent: Parent, clock: Clock) -> None:
-        super().__init__(pipeline, lambda: login)
+        super().__init__(pipeline, lambda: login, checks_client=True)
         self._parent, self._clock = parent, clock
         self._connection: Connection | None = None
-        self._idle_since = 0.0
+        self._transaction_ended_at = 0.0
+
+    def check(self) -> None:
+        """Raises if this process could run no transaction, so that no job is claimed for it. It leaves no connection open."""
+        if self.database.lends:
+            self._connect()
+        self.database.close_all()
 
     def serve(self, megabytes: Callable[[], int]) -> None:
         while True:
-            self._idle_since = time.monotonic()
             self._parent.send({"ready": {"megabytes": megabytes()}})
-            self._loop.run_until_readable(self._parent.descriptor)
+            while not self._loop.run_until_readable(self._parent.descriptor, KEEP_SECONDS):
+                self.database.close_all()
             if (request := self._parent.receive()) is None:
                 return
             # An older command does not say which kind of handler it expects.
@@ -173,28 +180,31 @@ class Child(Runner):
                 self._report(claim, Failure("later", str(snooze)), snooze)
                 continue
             try:
-                self.connect()
+                if handler.has_transaction:
+                    self._connect()
+                elif self._is_unused_for(KEEP_SECONDS):
+                    self.database.close()
             except Exception as error:
                 self._parent.send({"refused": {"error": explain(error), "is_passing": True}})
                 return
-            with self._around(claim) as seen:
+            with self._around(handler, claim) as seen:
                 self._attempt(handler, claim, seen)
+            if handler.has_transaction:
+                self._transaction_ended_at = time.monotonic()
 
-    def connect(self) -> None:
+    def _is_unused_for(self, seconds: float) -> bool:
+        return time.monotonic() - self._transaction_ended_at > seconds
+
+    def _connect(self) -> None:
         if not self.database.is_open():
             self.database.open(patience=RECONNECT_SECONDS)
-        elif time.monotonic() - self._idle_since > FRESH_SECONDS:
+        elif self._is_unused_for(FRESH_SECONDS):
             self.database.call("select", (), patience=RECONNECT_SECONDS)
-        if (connection := self.database.connection_to_lend()) is not self._connection:
-            if connection.default_isolation is None:
-                # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
-                with connection.transaction(None):
-                    [connection.default_isolation] = connection.execute("show transaction_isolation")
-            self._connection = connection
-            connection.is_needed_after_handler = self._pipeline._hook is not None
-            # A server on Windows cannot.
-            with suppress(libpq().DataError):
-                connection.execute(CHECK_CLIENT)
+        connection = self._connection = self.database.connection_to_lend()
+        if connection.default_isolation is None:
+            # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
+            with connection.transaction(None):
+                [connection.default_isolation] = connection.execute("show transaction_isolation")
 
     def _attempt(self, handler: Handler, claim: Claim, seen: Seen) -> None:
         began = time.monotonic()
@@ -207,8 +217,8 @@ class Child(Runner):
         except BaseException as error:
             seen.error, failure = error, self._failure(handler, error, began)
             if is_obstacle(error):
-                # After a failover it may lead to a reader.
-                self.database.close()
+                # After a failover a session may lead to a reader.
+                self.database.close_all()
             self._report(claim, failure, error)
             # After the report, since a mail about it may be slow.
             if _is_fatal(claim, failure, error):
@@ -237,7 +247,7 @@ class Child(Runner):
         self._parent.send({"failed": failed | {"was_stopped": _was_stopped(error)}})
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        # A hook may have replaced the connection that `connect` has asked.
+        # A hook may have replaced the connection that `_connect` has asked.
         if (isolation or (self._connection or connection).default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self._clock.lease
             # At the database's default level a conflict could fail this, before the handler has started.

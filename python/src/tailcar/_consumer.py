@@ -9,7 +9,7 @@ from ._claim import CLAIM, Claim
 from ._deadline import Deadline, Stopped
 from ._driver import CallbackFailed
 from ._errors import sqlstate
-from ._failure import Failure, is_obstacle
+from ._failure import Failure, has_lost_outbox, is_obstacle
 from ._handler import Handler
 from ._runner import Runner
 
@@ -45,9 +45,10 @@ class Consumer(Runner):
             _log.found_dead(claim, self._pipeline._handlers.get(claim.job_type))
         if claim.action != "RUN":
             return Delivered(claim.action == "KEEP", "unclaimed")
-        with self._around(claim) as seen:
+        handler = self._pipeline._handlers[claim.job_type]
+        with self._around(handler, claim) as seen:
             try:
-                self._complete(self._pipeline._handlers[claim.job_type], claim, deadline)
+                self._complete(handler, claim, deadline)
             except CallbackFailed as failed:
                 seen.error = failed.__cause__ or failed
                 _log.callback_failed(claim, seen.error)
@@ -83,6 +84,9 @@ class Consumer(Runner):
         _log.failed(claim, failure, error)
         arguments = [claim.job_id, claim.token, failure.kind, failure.with_frames(error), failure.wait, failure.reason]
         action, state = self._record(FAIL, arguments, deadline)
+        if has_lost_outbox(error):
+            # The password may have changed, and only a new connection reads the login again.
+            self.database.close()
         if state == "dead":
             _log.dead(claim, error, self._pipeline._handlers[claim.job_type])
         end: End = "lost" if state is None else "dead" if state == "dead" else ENDS[failure.kind]

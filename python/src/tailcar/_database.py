@@ -2,17 +2,17 @@
 
 import json
 import random
-import socket
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, TypeVar
+from weakref import WeakSet
 
 from . import _watchdog
 from ._driver import Connection, Driver, Parameters
 from ._errors import explaining_old_schema
 from ._failure import is_obstacle
-from ._libpq import libpq
+from ._libpq import close_and_wait, libpq
 from ._login import session_limits
 
 T = TypeVar("T")
@@ -22,30 +22,36 @@ LIFETIME_SECONDS = 240
 # Between two tries. Short at first, since a deadlock is over by then.
 FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
-# How long a session that was closed gets to release its locks, before the next job begins.
-EXIT_SECONDS = 1.0
 # Supabase's pooler drops startup options in silence.
 SET_DROPPED = """select set_config(name, value, false) from json_each_text(%s::json) join pg_settings on name = key
                   where source not in ('client', 'session')"""
+# Otherwise the statement of a process that was killed would keep its locks until it ends.
+CHECK_CLIENT = "set client_connection_check_interval = '1s'"
 
 
 class Database:
-    def __init__(self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]], *, lends: bool = False) -> None:
-        self._driver, self._parameters, self._lends = driver, parameters, lends
+    def __init__(
+        self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]], *, lends: bool = False, checks_client: bool = False
+    ) -> None:
+        self._driver, self._parameters = driver, parameters
+        self.lends, self._checks_client = lends, checks_client
         self._connection: Connection | None = None
         self._previous: Connection | None = None
         """The connection that was closed in good order after the latest job."""
         self._login: Mapping[str, str] = {}
-        self._opened_at = self._login_read_at = 0.0
+        self._login_read_at = 0.0
+        self._has_failed_to_connect = False
+        self._already_set_up: WeakSet[Any] = WeakSet()
 
     def is_open(self) -> bool:
         return self._connection is not None
 
     def connection(self) -> Connection:
         # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
-        if self._connection is None or not self._connection.is_ready() or time.time() - self._opened_at > LIFETIME_SECONDS:
+        if self._connection is None or not self._connection.is_ready() or time.time() - self._login_read_at > LIFETIME_SECONDS:
             self.close()
-            self._connection, self._opened_at = self._connect(), time.time()
+            self._has_failed_to_connect = True
+            self._connection, self._has_failed_to_connect = self._connect(), False
         return self._connection
 
     def _connect(self) -> Connection:
@@ -56,15 +62,27 @@ class Database:
         connection = self._driver._connect(self._login)
         with ExitStack() as on_error:
             on_error.callback(connection.close)
-            _watchdog.watch(connection.link.raw.fileno())
+            self.set_up(connection.link.raw)
             if previous:
                 connection.follow(previous)
-            elif self._lends:
+            elif self.lends:
                 connection.check_fence()
-            if limits := session_limits(self._login):
-                connection.execute(SET_DROPPED, [json.dumps(limits)])
             on_error.pop_all()
         return connection
+
+    def set_up(self, raw: Any) -> None:
+        """Gives a new session the host's limits, whether Tailcar or an ORM has opened it."""
+        if raw in self._already_set_up:
+            return
+        _watchdog.watch(raw.fileno())
+        with raw.cursor() as cursor:
+            if limits := session_limits(self._login):
+                cursor.execute(SET_DROPPED, [json.dumps(limits)])
+            if self._checks_client:
+                # A server on Windows refuses the setting.
+                with suppress(libpq().DataError):
+                    cursor.execute(CHECK_CLIENT)
+        self._already_set_up.add(raw)
 
     def connection_to_lend(self) -> Connection:
         if not self.connection().link.can_lend():
@@ -94,35 +112,44 @@ class Database:
 
     def is_lost(self) -> bool:
         """Whether the connection has failed, other than by a handler that closed it, or there is no room for another."""
-        if self._connection is None or self._connection.link.is_broken():
+        if self._has_failed_to_connect or (self._connection and self._connection.link.is_broken()):
             return True
         try:
-            self.call("select", (), patience=0)
+            if self._connection:
+                self.call("select", (), patience=0)
             if parameters := self._parameters():
                 libpq().connect(**parameters).close()
         except Exception:
             return True
         return False
 
-    def end_job(self) -> None:
+    @contextmanager
+    def around_job(self, *, has_transaction: bool) -> Iterator[None]:
+        with ExitStack() as at_end:
+            if not has_transaction:
+                if self._connection:
+                    at_end.enter_context(self._connection.withheld())
+                with suppress(Exception):
+                    self._driver._begin_external()
+            at_end.callback(self._end_job)
+            yield
+
+    def _end_job(self) -> None:
         """Ends each session that the service would not keep after a request. It never raises, and its waits are short."""
         if (connection := self._connection) and not connection.is_ready():
             # A transaction that was left open would keep its locks until the next job.
             self.close()
         elif connection and connection.is_obsolete():
-            self._close_and_wait(connection)
+            close_and_wait(connection.link.raw, self.close)
             self._previous = connection
         with suppress(Exception):
             self._driver._end_job()
 
-    def _close_and_wait(self, connection: Connection) -> None:
-        """libpq does not wait for the server, which closes its end of the socket only after it has released all locks."""
-        with suppress(OSError), socket.socket(fileno=socket.dup(connection.link.raw.fileno())) as shared:
-            self.close()
-            shared.settimeout(EXIT_SECONDS)
-            while connection.link.raw.closed and shared.recv(4096):
-                pass
+    def close_all(self) -> None:
+        """Also closes the sessions that an ORM has opened by itself."""
         self.close()
+        with suppress(Exception):
+            self._driver._close_sessions()
 
     def close(self) -> None:
         connection, self._connection = self._connection, None

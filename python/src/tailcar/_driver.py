@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import inspect
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any, Generic, TypeVar
 
 from ._errors import Error
 from ._fence import fenced
 from ._handler import Handler, Isolation, Job
-from ._libpq import IDLE, Link, connect, libpq
+from ._libpq import Link, commits_at_once, connect, libpq
 from ._loop import Loop
 
 Db = TypeVar("Db")
@@ -29,8 +29,6 @@ class Connection(ABC):
         self.link = link
         self.default_isolation: Isolation | None = None
         """The level of a transaction that names none, once a worker has asked for it."""
-        self.is_needed_after_handler = True
-        """Whether a hook or the job's completion may use the session after an external handler."""
 
     @abstractmethod
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
@@ -58,17 +56,16 @@ class Connection(ABC):
 
     def execute(self, sql: str, parameters: Parameters | None = None) -> Sequence[Any]:
         """Returns the first row, if there is one."""
-        was_used = self.link.was_used
         with self.link.cursor() as cursor:
             cursor.execute(sql, parameters)
-            # Tailcar's own statements leave nothing that a job could inherit.
-            self.link.was_used = was_used
             return (cursor.description and cursor.fetchone()) or ()
 
     def is_ready(self) -> bool:
-        """Whether a statement would commit at once. A handler may have closed the connection, or left a transaction open."""
-        raw = self.link.raw
-        return bool(not raw.closed and raw.autocommit and raw.info.transaction_status == IDLE)
+        return commits_at_once(self.link.raw)
+
+    def withheld(self) -> AbstractContextManager[None]:
+        """Surrounds a job without a transaction, to which an ORM might otherwise give this session."""
+        return nullcontext()
 
     def is_obsolete(self) -> bool:
         """Whether the service's own settings would end this session after a request."""
@@ -101,12 +98,16 @@ class Driver(ABC, Generic[Db]):
         """Raises if the installed packages would let a handler write outside its transaction. It needs no connection."""
         return
 
-    def _preload(self, parameters: Mapping[str, str]) -> None:
-        """Imports what `_connect` would, so that forked processes share it."""
+    def _log_in(self, parameters: Mapping[str, str]) -> None:
+        """Gives an ORM that connects by itself the consumer's login, and imports what jobs need. It opens no connection."""
         return
 
-    def _start(self) -> None:
-        """Called when a consumer starts."""
+    def _start(self, set_up: Callable[[Any], None]) -> None:
+        """Called when a consumer starts. `set_up` is for each connection that the ORM opens with the consumer's login."""
+        return
+
+    def _begin_external(self) -> None:
+        """Called before a job without a transaction, and before its hook."""
         return
 
     def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
@@ -115,6 +116,10 @@ class Driver(ABC, Generic[Db]):
 
     def _end_job(self) -> None:
         """Closes those of the service's own connections that it would close after a request."""
+        return
+
+    def _close_sessions(self) -> None:
+        """Also closes those that it would keep."""
         return
 
     def _test_parameters(self) -> Mapping[str, str]:

@@ -35,6 +35,8 @@ REFUSALS = {
     r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
 }
 TEXT_MAX = 2000
+# An attribute of an error that an ORM has raised because it lost its connection to the outbox's database, or got none.
+OUTBOX_LOST = "_tailcar_outbox_lost"
 
 
 @dataclass(frozen=True)
@@ -71,7 +73,7 @@ class Failure:
                 case _ if reason := _refusal(cause):
                     return cls("permanent", text, reason=reason)
         # A connection that has failed may be one to another database, which is a service like any other.
-        is_blocked = is_obstacle(error) and (_spares_connection(error) or is_outbox_lost())
+        is_blocked = is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost())
         return cls("blocked" if is_blocked else "transient", text)
 
     def with_frames(self, error: BaseException) -> str:
@@ -86,6 +88,10 @@ def is_obstacle(error: BaseException) -> bool:
         is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISTAKEN_CLASSES)
         return code in PASSING or code.startswith(PASSING_CLASSES) or is_turned_away
     return any(isinstance(cause, libpq().OperationalError | libpq().InterfaceError) for cause in causes(error))
+
+
+def has_lost_outbox(error: BaseException) -> bool:
+    return any(hasattr(cause, OUTBOX_LOST) for cause in causes(error))
 
 
 def explain(error: BaseException) -> str:

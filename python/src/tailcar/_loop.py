@@ -1,7 +1,9 @@
 """The event loop of async handlers. There is one for all jobs, since the clients that handlers share are bound to it."""
 
 import asyncio
+import select
 import sys
+import time
 from collections.abc import Awaitable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -29,16 +31,20 @@ class Loop:
         with self.cancelling_on_failure(), ending_forks():
             self._loop.run_until_complete(awaitable)
 
-    def run_until_readable(self, descriptor: int) -> None:
-        """Lets shared clients answer their servers' pings between two jobs. The caller must still wait for its input."""
+    def run_until_readable(self, descriptor: int, seconds: float) -> bool:
+        """Lets shared clients answer their servers' pings between two jobs. Returns whether input has arrived in time."""
+        until = time.monotonic() + seconds
         if self._loop:
             self._loop.add_reader(descriptor, self._loop.stop)
+            timer = self._loop.call_later(seconds, self._loop.stop)
             try:
                 # A task that a job has left behind may call `sys.exit`, and a library may have left its own loop running.
                 with suppress(SystemExit, KeyboardInterrupt, RuntimeError), ending_forks():
                     self._loop.run_forever()
             finally:
+                timer.cancel()
                 self._loop.remove_reader(descriptor)
+        return bool(select.select([descriptor], [], [], max(until - time.monotonic(), 0))[0])
 
     @contextmanager
     def cancelling_on_failure(self) -> Iterator[None]:

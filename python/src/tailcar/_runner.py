@@ -27,28 +27,25 @@ class Clock(Protocol):
 
 
 class Runner:
-    def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]]) -> None:
+    def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]], *, checks_client: bool = False) -> None:
         lends = any(handler.has_transaction for handler in pipeline._handlers.values())
-        self.database = Database(pipeline._driver, parameters, lends=lends)
+        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
         self._pipeline = pipeline
         self._loop = Loop({handler.package() for handler in pipeline._handlers.values()})
         _log.enable()
         if lends:
             pipeline._driver._check_packages()
-        pipeline._driver._start()
+        pipeline._driver._start(self.database.set_up)
 
     def close(self) -> None:
         self._loop.close()
         self.database.close()
 
     @contextmanager
-    def _around(self, claim: Claim) -> Iterator[Seen]:
+    def _around(self, handler: Handler, claim: Claim) -> Iterator[Seen]:
         """The job's sessions end after its hook, which may use them too."""
-        try:
-            with around(self._pipeline._hook, claim) as seen:
-                yield seen
-        finally:
-            self.database.end_job()
+        with self.database.around_job(has_transaction=handler.has_transaction), around(self._pipeline._hook, claim) as seen:
+            yield seen
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock) -> None:
         """A handler's transaction completes its job. After an external handler that is left to the host."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import sqlalchemy
 from sqlalchemy import Engine, event
@@ -34,7 +34,7 @@ class SQLAlchemy(Driver[Session]):
             raise TypeError(f"SQLAlchemy takes a sessionmaker, not {sessions!r}")
         self._sessions = Sessions(sessions)
 
-    def _start(self) -> None:
+    def _start(self, set_up: Callable[[Any], None]) -> None:
         if not event.contains(Engine, "after_cursor_execute", _notice_stray):
             event.listen(Engine, "after_cursor_execute", _notice_stray)
         for engine in self._sessions.sample().engines():

@@ -2,11 +2,11 @@
 
 import inspect
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from typing import Any, NoReturn
 
 import django
-from django.db import DatabaseError, connections, transaction
+from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .. import _strays
@@ -17,23 +17,21 @@ from .._handler import Handler, Isolation, Job
 from .._libpq import link
 from .._loop import Loop
 from .orm_thread import OrmThread
-from .sessions import is_obsolete
+from .sessions import close, is_obsolete
 from .tenant import Tenant, forget_search_path
 
 # The undocumented attributes of a connection that lending it depends on.
 PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
+# The attributes that describe its current session, outside of `atomic`.
+SESSION = ("connection", "close_at", "autocommit", "needs_rollback", "errors_occurred")
 
 
 class DjangoConnection(Connection):
     def __init__(self, database: BaseDatabaseWrapper) -> None:
         super().__init__(link(database.connection))
         self.database = database
-        self.link.watch_use()
-        self.link.was_used = False
-        # After `connection_created`, so what its receivers have set stays.
         self.tenant = Tenant(database)
-        # If that statement went unnoticed, a handler's would too. The session then counts as used from the start.
-        self.link.was_used = not self.link.was_used
+        self._is_withheld = False
         self._fence = Fence(self.link)
         self._is_spent = False
         """Whether a handler's thread may still use `database`, which then serves no other job."""
@@ -41,7 +39,7 @@ class DjangoConnection(Connection):
     @contextmanager
     def transaction(self, isolation: Isolation | None) -> Iterator[None]:
         self._make_current()
-        self.close_old_others()
+        self._close_old_others()
         committed = has_callbacks = False
 
         def before_callbacks() -> None:
@@ -71,7 +69,6 @@ class DjangoConnection(Connection):
             raise Error("Django has rolled the job's transaction back")
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        self.link.was_used = True
         depth = len(self.database.atomic_blocks)
         try:
             with self._lent(), _strays.watching(handler, self.database):
@@ -90,41 +87,43 @@ class DjangoConnection(Connection):
         # Otherwise `atomic` would roll back without a word.
         self.database.validate_no_broken_transaction()
 
-    def close_old_others(self) -> None:
+    def _close_old_others(self) -> None:
         """As before a request."""
         for other in connections.all(initialized_only=True):
             if other.alias != self.database.alias:
                 other.close_if_unusable_or_obsolete()
 
+    @contextmanager
+    def withheld(self) -> Iterator[None]:
+        """Where each request gets a new session, Django connects at the job's first query. This session then stays unused."""
+        if not self.is_obsolete():
+            yield
+            return
+        session = {name: getattr(self.database, name) for name in SESSION}
+        self.database.connection, self._is_withheld = None, True
+        try:
+            yield
+        finally:
+            if self.database.connection is None and not self.link.raw.closed:
+                vars(self.database).update(session)
+            self._is_withheld = False
+
     def is_ready(self) -> bool:
-        return super().is_ready() and connections[self.database.alias].connection is self.link.raw
+        return super().is_ready() and (self._is_withheld or connections[self.database.alias].connection is self.link.raw)
 
     def is_obsolete(self) -> bool:
-        """A session that no job has used is as good as a new one."""
-        return self.link.was_used and is_obsolete(self.database)
-
-    def restore_tenant(self) -> None:
-        """After an external handler. A session that is unused, or that ends now, needs no round trip for it."""
-        database = connections[self.database.alias]
-        ends = self.is_obsolete() and not self.is_needed_after_handler and not self.tenant.is_behind_pooler
-        self.tenant.restore_backend(database)
-        if database.connection is not self.link.raw or (self.link.was_used and not ends):
-            self.tenant.restore_server(database)
+        return not self._is_withheld and is_obsolete(self.database)
 
     def check_fence(self) -> None:
         super().check_fence()
-        if missing := [name for name in PRIVATE if not hasattr(self.database, name)]:
+        if missing := [name for name in sorted({*PRIVATE, *SESSION}) if not hasattr(self.database, name)]:
             raise unsupported("Django", django.get_version(), f"its connections lack {', '.join(missing)}")
 
     def close(self) -> None:
-        if self.database.connection not in (None, self.link.raw):
-            # A handler has called `connect`, which does not close the session that it replaces.
+        if self._is_withheld or self.database.connection not in (None, self.link.raw):
+            # Django has forgotten this session. A handler's call of `connect` does not close the one that it replaces.
             super().close()
-        with suppress(DatabaseError):
-            self.database.close()
-        # One that was closed within `atomic` would never connect again.
-        if (self._is_spent or self.database.in_atomic_block) and connections[self.database.alias] is self.database:
-            del connections[self.database.alias]
+        close(self.database, for_good=self._is_spent)
 
     def _make_current(self) -> None:
         """`atomic` looks its connection up by the alias. Django answers with another one while an event loop counts as

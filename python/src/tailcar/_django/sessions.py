@@ -1,9 +1,15 @@
-"""Closes Django's connections after a job as `CONN_MAX_AGE` asks, so that their settings and locks reach no other job."""
+"""The sessions that Django opens by itself, at a job's first query.
+
+They end after the job as `CONN_MAX_AGE` asks, so that their settings and locks reach no other job.
+"""
 
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import wait
 from contextlib import suppress
+from functools import partial
+from typing import Any
 from weakref import WeakSet
 
 from asgiref.sync import SyncToAsync
@@ -11,29 +17,59 @@ from django.db import Error, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from .._libpq import close_and_wait, commits_at_once
+from .outages import watch_errors
+from .tenant import record_settings
+
 # The thread of the async ORM may still be busy for a handler that was stopped. It then closes its connections afterwards.
 THREAD_SECONDS = 0.5
 
 
 class Sessions:
-    def __init__(self) -> None:
-        self._thread = threading.get_ident()
-        self._executor = SyncToAsync.single_thread_executor
+    def __init__(self, using: str) -> None:
+        self.has_pool = False
+        """Whether the service's settings give the outbox's database a pool. A consumer keeps one session in its place."""
+        self._using = using
+        self._set_up: Callable[[Any], None] = lambda _: None
+        self._thread: int | None = None
         self._of_other_threads: WeakSet[BaseDatabaseWrapper] = WeakSet()
-        connection_created.connect(self._record)
 
-    def close_obsolete(self, *, but: object) -> None:
-        """Covers this thread and that of the async ORM. As in a request, the service's own threads close their own.
+    def start(self, set_up: Callable[[Any], None]) -> None:
+        self._set_up, self._thread = set_up, threading.get_ident()
 
-        `but` is the driver's connection of the job, which its host has already closed or kept.
-        """
-        _close_obsolete(but)
+    def listen(self) -> None:
+        """Becomes the last receiver, so that a role or a search path that the service's receivers set counts as initial."""
+        connection_created.disconnect(self.adopt)
+        connection_created.connect(self.adopt)
+
+    def close(self, *, only_obsolete: bool) -> None:
+        """Covers this thread and that of the async ORM. As in a request, the service's own threads close their own."""
+        self._close_in_this_thread(only_obsolete)
         if self._of_other_threads:
-            wait([self._executor.submit(_close_obsolete, but)], THREAD_SECONDS)
+            wait([SyncToAsync.single_thread_executor.submit(self._close_in_this_thread, only_obsolete)], THREAD_SECONDS)
 
-    def _record(self, connection: BaseDatabaseWrapper, **_: object) -> None:
+    def adopt(self, connection: BaseDatabaseWrapper, **_: object) -> None:
         if threading.get_ident() != self._thread:
             self._of_other_threads.add(connection)
+        elif connection.alias == self._using and self.has_pool:
+            # A pool keeps its sessions, although Django demands a CONN_MAX_AGE of 0 with it.
+            connection.close_at = None
+        if connection.alias == self._using and connection.vendor == "postgresql":
+            watch_errors(connection)
+            self._set_up(connection.connection)
+            record_settings(connection)
+
+    def _close_in_this_thread(self, only_obsolete: bool) -> None:
+        """Unlike `close_old_connections`, this sends no statement, which a server that has vanished would never answer."""
+        for database in connections.all(initialized_only=True):
+            ends = not only_obsolete or is_obsolete(database)
+            if database.alias == self._using and database.connection:
+                # A transaction that was left open would keep its locks until the next job.
+                if ends or not commits_at_once(database.connection):
+                    close_and_wait(database.connection, partial(close, database))
+            elif ends:
+                with suppress(Error):
+                    database.close()
 
 
 def is_obsolete(database: BaseDatabaseWrapper) -> bool:
@@ -47,9 +83,9 @@ def close_with_pool(database: BaseDatabaseWrapper) -> None:
         database.close_pool()
 
 
-def _close_obsolete(but: object) -> None:
-    """Unlike `close_old_connections`, this waits for no server."""
-    for database in filter(is_obsolete, connections.all(initialized_only=True)):
-        if database.connection is not but:
-            with suppress(Error):
-                database.close()
+def close(database: BaseDatabaseWrapper, *, for_good: bool = False) -> None:
+    with suppress(Error):
+        database.close()
+    # One that was closed within `atomic` would never connect again.
+    if (for_good or database.in_atomic_block) and connections[database.alias] is database:
+        del connections[database.alias]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Mapping
+import socket
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
 from types import ModuleType
@@ -16,16 +17,14 @@ if TYPE_CHECKING:
 
 # libpq's transaction status.
 IDLE, ACTIVE, IN_TRANSACTION = 0, 1, 2
+# How long a session that was closed gets to release its locks, before the next job begins.
+EXIT_SECONDS = 1.0
 
 
 class Link(Protocol):
     """A connection of the driver, which Tailcar uses itself and lends to one handler after another."""
 
     raw: Any
-    was_used: bool
-    """After `watch_use`, whatever may reach the server sets this."""
-
-    def watch_use(self) -> None: ...
 
     def cursor(self) -> Any:
         """For Tailcar's own statements, which pass no fence."""
@@ -81,6 +80,21 @@ def required_options(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def link(raw: Any) -> Link:
     return cast(Link, _support().Link(raw))
+
+
+def commits_at_once(raw: Any) -> bool:
+    """A handler may have closed the connection, or left a transaction open."""
+    return bool(not raw.closed and raw.autocommit and raw.info.transaction_status == IDLE)
+
+
+def close_and_wait(raw: Any, close: Callable[[], None]) -> None:
+    """libpq does not wait for the server, which closes its end of the socket only after it has released all locks."""
+    with suppress(OSError, libpq().Error), socket.socket(fileno=socket.dup(raw.fileno())) as shared:
+        close()
+        shared.settimeout(EXIT_SECONDS)
+        while raw.closed and shared.recv(4096):
+            pass
+    close()
 
 
 def _support() -> ModuleType:

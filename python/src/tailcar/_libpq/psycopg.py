@@ -1,7 +1,5 @@
 """psycopg 3: each handler gets a `Connection` of its own, around the one connection of libpq."""
 
-import threading
-import weakref
 from typing import Any, Literal
 
 import psycopg
@@ -21,10 +19,7 @@ def required_options(_: object) -> dict[str, object]:
 
 class Link:
     def __init__(self, raw: psycopg.Connection[Any]) -> None:
-        self.raw, self.was_used = raw, True
-
-    def watch_use(self) -> None:
-        vars(self.raw)["lock"] = RecordingLock(self)
+        self.raw = raw
 
     def cursor(self) -> psycopg.Cursor[Any]:
         return self.raw.cursor()
@@ -67,20 +62,6 @@ class Link:
             self.raw.cancel()
 
 
-class RecordingLock:
-    def __init__(self, link: Link) -> None:
-        # Weak, so that a closed connection is freed at once.
-        self._link, self._lock = weakref.ref(link), threading.Lock()
-
-    def __enter__(self) -> None:
-        if link := self._link():
-            link.was_used = True
-        self._lock.acquire()
-
-    def __exit__(self, *_: object) -> None:
-        self._lock.release()
-
-
 class LentConnection(psycopg.Connection[Any]):
     def __init__(self, owner: psycopg.Connection[Any], fence: Fence) -> None:
         # Not the base's constructor, which would take the server's notices from the owner.
@@ -100,6 +81,10 @@ class LentConnection(psycopg.Connection[Any]):
     def closed(self) -> bool:
         # So a late `close` or `cancel` does nothing.
         return self._fence.is_closed or self._owner.closed
+
+    @property
+    def broken(self) -> bool:
+        return self._owner.broken
 
     def close(self) -> None:
         if not self.closed:

@@ -70,10 +70,6 @@ class Link:
         self.raw = raw
         self._cursor_factory = raw.cursor_factory
         self._own_references: int | None = None
-        self.was_used = True
-
-    def watch_use(self) -> None:
-        """This driver's functions in C reach the server past any override, so its sessions always count as used."""
 
     def cursor(self) -> extensions.cursor:
         return extensions.cursor(self.raw)
@@ -108,7 +104,8 @@ class Link:
         return self.raw.info.transaction_status == ACTIVE
 
     def is_broken(self) -> bool:
-        return self.raw.was_lost or self.raw.closed == LOST
+        # A connection that Django has opened for itself has the driver's own class.
+        return getattr(self.raw, "was_lost", False) or self.raw.closed == LOST
 
     def cancel(self) -> None:
         self.raw.cancel()

@@ -2,7 +2,7 @@
 
 import inspect
 import logging
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
 from typing import Any
 
@@ -10,13 +10,13 @@ from asgiref.sync import sync_to_async
 from django.core import checks
 from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
-from django.db.backends.signals import connection_created
 
-from .. import _watchdog
 from .._django.connection import DjangoConnection
 from .._django.orm_thread import check_asgiref
+from .._django.outages import mark_if_broken, watch_errors
 from .._django.sessions import Sessions, close_with_pool
 from .._django.strays import watch_connections
+from .._django.tenant import Tenant
 from .._driver import Connection, Driver
 from .._errors import Error
 from .._failure import explain
@@ -40,69 +40,73 @@ class Django(Driver[BaseDatabaseWrapper]):
     In a consumer that database logs in as the consumer does, whatever `DATABASES` says.
     """
 
-    _connection: DjangoConnection
-    """The latest. A job is claimed before it runs, so there is one by then."""
-    _sessions: Sessions
+    _tenant: Tenant
+    """Each host logs in before its first job, so there is one by then."""
 
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
         self._own_options: dict[str, Any] | None = None
-        self._has_pool = False
+        self._sessions = Sessions(using)
 
     def _check_packages(self) -> None:
         check_asgiref()
 
-    def _start(self) -> None:
+    def _start(self, set_up: Callable[[Any], None]) -> None:
         watch_connections()
-        self._sessions = Sessions()
-        connection_created.connect(self._watch)
+        self._sessions.start(set_up)
 
-    def _watch(self, connection: BaseDatabaseWrapper, **_: object) -> None:
-        """Other threads, and tasks that reconnect, open connections of their own to the job's database."""
-        if connection.alias == self._using and connection.vendor == "postgresql":
-            _watchdog.watch(connection.connection.fileno())
-
-    def _preload(self, parameters: Mapping[str, str]) -> None:
+    def _log_in(self, parameters: Mapping[str, str]) -> None:
         database = connections[self._using]
         if database.vendor != "postgresql":
             raise TypeError(f"the ENGINE of Django's database {self._using!r} is not PostgreSQL's")
-        self._has_pool |= bool(database.settings_dict["OPTIONS"].get("pool"))
+        self._sessions.has_pool |= bool(database.settings_dict["OPTIONS"].get("pool"))
         if parameters:
             close_with_pool(database)
-            self._log_in(database.settings_dict, parameters)
+            self._replace_login(database.settings_dict, parameters)
         # After the login is set, since an import may run a query.
         _import_project()
+        self._sessions.listen()
+        self._tenant = Tenant(database)
 
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
-        self._preload(parameters)
+        self._log_in(parameters)
         database = connections[self._using]
+        if database.connection:
+            # An import or a test has opened this session, perhaps before anybody listened.
+            self._sessions.adopt(database)
         _open(database)
-        if self._has_pool:
-            # A pool keeps its sessions, although Django demands a CONN_MAX_AGE of 0 with it.
-            database.close_at = None
-        self._connection = DjangoConnection(database)
-        return self._connection
+        return DjangoConnection(database)
+
+    def _begin_external(self) -> None:
+        watch_errors(connections[self._using])
+        close_old_connections()
 
     def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        self._connection.close_old_others()
         try:
             if inspect.isawaitable(returned := handler(job)):
                 loop.run(self._with_fresh_orm_thread(returned))
+        except Exception as error:
+            # Django does not see the errors of the driver's own methods, such as `copy`.
+            mark_if_broken(error, connections[self._using])
+            raise
         finally:
-            self._connection.restore_tenant()
+            self._tenant.restore(connections[self._using])
 
     async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
         """The ORM's async methods run in a thread that has connections of its own."""
 
         def refresh() -> None:
-            close_old_connections()
-            self._connection.tenant.restore(connections[self._using])
+            self._begin_external()
+            self._tenant.restore(connections[self._using])
 
         await sync_to_async(refresh)()
         await handler
 
     def _end_job(self) -> None:
-        self._sessions.close_obsolete(but=self._connection.link.raw)
+        self._sessions.close(only_obsolete=True)
+
+    def _close_sessions(self) -> None:
+        self._sessions.close(only_obsolete=False)
 
     def _test_parameters(self) -> Mapping[str, str]:
         database = connections[self._using]
@@ -112,13 +116,15 @@ class Django(Driver[BaseDatabaseWrapper]):
         found = database.connection.info
         return {"host": found.host, "port": str(found.port), "dbname": found.dbname, "user": found.user, "password": found.password}
 
-    def _log_in(self, settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
+    def _replace_login(self, settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
         if self._own_options is None:
             self._own_options = {name: value for name, value in settings["OPTIONS"].items() if name not in REPLACED}
         options = self._own_options | {name: value for name, value in parameters.items() if name not in SETTINGS}
         # Both count: the service's may set its search path.
         options["options"] = " ".join(each.get("options", "") for each in (parameters, self._own_options)).strip()
         settings.update({setting: parameters.get(name, "") for name, setting in SETTINGS.items()}, OPTIONS=options, AUTOCOMMIT=True)
+        # A session that is kept may be cut before a job's first query. Django then replaces it.
+        settings["CONN_HEALTH_CHECKS"] = True
 
 
 @cache

@@ -1,0 +1,32 @@
+"""Marks the errors that Django raises when it loses the outbox's database or cannot reach it, so that they cost no attempt.
+
+An error does not say which database it is from. By the end of the job the outage may be over, and Django may have reconnected.
+"""
+
+from typing import Any
+
+from django.db.utils import DatabaseErrorWrapper
+
+from .._failure import OUTBOX_LOST
+from .._libpq import link
+
+
+def watch_errors(database: Any) -> None:
+    database.wrap_database_errors = _MarkingWrapper(database)
+
+
+def mark_if_broken(error: BaseException, database: Any) -> None:
+    if database.connection and link(database.connection).is_broken():
+        vars(error)[OUTBOX_LOST] = True
+
+
+class _MarkingWrapper(DatabaseErrorWrapper):
+    wrapper: Any
+
+    def __exit__(self, kind: Any, error: BaseException | None, frames: Any) -> None:
+        if error is not None:
+            # A missing connection alone proves nothing, since the handler may have closed it and kept a cursor.
+            if frames.tb_frame.f_code.co_name == "ensure_connection":
+                vars(error)[OUTBOX_LOST] = True
+            mark_if_broken(error, self.wrapper)
+        super().__exit__(kind, error, frames)
