@@ -12,6 +12,7 @@ import django
 import tailcar
 from asgiref.sync import sync_to_async
 from django.conf import settings
+from django.core.mail.backends.base import BaseEmailBackend
 from django.db import connection
 from tailcar.django import Django
 
@@ -19,7 +20,7 @@ settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **json.loads(os.environ.get("DATABASE", "{}"))}},
     TASKS={"default": {"BACKEND": "tailcar.django.tasks.Backend"}},
     ADMINS=["ops@example.com"] if django.VERSION >= (6, 0) else [("ops", "ops@example.com")],
-    EMAIL_BACKEND="django.core.mail.backends.console.EmailBackend",
+    EMAIL_BACKEND=os.environ.get("EMAIL_BACKEND", "django.core.mail.backends.console.EmailBackend"),
     SECRET_KEY="none",
     **json.loads(os.environ.get("SETTINGS", "{}")),
 )
@@ -62,6 +63,13 @@ async def timed(source, **given):
 @task
 async def awaited(source, **given):
     await sync_to_async(exec)(source, globals())
+
+
+class EnqueuingBackend(BaseEmailBackend):
+    """Its task fails in both ways that Django's logging mails."""
+
+    def send_messages(self, messages):
+        plain.enqueue("write('mail'); raise tailcar.Permanent('REFUSED')", in_receiver="1 / 0")
 
 
 def receive(task_result, **_):

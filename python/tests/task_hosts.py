@@ -38,12 +38,12 @@ class Tasks:
         job_type = tailcar.JobType(f"task_app.{name}", Call, destination="default", max_attempts=attempts)
         self._ids.append(job_type.enqueue(self._outbox.db, Call([source], given)).id)
 
-    def run(self, **variables):
+    def run(self, *flags, **variables):
         """Returns the status of each job, once all have finished or the host has exited."""
         if self._host == "lambda":
             self._start(sys.executable, "-c", LAMBDA, **FUNCTION, **variables).wait(60)
         else:
-            worker = self._start("tailcar", "worker", "task_app", "--processes=1", *PRELOAD, **variables)
+            worker = self._start("tailcar", "worker", "task_app", *(flags or ["--processes=1", *PRELOAD]), **variables)
             finished = "select every(finished_at is not null) from tailcar_outbox.job"
             until(lambda: worker.poll() is not None or self._outbox.value(finished))
             if worker.poll() is None:

@@ -17,6 +17,14 @@ logging.getLogger("email").info("shown by its file")
 logging.getLogger("pytest").setLevel("INFO")
 logging.getLogger("pytest.part").info("shown by its level")
 """
+SWALLOWED = """
+signal = django.dispatch.Signal()
+signal.connect(lambda **_: {}["of a signal"], weak=False)
+signal.send_robust(None)
+django.db.transaction.on_commit(lambda: {}["of a callback"], robust=True)
+"""
+# A test may run across a full hour.
+HOURS = "select count(distinct date_trunc('hour', finished_at, 'UTC')) from tailcar_outbox.job"
 HANDLERS = {"all": {"class": "logging.StreamHandler"}, "mail": {"class": "django.utils.log.AdminEmailHandler", "level": "ERROR"}}
 OWN_LOGGING = {"version": 1, "disable_existing_loggers": False, "handlers": HANDLERS, "root": {"handlers": list(HANDLERS)}}
 
@@ -50,3 +58,39 @@ def test_mail_that_cannot_be_sent_costs_no_other_task(tasks):
 
     assert tasks.run() == ["DEAD", "SUCCEEDED"]
     assert "its death was not reported" in tasks.log()
+
+
+@pytest.mark.parametrize(("tasks", "debug"), [("worker", False), ("worker", True), ("lambda", False)], indirect=["tasks"])
+def test_each_error_that_django_only_logs_is_printed_once(tasks, debug):
+    tasks.add("plain", SWALLOWED, in_receiver="{}['of a task']")
+
+    statuses = tasks.run(SETTINGS=json.dumps({"DEBUG": debug}), EMAIL_BACKEND="django.core.mail.backends.dummy.EmailBackend")
+
+    assert (statuses, re.findall(r"KeyError: 'of a (\w+)'", tasks.log())) == (["SUCCEEDED"], ["signal", "callback", "task"])
+
+
+def test_admins_get_one_mail_for_each_task_and_hour_from_all_processes(tasks, outbox):
+    for name in ["atomic"] * 3 + ["awaited"] * 3:
+        tasks.add(name, "1 / 0")
+
+    assert tasks.run("--processes=3", "--max-jobs=1", "--preload") == ["DEAD"] * 6
+
+    assert 2 <= tasks.log().count(MAIL) <= 2 * outbox.value(HOURS)
+    assert outbox.value("select count(*) from tailcar_outbox.job where dead_reason = 'CANCELLED'") == tasks.log().count(MAIL)
+
+
+def test_mail_backend_that_enqueues_starts_no_loop(tasks, outbox):
+    tasks.add("plain", "django.core.mail.mail_admins('subject', 'text')")
+
+    tasks.run("--processes=1", "--max-jobs=1", "--preload", EMAIL_BACKEND="task_app.EnqueuingBackend")
+
+    assert 2 <= len(tasks.rows()) <= 1 + outbox.value(HOURS)
+
+
+@pytest.mark.parametrize("tasks", ["lambda"], indirect=True)
+def test_process_counts_its_own_mails_if_the_outbox_takes_no_key(tasks, outbox):
+    outbox.db.execute("alter table tailcar_outbox.job add check (job_key is null)")
+    for _ in range(2):
+        tasks.add("plain", "1 / 0")
+
+    assert (tasks.run(), tasks.log().count(MAIL)) == (["DEAD"] * 2, 1)

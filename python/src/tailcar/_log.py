@@ -1,6 +1,9 @@
 """What the logger `tailcar` is told about a job that did not simply succeed."""
 
 import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from ._claim import Claim
 from ._failure import Failure, explain
@@ -9,6 +12,18 @@ from ._handler import Handler
 from ._one_line import one_line
 
 log = logging.getLogger("tailcar")
+
+current_job: ContextVar[Claim | None] = ContextVar("tailcar_job", default=None)
+
+
+@contextmanager
+def about(claim: Claim) -> Iterator[None]:
+    """Whatever any logger is told within the block belongs to this job."""
+    token = current_job.set(claim)
+    try:
+        yield
+    finally:
+        current_job.reset(token)
 
 
 def enable() -> None:
@@ -33,7 +48,8 @@ def dead(claim: Claim, error: BaseException, handler: Handler) -> None:
 
 def found_dead(claim: Claim, handler: Handler | None) -> None:
     level = logging.INFO if claim.dead_reason == "STALE" else logging.ERROR
-    _log(level, claim, " is dead: %s", ": ".join(filter(None, (claim.dead_reason, claim.last_error))), report_to=handler)
+    with about(claim):
+        _log(level, claim, " is dead: %s", ": ".join(filter(None, (claim.dead_reason, claim.last_error))), report_to=handler)
 
 
 def lost(claim: Claim) -> None:

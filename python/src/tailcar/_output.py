@@ -23,7 +23,7 @@ def start(app: str, *, as_json: bool = False) -> None:
         sys.stdout.reconfigure(line_buffering=True)
     handler = logging.StreamHandler()
     handler.setFormatter(JsonFormatter() if as_json else UtcFormatter("%(asctime)s %(levelname)5s %(message)s"))
-    handler.addFilter(_has_no_other_handler)
+    handler.addFilter(_needs_printing)
     handler.addFilter(QuietLibraries(app))
     logging.basicConfig(level=logging.INFO, handlers=[handler])
 
@@ -61,11 +61,18 @@ class JsonFormatter(UtcFormatter):
         return json.dumps(fields, default=str)
 
 
-def _has_no_other_handler(record: logging.LogRecord) -> bool:
-    """The lines of a logger with its own handler, such as Django's, would otherwise appear twice."""
-    logger = logging.getLogger(record.name)
+def _needs_printing(record: logging.LogRecord) -> bool:
+    """A logger with its own handlers keeps its records, except for the warnings and errors that none of them prints.
+
+    Django's logger always has two handlers, and without DEBUG neither prints.
+    """
+    logger, others = logging.getLogger(record.name), []
     while logger.parent:
-        if any(not isinstance(handler, logging.NullHandler) for handler in logger.handlers):
-            return False
+        others += [handler for handler in logger.handlers if not isinstance(handler, logging.NullHandler)]
         logger = logger.parent
-    return True
+    return not others or (record.levelno >= logging.WARNING and not any(_prints(handler, record) for handler in others))
+
+
+def _prints(handler: logging.Handler, record: logging.LogRecord) -> bool:
+    is_console = getattr(handler, "stream", None) in (sys.stdout, sys.stderr)
+    return is_console and record.levelno >= handler.level and bool(handler.filter(record))

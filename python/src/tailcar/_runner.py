@@ -44,7 +44,8 @@ class Runner:
     @contextmanager
     def _around(self, handler: Handler, claim: Claim) -> Iterator[Seen]:
         """The job's sessions end after its hook, which may use them too."""
-        with self.database.around_job(has_transaction=handler.has_transaction), around(self._pipeline._hook, claim) as seen:
+        sessions = self.database.around_job(has_transaction=handler.has_transaction)
+        with _log.about(claim), sessions, around(self._pipeline._hook, claim) as seen:
             yield seen
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock) -> None:

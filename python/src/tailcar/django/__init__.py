@@ -12,6 +12,7 @@ from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._django.connection import DjangoConnection
+from .._django.mail_limit import MailLimit
 from .._django.orm_thread import check_asgiref
 from .._django.outages import mark_if_broken, watch_errors
 from .._django.sessions import Sessions, close_with_pool
@@ -47,6 +48,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         self._using = using
         self._own_options: dict[str, Any] | None = None
         self._sessions = Sessions(using)
+        self._mail_limit = MailLimit()
 
     def _check_packages(self) -> None:
         check_asgiref()
@@ -54,12 +56,14 @@ class Django(Driver[BaseDatabaseWrapper]):
     def _start(self, set_up: Callable[[Any], None]) -> None:
         watch_connections()
         self._sessions.start(set_up)
+        self._mail_limit.install()
 
     def _log_in(self, parameters: Mapping[str, str]) -> None:
         database = connections[self._using]
         if database.vendor != "postgresql":
             raise TypeError(f"the ENGINE of Django's database {self._using!r} is not PostgreSQL's")
         self._sessions.has_pool |= bool(database.settings_dict["OPTIONS"].get("pool"))
+        self._mail_limit.login = parameters
         if parameters:
             close_with_pool(database)
             self._replace_login(database.settings_dict, parameters)

@@ -1,0 +1,71 @@
+"""Lets Django's logging send ADMINS one mail for each job type and hour, over all workers and functions.
+
+Otherwise one cause would send a mail for each job. With a mail backend that enqueues, each mail that fails would send the next.
+The count is in the outbox, since a process may end with its job: the first process to take the hour's idempotency key sends.
+"""
+
+import logging
+import time
+from collections.abc import Mapping
+from contextlib import closing, suppress
+
+from django.conf import settings
+from django.utils.log import AdminEmailHandler
+
+from .._claim import Claim
+from .._driver import Psycopg
+from .._libpq import libpq
+from .._log import current_job
+
+HOUR_SECONDS = 3600
+# The job only holds the key until retention removes it. It is cancelled before it commits, and so never runs.
+TAKE_KEY = """select taken.job_id, outcome = 'CREATED', date_part('epoch', hour + interval '1 hour' - now())
+                from tailcar_outbox.job, date_trunc('hour', now(), 'UTC') as hour,
+                     tailcar_outbox.tailcar_try_enqueue_job(
+                         'tailcar-admin-mail', '{}', job_type || to_char(hour at time zone 'UTC', ' YYYY-MM-DD HH24:MI'),
+                         destination) as taken
+               where job.job_id = %s"""
+CANCEL = "select tailcar_outbox.tailcar_cancel_job(%s)"
+# The job that logs may itself hold a lock on the outbox.
+LIMIT_WAIT = "set local lock_timeout = '2s'"
+# A record may pass several handlers, so it keeps the decision in this attribute.
+IS_MAILED = "_tailcar_is_mailed"
+
+
+class MailLimit(logging.Filter):
+    def __init__(self) -> None:
+        super().__init__()
+        self.login: Mapping[str, str] = {}
+        """Django's test database has none, so that one test's mail does not suppress another's."""
+        self._quiet_until: dict[str, float] = {}
+
+    def install(self) -> None:
+        for logger in (logging.root, *logging.root.manager.loggerDict.values()):
+            for handler in getattr(logger, "handlers", ()):
+                if isinstance(handler, AdminEmailHandler):
+                    handler.addFilter(self)
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        claim = current_job.get()
+        if claim and self.login and settings.ADMINS and not hasattr(record, IS_MAILED):
+            setattr(record, IS_MAILED, self._is_first(claim))
+        return getattr(record, IS_MAILED, True)
+
+    def _is_first(self, claim: Claim) -> bool:
+        # This uses the wall clock, since a monotonic one may stand still in a frozen sandbox.
+        if time.time() < self._quiet_until.get(claim.job_type, 0):
+            return False
+        # An outage deserves its mail too. Each process then counts for itself.
+        is_first, seconds_left = self._take_key(claim) or (True, HOUR_SECONDS)
+        self._quiet_until[claim.job_type] = time.time() + seconds_left
+        return is_first
+
+    def _take_key(self, claim: Claim) -> tuple[bool, float] | None:
+        """Opens a connection of its own, since the job's transaction may have failed or may still roll back."""
+        with suppress(libpq().Error), closing(Psycopg()._connect(self.login)) as db, db.transaction("read committed"):
+            db.execute(LIMIT_WAIT)
+            if taken := db.execute(TAKE_KEY, [claim.job_id]):
+                holder, is_first, seconds_left = taken
+                db.execute(CANCEL, [holder])
+                return is_first, seconds_left
+        return None
