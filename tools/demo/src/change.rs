@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use audit::Digest;
 
-use crate::report::table;
 use crate::stack::Stack;
 
 /// Every table's digest and the number of objects at one moment.
@@ -74,12 +73,11 @@ impl std::fmt::Display for Change {
         if self.is_none() {
             return writeln!(f, "This run changed no row and left no new object ({after} objects).");
         }
-        let mut changed = table(["changed by this run", "before", "after"]);
+        writeln!(f, "{:<20} {:>8} {:>8}", "Changed by this run", "before", "after")?;
         for (name, (before, after)) in &self.tables {
-            changed.add_row([name.clone(), before.to_string(), after.to_string()]);
+            writeln!(f, "  {name:<18} {before:>8} {after:>8}")?;
         }
-        changed.add_row(["objects in S3".to_owned(), before.to_string(), after.to_string()]);
-        writeln!(f, "{changed}")
+        writeln!(f, "  {:<18} {before:>8} {after:>8}", "objects in S3")
     }
 }
 

@@ -118,26 +118,20 @@ impl<'a> Chaos<'a> {
         self.injected
     }
 
-    /// Strikes if it is time to, and returns what it did.
-    pub async fn strike_if_due(&mut self, minute: usize) -> Result<Option<String>, Error> {
-        let Some(&(first, last)) = self.moments.last() else { return Ok(None) };
+    pub async fn strike_if_due(&mut self, minute: usize) -> Result<(), Error> {
+        let Some(&(first, last)) = self.moments.last() else { return Ok(()) };
         if minute < first {
-            return Ok(None);
+            return Ok(());
         }
         let held = audit::held(&self.stack.db).await?;
         if held.is_empty() && minute < last {
-            return Ok(None);
+            return Ok(());
         }
         self.moments.pop();
-        self.strike(minute, held).await.map(Some)
-    }
-
-    async fn strike(&mut self, minute: usize, held: Vec<String>) -> Result<String, Error> {
         let killed = self.kill()?;
         let strike = Strike { minute, killed, held, duplicates: self.deliver_again().await? };
-        let said = strike.to_string();
         self.injected.0.push(strike);
-        Ok(said)
+        Ok(())
     }
 
     fn kill(&self) -> io::Result<Vec<&'static str>> {

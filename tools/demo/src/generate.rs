@@ -112,6 +112,18 @@ mod tests {
     }
 
     #[test]
+    fn first_hour_settles_a_shock_of_each_verdict() {
+        for seed in 0..20 {
+            let shocks = market::plan(&mut fastrand::Rng::with_seed(seed));
+            let early = shocks.iter().filter(|shock| shock.settled_minute() < 60);
+            assert_eq!(
+                early.map(Shock::verdict).collect::<Vec<_>>(),
+                ["NEWS", "NO_CAUSE_FOUND", "MARKET_MOVE"]
+            );
+        }
+    }
+
+    #[test]
     fn another_seed_gives_another_session() {
         assert_ne!(Scenario::new(7).bars(), Scenario::new(8).bars());
     }

@@ -19,6 +19,7 @@ mod replay;
 mod report;
 mod run;
 mod sandbox;
+mod screen;
 mod settle;
 mod stack;
 mod state;

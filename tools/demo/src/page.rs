@@ -14,6 +14,7 @@ use tailcar::api::{document, table};
 
 use crate::chaos::{InjectedFaults, Strike};
 use crate::rehearsal::{FOLDER, Rehearsal};
+use crate::report;
 use crate::stack::Stack;
 use crate::verdict::Verdict;
 
@@ -25,12 +26,13 @@ const PICTURE_STYLE: &str =
 
 type Error = Box<dyn std::error::Error>;
 
-/// Returns the path of the page.
+/// Returns the path of the page, which ends with `statistics` in plain text.
 pub async fn write(
     stack: &Stack,
     rehearsal: &Rehearsal,
     injected: &InjectedFaults,
     verdict: &Verdict,
+    statistics: &str,
 ) -> Result<PathBuf, Error> {
     let config = Config::load(&rehearsal.config)?;
     let dataset =
@@ -69,6 +71,9 @@ pub async fn write(
                 @for (strike, kill) in injected.0.iter().zip(&kills) { (aftermath(stack, strike, &clock(kill.at, dataset.zone)).await?) }
             }
             (checks(verdict))
+            (report::tables(&stack.db, &rehearsal.dataset).await?)
+            h2 { "This run" }
+            pre { (statistics) }
         }
         script type="module" { (PreEscaped(SCRIPT)) }
     };

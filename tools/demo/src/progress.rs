@@ -1,81 +1,32 @@
-//! Shows progress: a bar on a terminal, otherwise a line per quarter.
+//! Shows progress: on a terminal a bar that is removed at the end, otherwise a line now and then.
 
-use std::io::IsTerminal;
+use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+/// A log shows that a long replay is alive, and a short one adds no line to it.
+const BETWEEN_LINES: Duration = Duration::from_secs(30);
 
 /// Written to standard error; standard output is for the report.
 #[derive(Debug)]
 pub struct Progress {
-    bar: Option<ProgressBar>,
-    label: &'static str,
-    total: u64,
-    done: u64,
+    bar: ProgressBar,
+    last_line_at: Instant,
 }
 
 impl Progress {
     pub fn new(label: &'static str, total: usize) -> Self {
-        let total = total as u64;
-        let bar = std::io::stderr().is_terminal().then(|| bar(label, total));
-        Self { bar, label, total, done: 0 }
+        let style = ProgressStyle::with_template("  {prefix} [{bar:24}] {pos} of {len}, {elapsed}");
+        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("#.");
+        let bar = ProgressBar::new(total as u64).with_style(style).with_prefix(label);
+        Self { bar: bar.with_finish(ProgressFinish::AndClear), last_line_at: Instant::now() }
     }
 
-    /// Moves on to `done`, never backwards.
     pub fn reach(&mut self, done: usize) {
-        let before = self.done;
-        self.done = before.max(done as u64);
-        match &self.bar {
-            Some(bar) => bar.set_position(self.done),
-            None => {
-                if let Some(percent) = quarter(before, self.done, self.total) {
-                    eprintln!("{}: {percent} % ({} of {})", self.label, self.done, self.total);
-                }
-            }
+        self.bar.set_position(done as u64);
+        if self.bar.is_hidden() && self.last_line_at.elapsed() >= BETWEEN_LINES {
+            eprintln!("  {}: {done} of {}", self.bar.prefix(), self.bar.length().unwrap_or_default());
+            self.last_line_at = Instant::now();
         }
-    }
-
-    /// Prints a line above the bar.
-    pub fn say(&self, text: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| eprintln!("{text}")),
-            None => eprintln!("{text}"),
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if let Some(bar) = &self.bar {
-            bar.abandon();
-        }
-    }
-}
-
-fn bar(label: &'static str, total: u64) -> ProgressBar {
-    let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
-    let style = ProgressStyle::with_template("{prefix:>8} [{bar:40}] {pos}/{len} {elapsed} {msg}");
-    bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("=> "));
-    bar.with_prefix(label)
-}
-
-/// The last quarter, in per cent, after `before` and up to `done`.
-fn quarter(before: u64, done: u64, total: u64) -> Option<u64> {
-    let quarters = |count: u64| (count * 4).checked_div(total).unwrap_or(4);
-    (quarters(done) > quarters(before)).then(|| quarters(done) * 25)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_quarter_is_told_once() {
-        let told: Vec<u64> = (1..=390).filter_map(|done| quarter(done - 1, done, 390)).collect();
-        assert_eq!(told, [25, 50, 75, 100]);
-    }
-
-    #[test]
-    fn leap_over_several_quarters_tells_the_last() {
-        assert_eq!(quarter(0, 3, 4), Some(75));
     }
 }

@@ -46,7 +46,7 @@ pub enum Error {
 pub async fn run(stack: &Stack, rehearsal: &Rehearsal, chaos: &mut Chaos<'_>) -> Result<Replayed, Error> {
     let collector = stack.function("collector")?;
     let mut replayed = Replayed::default();
-    let mut progress = Progress::new("windows", rehearsal.windows.len());
+    let mut progress = Progress::new("Replaying minutes", rehearsal.windows.len());
     for (minute, window) in rehearsal.windows.iter().enumerate() {
         rehearsal.publish(minute)?;
         let began = Instant::now();
@@ -55,9 +55,7 @@ pub async fn run(stack: &Stack, rehearsal: &Rehearsal, chaos: &mut Chaos<'_>) ->
             replayed.took.push(began.elapsed());
         }
         progress.reach(minute + 1);
-        if let Some(struck) = chaos.strike_if_due(minute).await? {
-            progress.say(&struck);
-        }
+        chaos.strike_if_due(minute).await?;
     }
     if let Some(at) = rehearsal.afterwards {
         replayed.collect(stack, collector, &request(&rehearsal.dataset, at)).await?;
@@ -89,27 +87,27 @@ impl Replayed {
     pub fn in_time(&self) -> bool {
         self.took.iter().all(|took| *took < BUDGET)
     }
-}
 
-impl std::fmt::Display for Replayed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    pub fn timing(&self) -> String {
         let mut took = self.took.clone();
         took.sort_unstable();
         let [p50, p99, max] = [50, 99, 100].map(|percent| percentile(&took, percent));
-        writeln!(
-            f,
+        format!(
             "Closing a window took {} (p50), {} (p99), {} (max) of {} s allowed",
             seconds(p50),
             seconds(p99),
             seconds(max),
             BUDGET.as_secs()
-        )?;
-        self.failures.iter().try_for_each(|failure| writeln!(f, "  the collector failed: {failure}"))?;
+        )
+    }
+
+    /// The lines about failed runs and unusable input, which the user must not miss.
+    pub fn problems(&self) -> impl Iterator<Item = String> {
         let (total, shown) = &self.input_errors;
-        if *total > 0 {
-            writeln!(f, "The collector found {total} errors in the input, the worst first:")?;
-        }
-        shown.iter().try_for_each(|error| writeln!(f, "  {error}"))
+        let failures = self.failures.iter().map(|failure| format!("The collector failed: {failure}"));
+        let heading = (*total > 0)
+            .then(|| format!("The collector found {total} errors in the input, the worst first:"));
+        failures.chain(heading).chain(shown.iter().map(|error| format!("  {error}")))
     }
 }
 

@@ -10,7 +10,7 @@ use crate::page;
 use crate::rehearsal::Rehearsal;
 use crate::relay;
 use crate::replay::{self, Replayed};
-use crate::report::Report;
+use crate::screen::{self, Summary};
 use crate::settle::{self, Settled};
 use crate::stack::Stack;
 use crate::state::{self, Found, Wanted};
@@ -22,6 +22,7 @@ type Error = Box<dyn std::error::Error>;
 pub async fn demo(arguments: &Arguments) -> Result<bool, Error> {
     let stack = Stack::from_environment().await?;
     let rehearsal = Rehearsal::prepare(arguments)?;
+    println!("\n{}", screen::introduction(!arguments.no_chaos));
     rehearsal.choices.iter().for_each(|choice| println!("{choice}"));
 
     let wanted = if arguments.data.is_some() { Wanted::Kept } else { Wanted::Empty };
@@ -33,15 +34,17 @@ pub async fn demo(arguments: &Arguments) -> Result<bool, Error> {
     let before = Snapshot::take(&stack).await?;
     let played = play(&stack, &rehearsal, arguments).await?;
     let change = before.until(&Snapshot::take(&stack).await?);
-    let verdict = evidence(&stack, &rehearsal, &played).await?.judge();
+    let explanations = audit::explanations(&stack.db, &rehearsal.dataset).await?;
+    let verdict = evidence(&stack, &rehearsal, &played, &explanations).await?.judge();
 
-    print!("{}", Report::read(&stack, &rehearsal.dataset).await?);
-    print!("\n{}{}{}\n{change}\n{verdict}", played.injected, played.deliveries, played.replayed);
-    let page = page::write(&stack, &rehearsal, &played.injected, &verdict).await?;
-    println!(
-        "\nThe prices, their explanations, and what became of the jobs whose functions were killed:\n{}",
-        page.display()
-    );
+    played.replayed.problems().for_each(|problem| println!("{problem}"));
+    print!("{}", Summary { explanations: &explanations, injected: &played.injected, verdict: &verdict });
+    if found == Found::Earlier || arguments.expect_no_change {
+        print!("{change}");
+    }
+    let statistics = format!("{}{}\n\n{change}", played.deliveries, played.replayed.timing());
+    let page = page::write(&stack, &rehearsal, &played.injected, &verdict, &statistics).await?;
+    println!("Charts, the other moves and all numbers: {}", page.display());
     Ok(verdict.holds() && (change.is_none() || !arguments.expect_no_change))
 }
 
@@ -68,12 +71,16 @@ async fn play(stack: &Stack, rehearsal: &Rehearsal, arguments: &Arguments) -> Re
     Ok(Played { replayed, settled, injected, deliveries })
 }
 
-async fn evidence(stack: &Stack, rehearsal: &Rehearsal, played: &Played) -> Result<Evidence, Error> {
+async fn evidence(
+    stack: &Stack,
+    rehearsal: &Rehearsal,
+    played: &Played,
+    explanations: &[audit::Explained],
+) -> Result<Evidence, Error> {
     let windows = audit::windows(&stack.db).await?;
     let ours = windows.iter().find(|windows| windows.dataset == rehearsal.dataset);
     let symbols = audit::symbols(&stack.db, &rehearsal.dataset).await?;
     let implied = audit::implied_jobs(&stack.db, &rehearsal.dataset).await?;
-    let explanations = audit::explanations(&stack.db, &rehearsal.dataset).await?;
     let rightly_explained = rehearsal.planted().filter(|shock| {
         let mut own =
             explanations.iter().filter(|one| shock.covers(&one.symbol, one.window_start)).peekable();

@@ -36,7 +36,8 @@ pub async fn wait(stack: &Stack, deadline: Duration) -> Result<Settled, Error> {
         let messages = messages(stack, stack.deployed.queues.values()).await?;
         let settled = Settled { balance, messages, waited: began.elapsed() };
         let (ended, all) = (balance.succeeded + balance.dead, balance.committed);
-        let bar = progress.get_or_insert_with(|| Progress::new("jobs", usize::try_from(all).unwrap_or(0)));
+        let bar = progress
+            .get_or_insert_with(|| Progress::new("Finishing jobs", usize::try_from(all).unwrap_or(0)));
         bar.reach(usize::try_from(ended).unwrap_or(0));
         if (balance.is_settled() && messages == 0) || settled.waited >= deadline {
             return Ok(settled);

@@ -4,14 +4,11 @@
 //! job, a trigger an explain job) and from the input files, never from the jobs alone.
 
 use std::collections::BTreeSet;
-use std::fmt::{self, Display};
 
 use audit::Balance;
 use audit::Miscounted;
 use intraday::pages::text::counted;
 use intraday::price::triggers::TriggerKey;
-
-use crate::report::table;
 
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
@@ -135,16 +132,6 @@ impl Verdict {
     /// Each check: the promise, what was found, and whether it holds.
     pub fn rows(&self) -> impl Iterator<Item = [&str; 3]> {
         self.0.iter().map(|check| [check.promise, &check.found, if check.kept { "holds" } else { "BROKEN" }])
-    }
-}
-
-impl Display for Verdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut checks = table(["audit", "found", ""]);
-        for row in self.rows() {
-            checks.add_row(row);
-        }
-        writeln!(f, "{checks}\n\n{}", self.outcome())
     }
 }
 

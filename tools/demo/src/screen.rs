@@ -1,0 +1,94 @@
+//! What the demo prints: what it will show, then one move, the kills and the audit. That fits on one screen, and
+//! everything else goes into the page.
+
+use std::fmt::{self, Display};
+
+use audit::Explained;
+
+use crate::chaos::InjectedFaults;
+use crate::verdict::Verdict;
+
+const REPLAY: &str =
+    "This demo replays prices and news through local Lambda functions that explain sharp price moves.";
+const KILLS: &str =
+    "Meanwhile it kills them at work and repeats messages. An audit then looks for lost or doubled work.";
+const NO_KILLS: &str = "An audit then looks for lost or doubled work.";
+const WHY: &str = "\
+Each job commits with the data that causes it and finishes in the transaction of its result,
+so an interrupted job runs again and a repeated message finds its job done.
+`make faults` shows what such crashes lose without an outbox.";
+
+pub fn introduction(has_kills: bool) -> String {
+    format!("{REPLAY}\n{}", if has_kills { KILLS } else { NO_KILLS })
+}
+
+pub struct Summary<'a> {
+    pub explanations: &'a [Explained],
+    pub injected: &'a InjectedFaults,
+    pub verdict: &'a Verdict,
+}
+
+impl Display for Summary<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { explanations, injected, verdict } = self;
+        match explanations.iter().max_by_key(|one| (one.verdict == "NEWS", one.movement.abs())) {
+            Some(shown) => {
+                writeln!(f, "\nA sharp move (1 of {})", explanations.len())?;
+                shown.body.lines().try_for_each(|line| writeln!(f, "  {line}"))?;
+            }
+            None => writeln!(f, "\nNo sharp move was explained.")?,
+        }
+        let has_kills = !injected.0.is_empty();
+        if has_kills {
+            writeln!(f, "\nThe kills")?;
+            injected.0.iter().try_for_each(|strike| writeln!(f, "  {strike}"))?;
+        }
+        writeln!(f, "\nThe audit")?;
+        for [promise, found, result] in verdict.rows() {
+            writeln!(f, "  {result:<6} {promise:<39} {found}")?;
+        }
+        writeln!(f, "\n{}", verdict.outcome())?;
+        if has_kills && verdict.holds() {
+            writeln!(f, "{WHY}")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chaos::Strike;
+    use crate::verdict::Evidence;
+
+    fn summary(moves: &[(&str, i64)], strikes: usize, lost: usize) -> String {
+        let explained = |&(verdict, movement): &(&str, i64)| Explained {
+            symbol: "ABC".to_owned(),
+            rule: "SESSION_OPEN".to_owned(),
+            window_start: chrono::DateTime::UNIX_EPOCH,
+            movement: movement.into(),
+            verdict: verdict.to_owned(),
+            body: format!("ABC moved {movement}"),
+        };
+        let strike = Strike { minute: 7, killed: vec!["relay"], held: Vec::new(), duplicates: 20 };
+        Summary {
+            explanations: &moves.iter().map(explained).collect::<Vec<_>>(),
+            injected: &InjectedFaults(vec![strike; strikes]),
+            verdict: &Evidence { absent: lost, in_time: true, ..Evidence::default() }.judge(),
+        }
+        .to_string()
+    }
+
+    #[test]
+    fn only_the_largest_move_that_news_explain_is_shown() {
+        let text = summary(&[("NEWS", 2), ("NEWS", -5), ("NO_CAUSE_FOUND", 9)], 2, 0);
+        assert_eq!(text.lines().filter(|line| line.contains("ABC")).collect::<Vec<_>>(), ["  ABC moved -5"]);
+    }
+
+    #[test]
+    fn outbox_gets_credit_only_for_kills_that_lost_nothing() {
+        for (strikes, lost, has_credit) in [(2, 0, true), (2, 1, false), (0, 0, false)] {
+            assert_eq!(summary(&[], strikes, lost).contains(WHY), has_credit);
+        }
+    }
+}
