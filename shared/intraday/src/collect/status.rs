@@ -18,6 +18,7 @@ pub(super) struct Status {
     pub asked_at: DateTime<Utc>,
     pub newest_at: DateTime<Utc>,
     pub failure: Option<String>,
+    pub warning: Option<String>,
     pub next_batch: i32,
 }
 
@@ -31,7 +32,7 @@ impl Statuses {
             Status,
             r#"
             -- status::read
-            select source, asked_at, newest_at, failure, next_batch
+            select source, asked_at, newest_at, failure, next_batch, warning
               from source_status
              where dataset = $1
             "#,
@@ -76,10 +77,10 @@ impl Statuses {
         sqlx::query!(
             r#"
             -- status::write
-            insert into source_status (dataset, source, asked_at, newest_at, failure, next_batch)
-            values ($1, $2, $3, $4, $5, $6)
+            insert into source_status (dataset, source, asked_at, newest_at, failure, next_batch, warning)
+            values ($1, $2, $3, $4, $5, $6, $7)
                 on conflict (dataset, source) do update
-               set asked_at = $3, newest_at = $4, failure = $5, next_batch = $6
+               set asked_at = $3, newest_at = $4, failure = $5, next_batch = $6, warning = $7
             "#,
             dataset,
             status.source,
@@ -87,6 +88,7 @@ impl Statuses {
             status.newest_at,
             status.failure,
             status.next_batch,
+            status.warning,
         )
         .execute(db)
         .fault_point("status::write")

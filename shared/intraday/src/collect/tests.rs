@@ -5,6 +5,7 @@
 mod bench;
 mod coverage;
 mod failures;
+mod late_news;
 mod links;
 mod missed_news;
 mod news;

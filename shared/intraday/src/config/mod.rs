@@ -139,6 +139,8 @@ pub struct InputSource {
     pub max_bytes: u64,
     /// For news: items are identified by their guid instead of their link.
     pub guid_is_identity: bool,
+    /// For news: the provider never changes an item's guid, so another guid under one link is another item.
+    pub stable_guids: bool,
     pub pace: Pace,
 }
 

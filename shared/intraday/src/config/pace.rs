@@ -9,6 +9,8 @@ const DAY_MINUTES: u32 = 24 * 60;
 const BARS_STALE_MINUTES: u32 = 20;
 /// Longer than a weekend.
 const NEWS_STALE_MINUTES: u32 = 3 * DAY_MINUTES;
+/// Providers list some headlines two or three hours late, and an outage of theirs may last a night.
+const NEWS_DELAY_MINUTES: u32 = 15 * 60;
 const CONCURRENCY: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +21,7 @@ pub struct Pace {
     pub concurrency: usize,
     /// The time between two scheduled fetches.
     pub interval: TimeDelta,
-    /// A bar is not asked for until this long after its end.
+    /// How late the provider publishes. A bar is not asked for until then, and news are asked for again until then.
     pub delay: TimeDelta,
     /// How long the source may bring nothing new. For bars only trading minutes count.
     pub stale_after: Option<TimeDelta>,
@@ -41,15 +43,15 @@ impl Pace {
     pub(super) fn read(kind: &str, table: &mut Section) -> Self {
         let minutes = |count: u32| TimeDelta::minutes(count.into());
         let (delay, stale_after) = match kind {
-            "bars" => (table.number("delay_minutes", 0..=DAY_MINUTES, 0), BARS_STALE_MINUTES),
-            _ => (0, NEWS_STALE_MINUTES),
+            "bars" => (0, BARS_STALE_MINUTES),
+            _ => (NEWS_DELAY_MINUTES, NEWS_STALE_MINUTES),
         };
         let stale_after = table.number("stale_after_minutes", 0..=366 * DAY_MINUTES, stale_after);
         Self {
             requests_max: table.number("requests_per_minute", 1..=1_000_000, u32::MAX) as usize,
             concurrency: table.number("concurrency", 1..=256, CONCURRENCY) as usize,
             interval: minutes(table.number("interval_minutes", 1..=DAY_MINUTES, 1)),
-            delay: minutes(delay),
+            delay: minutes(table.number("delay_minutes", 0..=DAY_MINUTES, delay)),
             stale_after: (stale_after > 0).then(|| minutes(stale_after)),
         }
     }

@@ -53,8 +53,8 @@ pub(super) fn source(kind: &str, mut table: Section, names: &mut HashSet<String>
         timeout: seconds(table.number("timeout_seconds", 1..=TIMEOUT_SECONDS_MAX, 20)),
         max_bytes: table.number("max_bytes", 1..=BYTES_MAX, BYTES_DEFAULT).into(),
         pace: Pace::read(kind, &mut table),
-        guid_is_identity: kind == "news"
-            && table.optional("guid_is_identity", "true or false", Value::as_bool).unwrap_or_default(),
+        guid_is_identity: kind == "news" && table.flag("guid_is_identity"),
+        stable_guids: kind == "news" && table.flag("stable_guids"),
     }
 }
 

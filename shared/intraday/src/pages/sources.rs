@@ -8,8 +8,9 @@ use tailcar::FaultPoint;
 use crate::config::calendar::WINDOW;
 use crate::config::{Dataset, InputSource};
 
-/// A warning for each source of `dataset` whose last fetch failed. A page that lacks no prices up to `whole_until` gets
-/// one for a source of bars only if trading went on before it failed: else it failed for another symbol, or is repaired.
+/// A warning for each source of `dataset` whose last fetch failed or left news out. A page that lacks no prices up to
+/// `whole_until` gets one for a source of bars only if trading went on before it failed: else it failed for another symbol,
+/// or is repaired.
 pub(super) async fn warnings(
     db: &PgPool,
     dataset: &Dataset,
@@ -18,9 +19,9 @@ pub(super) async fn warnings(
     let failing = sqlx::query!(
         r#"
         -- pages::sources::failing
-        select source, asked_at, failure as "failure!"
+        select source, asked_at, failure, warning
           from source_status
-         where dataset = $1 and failure is not null
+         where dataset = $1 and (failure is not null or warning is not null)
         "#,
         dataset.name,
     )
@@ -37,10 +38,11 @@ pub(super) async fn warnings(
     let news = failing.iter().filter(|status| is_among(&dataset.news, &status.source));
     Ok(html! {
         @for (what, status) in prices.map(|status| ("Prices", status)).chain(news.map(|status| ("News", status))) {
-            p.banner.warn {
-                strong { (what) " may be missing. " }
-                "The source " q { (status.source) } " failed on " (status.asked_at.with_timezone(&dataset.zone).format("%-d %b at %R"))
-                ": " (status.failure)
+            @let failure = status.failure.as_ref().map(|failure| {
+                format!("failed on {}: {failure}", status.asked_at.with_timezone(&dataset.zone).format("%-d %b at %R"))
+            });
+            @for problem in failure.iter().chain(&status.warning) {
+                p.banner.warn { strong { (what) " may be missing. " } "The source " q { (status.source) } " " (problem) }
             }
         }
     })

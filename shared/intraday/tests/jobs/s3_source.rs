@@ -45,6 +45,7 @@ async fn fetch_with(fetcher: &Fetcher, bucket: &str, prefix: &str) -> Fetched {
         timeout: Duration::from_secs(10),
         max_bytes: 100,
         guid_is_identity: false,
+        stable_guids: false,
         pace: Pace::default(),
     };
     let config = Config::load(BUNDLED).unwrap();

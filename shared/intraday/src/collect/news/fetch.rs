@@ -1,19 +1,22 @@
 //! Asks the sources of news that are due, and names those that fail or are stale.
 
-use std::collections::HashSet;
-
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 use futures::future::join_all;
 use tailcar::artifact::objects::ObjectWriter;
 
 use super::decide::FoundItem;
+use super::rounds::Turn;
 use crate::collect::run::{CollectError, Run};
 use crate::collect::status::{Status, Statuses, failure};
 use crate::config::InputSource;
-use crate::input::error::{InputError, InputErrors, Severity};
+use crate::input::error::{InputError, InputErrors, Severity, quoted};
 use crate::input::feeds;
-use crate::input::sources::{Ask, Fetched, FileKind, read_each};
+use crate::input::printable::printable;
+use crate::input::sources::{Fetched, FileKind, Limit, read_each};
 use crate::instant;
+
+/// An item may be dated this long after the start of a run, since the run takes time and clocks differ.
+const CLOCK_TOLERANCE: TimeDelta = TimeDelta::minutes(10);
 
 impl<A: ObjectWriter> Run<'_, A> {
     /// Every item of every document in the order of the sources, and the status of each source that was asked.
@@ -36,6 +39,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let (dataset, now, mut items) = (self.dataset, self.plan.now, Vec::new());
         let (mut errors, mut of_feeds) = (InputErrors::default(), InputErrors::default());
         let (mut is_unreadable, mut newest) = (false, None);
+        let unread_pages = unread_pages(source, &fetched);
         let is_read =
             read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
                 let feed = feeds::read(&document.bytes, origin, source, dataset.zone);
@@ -51,23 +55,20 @@ impl<A: ObjectWriter> Run<'_, A> {
         self.report.news_incomplete |= failure.is_some();
         self.report.errors.append(errors);
         let newest_at = self.statuses.newest(source, newest).unwrap_or(now);
-        (items, Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 })
+        let warning = future_dates(&items, self.clock).or(unread_pages);
+        (
+            items,
+            Status { source: source.name.clone(), asked_at: now, newest_at, failure, warning, next_batch: 0 },
+        )
     }
 
     /// Begins with the batch of symbols at which a limit ended the last fetch, and returns where this one ended.
     async fn fetch_in_turn(&self, source: &InputSource, until: DateTime<Utc>) -> (Fetched, i32) {
-        let instruments: Vec<usize> = (0..self.dataset.instruments.len()).collect();
-        let mut asks = Ask::in_batches(source, &instruments, self.since(source)..until);
-        let batches = asks.len().max(1);
-        let next = self.statuses.get(source).and_then(|last| usize::try_from(last.next_batch).ok());
-        let first = next.unwrap_or_default() % batches;
-        asks.rotate_left(first);
-        let leaders: Vec<_> = asks.iter().map(|ask| ask.instruments.first().copied()).collect();
-        let fetched = self.fetch(source, FileKind::News, asks).await;
-        let replied: HashSet<_> =
-            fetched.replies.iter().map(|reply| reply.ask.instruments.first().copied()).collect();
-        let sent = leaders.iter().take_while(|leader| replied.contains(leader)).count();
-        (fetched, i32::try_from((first + sent) % batches).unwrap_or_default())
+        let next_batch = self.statuses.get(source).map_or(0, |last| last.next_batch);
+        let turn = Turn::new(source, self.dataset.instruments.len(), self.since(source)..until, next_batch);
+        let fetched = self.fetch(source, FileKind::News, turn.asks.clone()).await;
+        let next_batch = turn.next_batch(&fetched.replies);
+        (fetched, next_batch)
     }
 
     /// Tells the pages that a source has begun or ceased to fail in a catch-up, long before the schedule would ask it.
@@ -116,4 +117,25 @@ impl<A: ObjectWriter> Run<'_, A> {
         }
         Ok(())
     }
+}
+
+/// Warns of items that are dated after the real `clock`. The files of a replayed day are only ahead of its minute.
+fn future_dates(items: &[FoundItem], clock: DateTime<Utc>) -> Option<String> {
+    let (at, title) =
+        items.iter().filter_map(|found| Some((found.item.published_at?, &found.item.title))).max()?;
+    (at > clock + CLOCK_TOLERANCE).then(|| {
+        printable(&format!(
+            "has items that are dated in the future and are not collected until then, such as {} at {}; \
+             check its entries zone and time",
+            quoted(title),
+            instant::text(at)
+        ))
+    })
+}
+
+/// Warns of pages that the budget left out. The next fetch continues with other symbols, but never with further pages.
+fn unread_pages(source: &InputSource, fetched: &Fetched) -> Option<String> {
+    (fetched.limit == Some(Limit::Budget) && source.batch_size().is_none() && source.takes_times()).then(
+        || "has more pages than requests_per_minute allows; raise that, or lower delay_minutes".to_owned(),
+    )
 }

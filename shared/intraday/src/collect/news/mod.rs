@@ -5,6 +5,7 @@ pub(super) mod cursor;
 pub(super) mod decide;
 mod fetch;
 pub(super) mod links;
+mod rounds;
 mod span;
 
 use std::collections::HashMap;
@@ -69,7 +70,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let known = news_revision::known(&self.collector.db, &ids, self.sender).await?;
         let texts: Vec<&str> = items.iter().map(|found| found.item.text_digest.as_str()).collect();
         let copies = news_revision::copies(&self.collector.db, &texts, self.sender).await?;
-        self.report.errors.append(links::tell_apart(&mut items, &known, self.sender));
+        self.report.errors.append(links::tell_apart(&mut items, &known, self.dataset, self.sender));
         let items = with_stored_ids(items, &known, &self.dataset.name);
         let items = one_each(items, &known, &self.dataset.name);
         let mut new = self.new_texts(items, &known, copies, until, fetched_after);

@@ -110,12 +110,16 @@ impl CollectorBench {
 
     /// What the API responds.
     pub(super) async fn get(&self, address: &str) -> serde_json::Value {
+        serde_json::from_str(&self.page(address).await).unwrap()
+    }
+
+    pub(super) async fn page(&self, address: &str) -> String {
         let router = tailcar::api::router(
             crate::pages::routes(self.collector.config.clone()),
             self.collector.db.clone(),
         );
         let response = router.oneshot(Request::get(address).body(Body::empty()).unwrap()).await.unwrap();
-        serde_json::from_slice(&to_bytes(response.into_body(), usize::MAX).await.unwrap()).unwrap()
+        String::from_utf8(to_bytes(response.into_body(), usize::MAX).await.unwrap().into()).unwrap()
     }
 
     pub(super) async fn counts(&self) -> RowCounts {

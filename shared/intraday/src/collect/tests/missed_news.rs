@@ -73,7 +73,7 @@ async fn slice_that_was_not_stored_is_fetched_again(db: PgPool) {
 
 #[testkit::test(Shared)]
 async fn outage_beyond_the_look_back_is_read_when_it_ends(db: PgPool) {
-    let wire = Wire::new(&db, 8, "limit=5", "").await;
+    let wire = Wire::new(&db, 8, "limit=5", "delay_minutes = 0").await;
     let mut missed = MissedNews::new(&wire.bench.collector.config.datasets[0]);
     wire.refuse_after(0, StatusCode::BAD_GATEWAY);
     wire.bench.at("10:00:00").await;

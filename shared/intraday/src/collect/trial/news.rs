@@ -28,7 +28,7 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
     trial.has_failed |= !is_read;
     trial.errors.append(errors);
 
-    trial.errors.append(tell_apart(&mut items, &HashMap::new(), None));
+    trial.errors.append(tell_apart(&mut items, &HashMap::new(), trial.dataset, None));
     let mut items: Vec<_> = items.into_iter().map(|found| found.item).collect();
     let mut seen = HashSet::new();
     items.retain(|item| seen.insert(item.item_id.clone()));

@@ -85,8 +85,14 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
         };
         for Asked { source, newest, failure } in asked {
             let newest_at = statuses.newest(source, newest).unwrap_or(first);
-            let status =
-                Status { source: source.name.clone(), asked_at: now, newest_at, failure, next_batch: 0 };
+            let status = Status {
+                source: source.name.clone(),
+                asked_at: now,
+                newest_at,
+                failure,
+                warning: None,
+                next_batch: 0,
+            };
             statuses.write(db, &dataset.name, status).await?;
         }
         Ok(())

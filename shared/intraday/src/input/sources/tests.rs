@@ -28,6 +28,7 @@ fn source(location: Location) -> InputSource {
         timeout: Duration::from_secs(5),
         max_bytes: 100,
         guid_is_identity: false,
+        stable_guids: false,
         pace: Pace::default(),
     }
 }
