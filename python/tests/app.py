@@ -8,9 +8,9 @@ import time
 from pathlib import Path
 
 import tailcar
-from subject import DRIVERS, WORK, Work
+from drivers import WORK, Work, load
 
-driver = DRIVERS[os.environ.get("DRIVER", "psycopg")]
+driver = load(os.environ.get("DRIVER", "psycopg"))
 pipeline = driver.pipeline()
 if schedule := os.environ.get("SCHEDULE"):
     pipeline.every(schedule, WORK, Work("tick"), group=os.environ.get("GROUP"))

@@ -1,103 +1,25 @@
 """Jobs that behave as their test says, with each driver, and a view of the outbox's rows.
 
-With LIBPQ=psycopg2 the library and Django do not find psycopg 3. With POOLER_PORT, consumers connect through that pooler.
+With POOLER_PORT, consumers connect through that pooler.
 """
 
 import os
-import sys
 import time
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-import django
 import psutil
 import psycopg
-import sqlalchemy.orm
-import tailcar
-from django.conf import settings
-from django.db import models
+from drivers import WORK, Work, load
 from psycopg.rows import namedtuple_row
 from tailcar import _batch
 from tailcar._consumer import Consumer
 from tailcar._deadline import Deadline
-from tailcar._libpq import libpq
 from tailcar._login import Login
-from tailcar.django import Django
-from tailcar.sqlalchemy import SQLAlchemy
 
-LIBPQ = os.environ.get("LIBPQ", "psycopg")
 SUCCEEDED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
 POOLER_PORT = os.environ.get("POOLER_PORT")
-
-sys.modules["psycopg"] = psycopg if LIBPQ == "psycopg" else None
-settings.configure(
-    DATABASES={alias: {"ENGINE": "django.db.backends.postgresql", "NAME": "replaced"} for alias in ("default", "other")}
-)
-django.setup()
-assert libpq().__name__ == django.db.connection.Database.__name__ == LIBPQ
-sys.modules["psycopg"] = psycopg
-
-
-@dataclass
-class Work:
-    name: str = ""
-
-
-WORK = tailcar.JobType("work", Work)
-
-
-class DjangoEffect(models.Model):
-    job_id = models.TextField()
-
-    class Meta:
-        app_label = "subject"
-        db_table = "effect"
-
-
-class Base(sqlalchemy.orm.DeclarativeBase):
-    pass
-
-
-class Effect(Base):
-    __tablename__ = "effect"
-    id: sqlalchemy.orm.Mapped[int] = sqlalchemy.orm.mapped_column(primary_key=True)
-    job_id: sqlalchemy.orm.Mapped[str]
-
-
-@dataclass
-class Driver:
-    pipeline: Callable
-    write: Callable
-    """Writes a job's effect, through the ORM if there is one."""
-    execute: Callable
-    cursor: Callable = lambda db: db.cursor()
-
-    def value(self, db, sql):
-        cursor = self.cursor(db)
-        cursor.execute(sql)
-        return cursor.fetchone()[0]
-
-
-DRIVERS = {
-    "psycopg": Driver(
-        tailcar.Pipeline,
-        lambda job, db: db.cursor().execute("insert into effect (job_id) values (%s)", [job.id]),
-        lambda db, sql: db.cursor().execute(sql),
-    ),
-    "sqlalchemy": Driver(
-        lambda: tailcar.Pipeline(SQLAlchemy()),
-        lambda job, db: db.add(Effect(job_id=job.id)),
-        lambda db, sql: (db.flush(), db.execute(sqlalchemy.text(sql))),
-        lambda db: db.connection().connection.cursor(),
-    ),
-    "django": Driver(
-        lambda: tailcar.Pipeline(Django()),
-        lambda job, _: DjangoEffect.objects.create(job_id=job.id),
-        lambda db, sql: db.cursor().execute(sql),
-    ),
-}
+DRIVERS = {name: load(name) for name in ("psycopg", "sqlalchemy", "django")}
 
 
 class Outbox:

@@ -18,7 +18,8 @@ import pytest
 import sqlalchemy.orm
 import tailcar
 from asgiref.sync import sync_to_async
-from subject import DRIVERS, LIBPQ, WORK, Outbox, Work
+from drivers import LIBPQ
+from subject import DRIVERS, WORK, Outbox, Work
 from tailcar.sqlalchemy import SQLAlchemy
 
 SEED = int(os.environ.get("SEED") or 1)

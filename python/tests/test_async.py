@@ -11,10 +11,12 @@ import sqlalchemy as sa
 import tailcar
 from asgiref.sync import sync_to_async
 from django.db import DatabaseError, connection, transaction
+from drivers.with_django import DjangoEffect
+from drivers.with_sqlalchemy import Effect
 from psycopg_pool import AsyncConnectionPool
 from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session
-from subject import DRIVERS, WORK, DjangoEffect, Effect, Work, fail_once
+from subject import DRIVERS, WORK, Work, fail_once
 from tailcar.sqlalchemy import SQLAlchemy
 
 orms = pytest.mark.parametrize("driver", ["sqlalchemy", "django"], indirect=True)

@@ -10,7 +10,8 @@ import tailcar
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import close_old_connections, connection, connections, transaction
 from django.db.backends.signals import connection_created
-from subject import DRIVERS, WORK, DjangoEffect, Work, fail_once
+from drivers.with_django import DjangoEffect
+from subject import DRIVERS, WORK, Work, fail_once
 from tailcar.django import Django
 
 DJANGO = DRIVERS["django"]

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 import sqlalchemy
 import tailcar
-from subject import LIBPQ, WORK, Work, until
+from drivers import LIBPQ
+from subject import WORK, Work, until
 from tailcar._libpq import libpq
 from worker_site import PRELOAD
 

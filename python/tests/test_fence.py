@@ -8,7 +8,8 @@ import psycopg2.extras
 import psycopg2.sql
 import pytest
 import tailcar
-from subject import DRIVERS, LIBPQ, WORK, Work, fail_once, until
+from drivers import LIBPQ
+from subject import DRIVERS, WORK, Work, fail_once, until
 
 pytestmark = pytest.mark.usefixtures("persistent")
 

@@ -13,7 +13,9 @@ import django.db
 import pytest
 import sqlalchemy
 import tailcar
-from subject import DRIVERS, LIBPQ, WORK, DjangoEffect, Work
+from drivers import LIBPQ
+from drivers.with_django import DjangoEffect
+from subject import DRIVERS, WORK, Work
 
 HOUR = timedelta(hours=1)
 TICK = datetime(2020, 1, 2, 3, 4, 5, tzinfo=timezone.utc)

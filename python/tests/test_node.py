@@ -1,5 +1,6 @@
 """The manual's consumer for Node, with the real driver."""
 
+import fcntl
 import json
 import os
 import re
@@ -50,10 +51,16 @@ process.exit();
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("node")
-    (folder / "consumer.mjs").write_text(CONSUMER.read_text())
-    packages = ["pg@8", "drizzle-orm@0.45"]
-    subprocess.check_call(["npm", "install", "--silent", "--ignore-scripts", "--prefix=.", *packages], cwd=folder)
+    """The processes of pytest-xdist share one installation."""
+    own = tmp_path_factory.getbasetemp()
+    folder = (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / "node"
+    folder.mkdir(exist_ok=True)
+    with open(folder / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "consumer.mjs").exists():
+            packages = ["pg@8", "drizzle-orm@0.45"]
+            subprocess.check_call(["npm", "install", "--silent", "--ignore-scripts", "--prefix=.", *packages], cwd=folder)
+            (folder / "consumer.mjs").write_text(CONSUMER.read_text())
     return folder
 
 

@@ -8,7 +8,8 @@ import sqlalchemy.orm
 import tailcar
 from asgiref.sync import sync_to_async
 from django.db import connection, connections
-from subject import DRIVERS, LIBPQ, WORK, Work
+from drivers import LIBPQ
+from subject import DRIVERS, WORK, Work
 from tailcar._consumer import Consumer
 from tailcar._deadline import Deadline
 from tailcar.sqlalchemy import SQLAlchemy

@@ -13,10 +13,12 @@ import flask_sqlalchemy
 import pytest
 import sqlalchemy as sa
 import tailcar
+from drivers import LIBPQ
+from drivers.with_sqlalchemy import Base, Effect
 from sqlalchemy.dialects.postgresql import JSONB
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
-from subject import LIBPQ, WORK, Base, Effect, Work, fail_once
+from subject import WORK, Work, fail_once
 from tailcar.sqlalchemy import SQLAlchemy
 
 TENANT = {"schema_translate_map": {None: "tenant"}}

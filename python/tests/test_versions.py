@@ -8,8 +8,9 @@ import pytest
 import sqlalchemy
 import tailcar
 from asgiref.sync import SyncToAsync
+from drivers.with_django import DjangoEffect
 from sqlalchemy.dialects.postgresql.base import PGDialect
-from subject import DRIVERS, WORK, DjangoEffect
+from subject import DRIVERS, WORK
 from tailcar._consumer import Consumer
 
 

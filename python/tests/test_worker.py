@@ -81,11 +81,11 @@ def test_job_outlasts_its_lease_while_it_holds_the_interpreter_and_at_any_isolat
 
 @pytest.mark.parametrize(("name", "chosen_by"), [*((name, "database") for name in DRIVERS), ("django", "options")])
 def test_only_attempt_outlasts_its_lease_at_an_isolation_that_its_handler_does_not_name(site, outbox, name, chosen_by):
-    module = "from app import pipeline\nfrom django.db import connection\n"
+    module = "from app import pipeline\n"
     if chosen_by == "database":
         outbox.db.execute(f"alter database {outbox.db.info.dbname} set default_transaction_isolation = 'repeatable read'")
     else:
-        module += "connection.settings_dict['OPTIONS']['isolation_level'] = 3"
+        module += "from django.db import connection; connection.settings_dict['OPTIONS']['isolation_level'] = 3"
     job_id = tailcar.JobType(WORK.name, Work, max_attempts=1).enqueue(outbox.db, Work()).id
 
     site.start("--lease=2", module=module, DRIVER=name, PAUSE="3")
