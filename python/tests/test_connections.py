@@ -1,6 +1,7 @@
 """A job gets Tailcar's connection only for its transaction. Any other Django task connects at its first query."""
 
 import json
+import socket
 from collections.abc import Callable
 from pathlib import Path
 
@@ -54,6 +55,17 @@ def test_process_has_a_connection_only_while_it_runs_transactions(outbox: Outbox
     (tmp_path / "last").unlink()
     assert site.succeeded(site.add()) == (1, 1)
     until(lambda: connections_of_processes(worker) == 0)
+
+
+def test_worker_without_transactions_says_why_it_cannot_connect(outbox: Outbox, start: Start, tmp_path: Path) -> None:
+    site = Site(outbox, start, tmp_path, PRELOAD)
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        url = f"postgres://nobody@127.0.0.1:{unused.getsockname()[1]}/none"
+
+        site.start(module="pipeline = tailcar.Pipeline(); pipeline.external(CALLS)(work)", DATABASE_URL=url)
+
+        until(lambda: "Connection refused" in site.log())
 
 
 @in_a_worker

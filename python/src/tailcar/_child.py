@@ -159,9 +159,8 @@ class Child(Runner):
         self._transaction_ended_at = 0.0
 
     def check(self) -> None:
-        """Raises if this process could run no transaction, so that no job is claimed for it. It leaves no connection open."""
-        if self.database.lends:
-            self._connect()
+        """Raises if this process cannot use the database, so that no job is claimed for it. It leaves no connection open."""
+        self.database.open(patience=RECONNECT_SECONDS)
         self.database.close_all()
 
     def serve(self, megabytes: Callable[[], int]) -> None:

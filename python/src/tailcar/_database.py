@@ -34,7 +34,7 @@ class Database:
         self, driver: Driver[Any], parameters: Callable[[], Mapping[str, str]], *, lends: bool = False, checks_client: bool = False
     ) -> None:
         self._driver, self._parameters = driver, parameters
-        self.lends, self._checks_client = lends, checks_client
+        self._lends, self._checks_client = lends, checks_client
         self._connection: Connection | None = None
         self._previous: Connection | None = None
         """The connection that was closed in good order after the latest job."""
@@ -65,7 +65,7 @@ class Database:
             self.set_up(connection.link.raw)
             if previous:
                 connection.follow(previous)
-            elif self.lends:
+            elif self._lends:
                 connection.check_fence()
             on_error.pop_all()
         return connection

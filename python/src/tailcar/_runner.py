@@ -27,7 +27,9 @@ class Clock(Protocol):
 
 
 class Runner:
-    def __init__(self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]], *, checks_client: bool = False) -> None:
+    def __init__(
+        self, pipeline: Pipeline[Any], parameters: Callable[[], Mapping[str, str]], *, checks_client: bool = False
+    ) -> None:
         lends = any(handler.has_transaction for handler in pipeline._handlers.values())
         self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
         self._pipeline = pipeline

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! parent                child
-//! Start          →      loads the pipeline, and tries its login if a handler needs a transaction
+//! Start          →      loads the pipeline, and tries its login
 //!                ←      ready, or refused
 //! an Assignment  →      runs the handler; a transaction also completes the job
 //!                ←      done, failed, or refused if it has not begun
@@ -16,7 +16,7 @@
 //!
 //! With `preload`, the child does not connect, and is a fork server once it is ready. A request is one byte with three
 //! descriptors: the new process's socket, its lifeline, and a socket to which the fork server writes its id and later its
-//! wait status, each in four big-endian bytes. The new process goes on as above.
+//! wait status, each in four big-endian bytes. The new process tries its login, and goes on as above.
 
 use std::collections::BTreeSet;
 use std::os::fd::RawFd;
