@@ -17,9 +17,12 @@ help: ## List the most used targets (ALL=1 for all)
 
 ##@ Most used
 
+# An hour of the generated session shows all that the demo has to show. Your own data is replayed whole.
+DEMO_LENGTH = $(if $(DATA)$(findstring --data,$(DEMO_ARGS))$(findstring --minutes,$(DEMO_ARGS)),,--minutes 60)
+
 .PHONY: demo
 demo: ## Replay a session end to end while components are killed (DATA=folder for your own, TZ_DATA=zone, CONFIG=file with names)
-	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(if $(and $(DATA),$(CONFIG)),--names "$(CONFIG)") $(DEMO_ARGS)
+	$(TOOL) demo $(if $(DATA),--data "$(DATA)") $(if $(TZ_DATA),--zone $(TZ_DATA)) $(if $(and $(DATA),$(CONFIG)),--names "$(CONFIG)") $(DEMO_LENGTH) $(DEMO_ARGS)
 
 .PHONY: market
 market: ## Collect and explain a watch list on this machine, and serve its pages (SYMBOLS="AAPL NVDA", CONFIG=file, or both)

@@ -1,7 +1,8 @@
 //! A transactional outbox for PostgreSQL. Its jobs run in your own process, or on SQS and Lambda.
 //!
 //! A service commits a job together with its own rows, and the job runs. Whichever process dies at whichever
-//! line, the job is neither lost nor applied twice.
+//! line, the job is not lost, and the rows of its handler's transaction are written once. Anything else that a handler
+//! does, such as the greeting below, happens at least once.
 //!
 //! ```
 //! use tailcar::{Failed, Job, JobType, Payload, Pipeline, Worker};

@@ -12,7 +12,7 @@ from . import environment
 HERE = Path(__file__).parent
 PREFIX = HOME / "django-6"
 # Of these files, the tests run that have "django" in their name, their parameters or their file's name.
-OTHERS = ("any_handler", "async", "fence", "sessions", "versions")
+OTHERS = ("any_handler", "async", "connections", "fence", "sessions", "versions")
 FILES = sorted(str(file) for name in ("django*", *OTHERS) for file in environment.LIBRARY.glob(f"tests/test_{name}.py"))
 LOG = HOME / "logs/pip-django-6.log"
 

@@ -71,7 +71,7 @@ use crate::job::JobType;
 /// }
 /// ```
 ///
-/// Both halves may run more than once for the same job; the effects of exactly one run are committed. A panic
+/// Both halves may run more than once for the same job, but the rows of only one run are committed. A panic
 /// counts as a transient failure.
 ///
 /// | | `prepare` | `apply` |

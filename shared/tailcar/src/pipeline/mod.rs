@@ -90,7 +90,7 @@ impl Pipeline {
         self.handler(crate::external(run))
     }
 
-    /// Adds a handler whose rows commit with the job's completion, so exactly once.
+    /// Adds a handler whose rows commit with the job's completion. It may run again, but its rows are written once.
     ///
     /// `apply` is an `async fn` or an async closure that takes a `&mut PgConnection` and then the job. Otherwise the rules
     /// of [`external`](Self::external) hold, and `TransactionClosure` stands for them.

@@ -159,7 +159,8 @@ impl Worker {
         self
     }
 
-    /// How long the jobs of a worker that has died wait for another. By default 30 s; from a second to an hour.
+    /// How long a claim lasts without renewal, after which another worker may take the job over.
+    /// By default 30 s; from a second to an hour.
     ///
     /// It does not limit a job, whose lease is renewed for as long as it runs.
     pub fn lease(mut self, lease: Duration) -> Self {

@@ -39,7 +39,7 @@ pub struct Options {
     /// How long running jobs may go on after the signal to stop.
     #[arg(long, value_name = "SECONDS", default_value_t = 20)]
     grace: u32,
-    /// How long the jobs of a worker that has died wait for another.
+    /// How long a claim lasts without renewal, after which another worker may take the job over.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub(super) lease: u32,
     /// How long finished jobs, and so their keys, are kept.
