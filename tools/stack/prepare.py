@@ -28,7 +28,7 @@ fi
 exec "$@"
 """
 """Overrides that crate's build script, which keeps it offline, and gives it a database with only its own schema."""
-CLIPPY = ["cargo", "clippy", "--workspace", "--all-targets", "--quiet", "--"]
+CLIPPY = ["cargo", "clippy", "--workspace", "--all-targets", "--keep-going", "--quiet", "--"]
 
 
 def rewrite(server):

@@ -9,7 +9,10 @@ CREATE TABLE source_status (
     newest_at timestamp with time zone NOT NULL,
     -- Why the fetch failed, wholly or in part.
     failure text,
-    -- For news by symbol: the request with which the next fetch begins.
+    -- For news: the request with which the next fetch begins. It is counted through several rounds of all symbols,
+    -- which reach back differently far.
     next_batch integer NOT NULL,
+    -- Why news may be missing even without a failure. The pages show it, and no alarm fires.
+    warning text,
     CONSTRAINT source_status_pkey PRIMARY KEY (dataset, source)
 );

@@ -16,6 +16,7 @@ pub fn test(layout: TokenStream, function: TokenStream) -> TokenStream {
         #[::core::prelude::v1::test]
         #(#attributes)*
         fn #name() {
+            #[allow(clippy::unused_async, reason = "a test may need a pool without sending a query")]
             #function
             ::testkit::harness::run(::testkit::harness::Layout::#layout, |db| Box::pin(#name(db)));
         }

@@ -26,8 +26,9 @@ def broken(server: dict[str, Any], *folders: Path) -> list[str]:
         for statement in recorded:
             query, described = statement["query"], statement["describe"]
             expected = [(column["name"], oids[column["type_info"].lower()]) for column in described["columns"]]
+            parameters = [oids[name.lower()] for name in described["parameters"]["Left"]]
             try:
-                _, columns, _ = connection.prepare_statement(query, [oids[name.lower()] for name in described["parameters"]["Left"]])
+                _, columns, _ = connection.prepare_statement(query, parameters)
             except DatabaseError as refusal:
                 found.append(f"{refusal.args[0]['M']}: {query}")
             else:

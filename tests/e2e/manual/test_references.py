@@ -40,7 +40,7 @@ def subcommands_named(program):
     """The words after `program`, where it begins a code span or a line of a code block."""
     text = "\n".join(page.read_text() for page in PAGES)
     blocks = "\n".join(re.findall(r"(?ms)^```.*?^```|^    [^\n]*", text))
-    command = rf"{program}\s+([a-z][a-z-]*)"
+    command = rf"{program}\s+([a-z][a-z0-9-]*)"
     return {*re.findall(f"`{command}", text), *re.findall(f"(?m)^ *{command}", blocks)}
 
 
@@ -51,7 +51,7 @@ class Commands(unittest.TestCase):
         self.assertEqual(named - set(known), set())
 
     def test_make_targets_exist(self):
-        self.assert_exist("make", re.findall(r"(?m)^([a-z-]+):", (PROJECT / "Makefile").read_text()))
+        self.assert_exist("make", re.findall(r"(?m)^([a-z0-9-]+):", (PROJECT / "Makefile").read_text()))
 
     def test_commands_of_the_local_stack_exist(self):
         self.assert_exist("python3 -m tools.stack", re.findall(r"(?m)^  ([a-z-]+)", stack.__doc__))

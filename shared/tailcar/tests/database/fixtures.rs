@@ -20,7 +20,7 @@ pub async fn first_release(db: &PgPool) {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Ping;
+pub struct Ping;
 
 impl Payload for Ping {
     const TYPE: JobType = JobType::new("ping");

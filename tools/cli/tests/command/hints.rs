@@ -8,7 +8,7 @@ use crate::{assert_says, tailcar, tailcar_in, url_after};
 async fn two_dead_mails(db: &PgPool) -> String {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => name) from unnest(array['ada', 'bob']) as name;
                 update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
-    let url = installed(db, dead).await;
+    let url = url_after(db, dead).await;
     tailcar::relay::lease::declare(db, &["mail".to_owned()]).await.unwrap();
     url
 }

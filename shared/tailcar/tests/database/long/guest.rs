@@ -4,10 +4,10 @@ use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::migrate::{install_shared, migration_sql_without_roles, require};
 use tailcar::database::pool;
 use tailcar::database::roles::create_logins;
-use tailcar::{NewEvent, migrate, migration_sql};
+use tailcar::{NewEvent, Payload, migrate, migration_sql};
 use testkit::number::whole;
 
-use crate::database::fixtures::{enqueue, execute, refusal, texts};
+use crate::database::fixtures::{Ping, enqueue, execute, refusal, texts};
 use testkit::server::Server;
 
 /// What the role `anon` can read, write or run as the owner.
