@@ -1,7 +1,7 @@
 //! `make chaos`: real components work while random ones are killed. Afterwards the run counts what was lost.
 //!
 //! `MINUTES` sets the duration, `SEED` the faults: the same seed plans the same faults, and a failing run
-//! prints its seed and the file with its plan. Without `MINUTES` it is the short run of `make proofs`.
+//! prints its seed and the file with its plan. Without `MINUTES` it is a short run with a fixed seed.
 //! The table goes to standard error, the JSON to standard output. The exit code is 1 if any property was
 //! violated.
 //!

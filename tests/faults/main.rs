@@ -1,7 +1,7 @@
 //! `make faults`: kills real components at every fault point, then checks the result.
 //!
 //! `N` is how often each reference scenario runs (100 by default), `POINTS_N` how often each fault point is
-//! tested. Without either it is the short run of `make proofs`. `SEED` orders the faults, and chooses among them
+//! tested. Without either it is a short run with a fixed seed. `SEED` orders the faults, and chooses among them
 //! if a point gets only one. Arguments select the scenarios whose names contain one of them. The table goes to
 //! standard error, the JSON to standard output. The exit code is 1 if any property was violated.
 

@@ -32,15 +32,15 @@ def run(tmp_path):
     return run
 
 
-def test_run_begins_with_the_quick_checks_and_says_what_it_skips(run):
+def test_run_begins_with_the_checks_and_says_what_it_skips(run):
     ended = run()
     assert ended.returncode == 0
-    assert ended.stdout.index("make check-quick passed") < ended.stdout.index("make proofs writes")
+    assert ended.stdout.index("make check writes") < ended.stdout.index("make proofs writes")
     for words in ("== skipped: ", "make proofs passed", "make compat-quick passed"):
         assert words in ended.stdout
 
 
-@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("proofs", "none"), ("check-quick", "demo")])
+@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("proofs", "none"), ("check", "demo")])
 def test_failure_of_any_step_ends_the_run_and_its_output_comes_last(run, fails, hangs):
     ended = run(fails, hangs)
     assert ended.returncode == 1

@@ -98,8 +98,10 @@ async fn owner_copies_and_deletes_without_a_setting(db: PgPool) {
     assert_says(run("audit --table"), 0, "1 deleted");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(Empty)]
 async fn operator_who_is_not_the_owner_needs_the_setting(db: PgPool) {
+    // The roles are named after the database, so a copy of a template has none.
+    tailcar::migrate(&db).await.unwrap();
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
                 update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
