@@ -123,7 +123,7 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 
 .PHONY: test-own-schema
 test-own-schema: ## Run only the store's part of `make test`
-	$(TOOL) test --test store
+	$(TOOL) test --test store -- --skip=long::
 
 .PHONY: proofs-own-schema
 proofs-own-schema: ## Try many more cases of the protocol's model and of ordered events than `make proofs` does

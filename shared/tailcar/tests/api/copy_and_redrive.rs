@@ -142,3 +142,34 @@ async fn filter_redrives_only_the_last_of_a_chain_of_dead_copies(db: PgPool) {
 
     assert_eq!(redriven(&report(&db, &by_filter()).await), [last.as_str()]);
 }
+
+#[testkit::test(OwnSchema)]
+async fn filter_takes_only_the_newest_dead_copy_and_none_once_another_job_does_the_work(db: PgPool) {
+    let original = dead(&db, "away").await;
+    let (older, newer) = (copy(&db, &original).await, copy(&db, &original).await);
+    for copy in [&older, &newer] {
+        put_in_state(&db, copy, JobStatus::Dead).await;
+    }
+    assert_eq!(redriven(&report(&db, &by_filter()).await), [newer.as_str()]);
+
+    testkit::jobs::redrive(&db, &original).await;
+
+    assert_eq!(redriven(&report(&db, &by_filter()).await), [""; 0]);
+    put_in_state(&db, &original, JobStatus::Succeeded).await;
+    assert_eq!(redriven(&report(&db, &by_filter()).await), [""; 0]);
+    let notes = report(&db, &by_id(&newer)).await["notes"].to_string();
+    assert!(
+        notes.contains(&format!("the same work as job {:.12} (succeeded)", original.as_str())),
+        "{notes}"
+    );
+}
+
+#[testkit::test(OwnSchema)]
+async fn dead_copy_that_was_to_repeat_finished_work_is_redriven(db: PgPool) {
+    let original = keyed(&db, "report", None).await;
+    put_in_state(&db, &original, JobStatus::Succeeded).await;
+    let copy = copy(&db, &original).await;
+    put_in_state(&db, &copy, JobStatus::Dead).await;
+
+    assert_eq!(redriven(&report(&db, &by_filter()).await), [copy.as_str()]);
+}

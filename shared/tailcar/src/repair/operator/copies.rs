@@ -1,7 +1,9 @@
-//! Finds the copies of jobs, so that nobody repeats a job's work without knowing that a copy does it too.
+//! Finds the jobs that copying has given the same work, so that nobody repeats that work without knowing.
 //!
-//! A copy leaves its original as it is, so the audit log is the only link between the two. A redrive takes a job that has
-//! been copied only if the operator names that job, and its preview then names the copy.
+//! A copy leaves its original as it is, so the audit log is the only link between the two. Among the jobs that are linked,
+//! directly or through others, a job's *duplicates* are the newer ones, and the older ones that still run or have succeeded
+//! since it was made. A redrive takes a job with a duplicate only if the operator names it, and the preview then names the
+//! duplicate.
 
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgExecutor, PgPool};
@@ -16,14 +18,16 @@ use crate::fault::FaultPoint;
 /// a handler that has locked it.
 pub(super) const LOCK: i64 = i64::from_be_bytes(*b"tailcopy");
 
-/// The most copies that get a sentence each: about one screen of a terminal.
+/// The most duplicates that get a sentence each: about one screen of a terminal.
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug)]
-pub(super) struct JobCopy {
-    pub original_id: String,
-    pub copy_id: String,
-    /// This is `None` once the copy has been deleted, by hand or at the end of its retention.
+pub(super) struct Duplicate {
+    pub job_id: String,
+    pub duplicate_id: String,
+    /// Whether the duplicate was copied from this very job.
+    is_its_copy: bool,
+    /// This is `None` once the duplicate has been deleted, by hand or at the end of its retention.
     state: Option<String>,
 }
 
@@ -37,33 +41,50 @@ pub struct ReportWithNotes {
     pub notes: Vec<String>,
 }
 
-/// The copies of these jobs, oldest first. Without ids it returns those of all dead jobs that are not dismissed.
-pub(super) async fn of(db: impl PgExecutor<'_>, job_ids: Option<&[String]>) -> Result<Vec<JobCopy>, Error> {
-    let copies = sqlx::query_as!(
-        JobCopy,
+/// The duplicates of these jobs, newest first. Without ids it returns those of all dead jobs that are not dismissed.
+pub(super) async fn duplicates(
+    db: impl PgExecutor<'_>,
+    job_ids: Option<&[String]>,
+) -> Result<Vec<Duplicate>, Error> {
+    let duplicates = sqlx::query_as!(
+        Duplicate,
         r#"
-        -- copies::of
-        select original.job_id as original_id, result #>> '{created, 0}' as "copy_id!",
-               (select tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at)
-                  from tailcar_outbox.job
-                 where job_id = result #>> '{created, 0}') as state
-          from tailcar_outbox.operator_action
-          join tailcar_outbox.job as original on original.job_id = result #>> '{copied, 0}'
-         where action = 'COPY'
-           and not dry_run
-           -- An older action was about a job of the same key, which has been removed since.
-           and acted_at >= original.created_at
-           and coalesce(original.job_id = any($1), original.status = 'DEAD' and original.dismissed_at is null)
-         order by action_id
+        -- copies::duplicates
+        with recursive copied as materialized (
+            select (result #>> '{copied, 0}') collate "C" as original_id, (result #>> '{created, 0}') collate "C" as copy_id, acted_at
+              from tailcar_outbox.operator_action
+             where action = 'COPY'
+               and result ? 'created'
+               -- An older action was about a job of the same key, which has been removed since.
+               and acted_at >= all(select created_at from tailcar_outbox.job where job_id = result #>> '{copied, 0}')
+        ), link (one, other) as materialized (
+            select original_id, copy_id from copied union all select copy_id, original_id from copied
+        ), linked (job_id, created_at, other) as (
+            select job_id, created_at, link.other
+              from link
+              join tailcar_outbox.job on job_id = link.one
+             where coalesce(job_id = any($1), status = 'DEAD' and dismissed_at is null)
+            union
+            select job_id, created_at, link.other from linked join link on link.one = linked.other where link.other <> job_id
+        )
+        select linked.job_id as "job_id!", linked.other as "duplicate_id!",
+               original_id is not distinct from linked.job_id as "is_its_copy!",
+               case when status is not null then tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) end as state
+          from linked
+          left join copied on copy_id = linked.other
+          left join tailcar_outbox.job on job.job_id = linked.other
+         where acted_at > linked.created_at
+            or (status <> 'DEAD' and coalesce(finished_at, 'infinity') > linked.created_at)
+         order by acted_at desc, linked.job_id
         "#,
         job_ids,
     );
-    Ok(copies.fetch_all(db).fault_point("copies::of").await?)
+    Ok(duplicates.fetch_all(db).fault_point("copies::duplicates").await?)
 }
 
 /// The ids of the dead jobs that a redrive by filter skips.
-pub(super) async fn dead_originals(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
-    Ok(of(db, None).await?.into_iter().map(|copy| copy.original_id).collect())
+pub(super) async fn dead_with_duplicates(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
+    Ok(duplicates(db, None).await?.into_iter().map(|duplicate| duplicate.job_id).collect())
 }
 
 /// Waits for a copy that is being made, and lets no other be made until the transaction ends.
@@ -73,34 +94,38 @@ pub(super) async fn lock(tx: &mut PgConnection) -> Result<(), Error> {
     Ok(())
 }
 
-/// Names the copies of the jobs that a redrive has skipped, or that it takes because they were named.
+/// Names the duplicates of the jobs that a redrive has skipped, or that it takes because they were named.
 pub(super) async fn notes_on_redrive(
     db: &PgPool,
     order: &Order,
     report: &Report,
 ) -> Result<Vec<String>, Error> {
-    const SKIPPED: &str = "A job that has been copied is skipped, so that its work is not done twice. Dismiss it, or redrive it \
-                           by its id or key.";
-    const TAKEN: &str = "Redriving a job that has been copied can do its work twice.";
+    const SKIPPED: &str = "Such a job is skipped, so that its work is not done twice. If the work is still to be done, redrive \
+                           the job by its id or key. Otherwise dismiss it.";
+    const TAKEN: &str = "Redriving such a job can do its work twice.";
     let ids_with = |outcome| report.with(outcome).iter().map(|entry| entry.name().to_owned()).collect();
     let (job_ids, advice): (Vec<String>, _) = match &order.selection {
         Selection::Ids(_) => (ids_with(Outcome::Redriven), TAKEN),
         Selection::Preview(_) => (ids_with(Outcome::Changed), SKIPPED),
         Selection::Filter { filter, .. } => {
-            (filter.dead_jobs(db, Some(&dead_originals(db).await?), &[], i64::MAX).await?, SKIPPED)
+            (filter.dead_jobs(db, Some(&dead_with_duplicates(db).await?), &[], i64::MAX).await?, SKIPPED)
         }
     };
     notes(db, &job_ids, advice).await
 }
 
-/// A sentence for each copy of these jobs, followed by `advice` if there is any copy.
+/// A sentence for each duplicate of these jobs, followed by `advice` if there is any.
 pub(super) async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
-    let copies = of(db, Some(job_ids)).await?;
-    let named = copies.iter().take(NAMED_MAX).map(|JobCopy { original_id, copy_id, state }| {
-        let state = state.as_deref().unwrap_or("removed");
-        format!("Job {original_id:.12} has been copied to job {copy_id:.12} ({state}).")
+    let found = duplicates(db, Some(job_ids)).await?;
+    let named = found.iter().take(NAMED_MAX).map(|Duplicate { job_id, duplicate_id, is_its_copy, state }| {
+        let relation =
+            if *is_its_copy { "has been copied to" } else { "has, through copying, the same work as" };
+        format!(
+            "Job {job_id:.12} {relation} job {duplicate_id:.12} ({}).",
+            state.as_deref().unwrap_or("removed")
+        )
     });
-    let more = (copies.len() > NAMED_MAX)
-        .then(|| format!("These are the first {NAMED_MAX} of {} copies.", copies.len()));
-    Ok(named.chain(more).chain((!copies.is_empty()).then(|| advice.to_owned())).collect())
+    let more =
+        (found.len() > NAMED_MAX).then(|| format!("These are the newest {NAMED_MAX} of {}.", found.len()));
+    Ok(named.chain(more).chain((!found.is_empty()).then(|| advice.to_owned())).collect())
 }

@@ -112,15 +112,15 @@ pub(super) async fn carry_out<O: JobOutcome>(
     // It keeps its locks while it waits for the next. Set here, since a pooler passes on no setting of a session.
     let mut tx = db.begin_with("begin; set local lock_timeout = '5s'").await?;
     let done = async {
-        let Selected { job_ids, changed, over_limit, dismissed, copy_ids } =
+        let Selected { job_ids, changed, over_limit, dismissed, duplicate_ids } =
             select(&mut tx, action, order).await?;
         let outcomes = change(&mut tx, &job_ids).await?;
         let mut selection = order.selection.to_json();
         if let Some(dismissed) = dismissed {
             selection["dismissed"] = dismissed;
         }
-        if !copy_ids.is_empty() {
-            selection["copy_ids"] = copy_ids.into();
+        if !duplicate_ids.is_empty() {
+            selection["duplicate_ids"] = duplicate_ids.into();
         }
         let result = json!(by_group(&outcomes, &changed, &over_limit));
         let action_id = record(&mut tx, action, order, &selection, &result).await?;

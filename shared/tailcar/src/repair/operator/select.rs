@@ -22,8 +22,8 @@ pub(super) struct Selected {
     /// For a preview's record: when those of its jobs were dismissed or cancelled that it saw so. Comparing with the
     /// preview's time would miss a cancellation that was made before it and committed after it.
     pub dismissed: Option<Value>,
-    /// The record of a redrive's preview also keeps the ids of the copies that it saw, for the same reason.
-    pub copy_ids: Vec<String>,
+    /// The record of a redrive's preview also keeps the ids of the duplicates that it saw, for the same reason.
+    pub duplicate_ids: Vec<String>,
 }
 
 /// What a dry run found.
@@ -31,7 +31,7 @@ pub(super) struct Preview {
     job_ids: Vec<String>,
     acted_at: DateTime<Utc>,
     dismissed: Option<Value>,
-    copy_ids: Vec<String>,
+    duplicate_ids: Vec<String>,
 }
 
 pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order) -> Result<Selected, Error> {
@@ -42,8 +42,11 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
         },
         Selection::Ids(ids) => (BTreeSet::from_iter(ids).into_iter().map(JobId::to_string).collect(), None),
         Selection::Filter { filter, limit } if action.is_about_dead_jobs() => {
-            let copied =
-                if action == Action::Redrive { copies::dead_originals(&mut *tx).await? } else { vec![] };
+            let copied = if action == Action::Redrive {
+                copies::dead_with_duplicates(&mut *tx).await?
+            } else {
+                vec![]
+            };
             (filter.dead_jobs(&mut *tx, None, &copied, *limit).await?, None)
         }
         Selection::Filter { filter, limit } => {
@@ -62,15 +65,15 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
         let is_needed = action.is_about_dead_jobs() && !is_filtered;
         let dismissed = if is_needed { dismissed(tx, &job_ids).await? } else { None };
         let over_limit = if is_filtered { vec![] } else { over_limit };
-        let names_copies = action == Action::Redrive && matches!(order.selection, Selection::Ids(_));
-        let copies = if names_copies { copies::of(tx, Some(&job_ids)).await? } else { vec![] };
-        let copy_ids = copies.into_iter().map(|copy| copy.copy_id).collect();
-        return Ok(Selected { job_ids, over_limit, dismissed, copy_ids, ..Selected::default() });
+        let is_redrive_by_id = action == Action::Redrive && matches!(order.selection, Selection::Ids(_));
+        let seen = if is_redrive_by_id { copies::duplicates(tx, Some(&job_ids)).await? } else { vec![] };
+        let duplicate_ids = seen.into_iter().map(|duplicate| duplicate.duplicate_id).collect();
+        return Ok(Selected { job_ids, over_limit, dismissed, duplicate_ids, ..Selected::default() });
     }
     let preview = preview.filter(|_| action.is_about_dead_jobs());
     let mut locked = lock(tx, &job_ids, is_filtered && action.is_about_dead_jobs(), preview.as_ref()).await?;
     if action == Action::Redrive {
-        remove_newly_copied(tx, &mut locked, preview.as_ref()).await?;
+        remove_with_unseen_duplicate(tx, &mut locked, preview.as_ref()).await?;
     }
     Ok(match order.selection {
         Selection::Ids(_) => Selected { job_ids, over_limit, ..Selected::default() },
@@ -115,16 +118,16 @@ async fn lock(
     Ok(locked)
 }
 
-/// Removes the jobs that have a copy which the operator has not seen in the preview.
-async fn remove_newly_copied(
+/// Removes the jobs that have a [duplicate](copies) which the operator has not seen in the preview.
+async fn remove_with_unseen_duplicate(
     tx: &mut PgConnection,
     job_ids: &mut Vec<String>,
     preview: Option<&Preview>,
 ) -> Result<(), Error> {
     copies::lock(tx).await?;
-    for copy in copies::of(tx, Some(job_ids)).await? {
-        if !preview.is_some_and(|preview| preview.copy_ids.contains(&copy.copy_id)) {
-            job_ids.retain(|job_id| *job_id != copy.original_id);
+    for duplicate in copies::duplicates(tx, Some(job_ids)).await? {
+        if !preview.is_some_and(|preview| preview.duplicate_ids.contains(&duplicate.duplicate_id)) {
+            job_ids.retain(|job_id| *job_id != duplicate.job_id);
         }
     }
     Ok(())
@@ -157,7 +160,7 @@ pub(super) async fn previewed(
         r#"
         -- select::previewed
         select acted_at, selection -> 'dismissed' as dismissed,
-               array(select jsonb_array_elements_text(selection -> 'copy_ids')) as "copy_ids!",
+               array(select jsonb_array_elements_text(selection -> 'duplicate_ids')) as "duplicate_ids!",
                array(select coalesce(job ->> 'job_id', job #>> '{}')
                        from jsonb_array_elements((result -> $3::text) || coalesce(result -> 'stale', '[]')) as job) as "job_ids!"
           from tailcar_outbox.operator_action
