@@ -23,6 +23,8 @@ impl Progress {
     }
 
     pub fn reach(&mut self, done: usize) {
+        // Jobs enqueue further jobs, so the total can grow.
+        self.bar.set_length(self.bar.length().unwrap_or_default().max(done as u64));
         self.bar.set_position(done as u64);
         if self.bar.is_hidden() && self.last_line_at.elapsed() >= BETWEEN_LINES {
             eprintln!("  {}: {done} of {}", self.bar.prefix(), self.bar.length().unwrap_or_default());
