@@ -40,7 +40,8 @@ class Session(unittest.TestCase):
         cls.folder = path.parent
         cls.write_inputs()
         aws.client(now, "secretsmanager").create_secret(Name="tailcar/model", SecretString=llama.KEY)
-        cls.now = deploy(cls.folder, now, {"Profile": "manual", "ConfigUri": str(cls.folder / "tailcar.toml")})
+        parameters = {"Profile": "manual", "ConfigUri": str(cls.folder / "tailcar.toml")}
+        cls.now = deploy(cls.folder, now, parameters, also=["news-consumer"])
         aws.invoke_or_fail(cls.now, cls.now["functions"]["collector"], MINUTES)
         deadline = time.monotonic() + 600
         while unfinished := cls.rows("select status, last_error from job where status not in ('SUCCEEDED', 'DEAD')"):
