@@ -288,11 +288,20 @@ def test_rows_of_a_job_that_was_cancelled_meanwhile_do_not_commit(outbox, driver
         ),
     ],
 )
-def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_the_outbox(outbox, driver, hang):
-    pipeline = handling(driver, lambda db: hang(driver, db))
+def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_the_outbox(outbox, driver, hang, monkeypatch):
+    # Only the hanging job moves the clock. On a busy machine, the job before it would otherwise leave it no time to start.
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    for module in ("_deadline", "_batch"):
+        monkeypatch.setattr(f"tailcar.{module}.time", clock)
+
+    def use_up_the_time(db):
+        clock.now += 3
+        hang(driver, db)
+
+    pipeline = handling(driver, use_up_the_time)
     outbox.deliver(pipeline, outbox.add())
 
-    job = between_neighbours(outbox, pipeline, seconds=2)
+    job = between_neighbours(outbox, pipeline, seconds=4)
 
     assert (job.status, job.effects) == ("RETRY", 0)
     assert "time ran out" in job.last_error
