@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 33] = [
+const NOT_PASSED: [(&str, &str); 36] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -75,6 +75,9 @@ const NOT_PASSED: [(&str, &str); 33] = [
         "no model is configured there; the pipeline's own test of order kills these jobs before they commit",
     ),
     ("explain::revise::moved.", "only reads, and only with a model"),
+    ("price::night::", "only reads, in a transaction that is struck just before and after it"),
+    ("price::session::lock_dates.", "only takes a lock, and only for extended hours"),
+    ("explain::notify::told_in_the_night.", "only reads, and only with extended hours"),
     ("sfn::", "Temporal stands for it there; the base's own tests end between its calls"),
     ("secretsmanager::", "a test server has no secret; nothing is held while one is read"),
     ("smoke::", "requests of a person who tries a stack with jobs that have no effect"),

@@ -1,7 +1,7 @@
 //! The market on one machine, without Lambda: `market FOLDER [SYMBOL …]`. `make market` starts it with a PostgreSQL.
 //!
 //! It keeps its objects in `FOLDER`, and reads `DATABASE_URL`, `TAILCAR_CONFIG`, `TAILCAR_PORT`, `TAILCAR_WEBHOOK`,
-//! `TAILCAR_MODEL`, `TAILCAR_MODEL_URL` and `TAILCAR_MODEL_KEY`.
+//! `TAILCAR_EXTENDED_HOURS`, `TAILCAR_MODEL`, `TAILCAR_MODEL_URL` and `TAILCAR_MODEL_KEY`.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it runs in a terminal")]
 
@@ -14,7 +14,7 @@ use aws_config::profile::ProfileFileRegionProvider;
 use intraday::config::{Dataset, Key, ModelSettings};
 use intraday::input::location;
 use intraday::input::printable::printable;
-use intraday::local::{Market, configuration, how_to_name, set_model};
+use intraday::local::{Market, configuration, how_to_name, set_extended_hours, set_model};
 use tailcar::Failed;
 use tailcar::lambda::aws;
 use tailcar::lambda::telemetry::Chain;
@@ -44,6 +44,9 @@ async fn run() -> Result<(), Failed> {
     let folder = arguments.next().ok_or("usage: market FOLDER [SYMBOL …]")?;
     let given = if environment("TAILCAR_CONFIG").is_some() { Some(location::load().await?) } else { None };
     let mut config = configuration(given, &arguments.collect::<Vec<_>>())?;
+    if let Some(variable) = environment("TAILCAR_EXTENDED_HOURS") {
+        set_extended_hours(&mut config, &variable)?;
+    }
     if environment("TAILCAR_WEBHOOK").is_some() {
         config.notifications.webhook = Key::named("env:TAILCAR_WEBHOOK");
     }

@@ -35,10 +35,15 @@ CREATE TABLE price_trigger (
     -- How often a model was asked for the cause, and its last answer. It outlasts revisions; null before the first
     -- question.
     choice jsonb,
+    -- Null for a move in the session. The bars of other moves are stored under the dataset's name with the ending
+    -- .extended.
+    extended_hours text,
     CONSTRAINT price_trigger_pkey PRIMARY KEY (dataset, symbol, rule, direction, window_start),
     CONSTRAINT price_trigger_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date),
     CONSTRAINT price_trigger_direction_is_known CHECK (direction = ANY (ARRAY['UP'::text, 'DOWN'::text])),
     CONSTRAINT price_trigger_direction_matches_move CHECK ((direction = 'UP'::text) = (move > 0::numeric)),
+    CONSTRAINT price_trigger_extended_hours_are_known
+        CHECK (extended_hours = ANY (ARRAY['BEFORE_OPEN'::text, 'AFTER_CLOSE'::text])) NOT VALID,
     CONSTRAINT price_trigger_notified_is_known
         CHECK (notified = ANY (ARRAY['MOVE'::text, 'CAUSE'::text, 'WITHDRAWAL'::text])) NOT VALID,
     CONSTRAINT price_trigger_prices_positive CHECK (reference_close > 0::numeric AND close > 0::numeric),

@@ -52,7 +52,14 @@ pub async fn write(
         .flat_map(Day::moves)
         .chain(kills.iter().filter(|kill| minutes.contains(&kill.at)).cloned());
     let lines = drawn.filter_map(Day::line).collect();
-    let overview = Chart { kind: Kind::Changes, zone: dataset.zone, minutes, lines, marks: marks.collect() };
+    let overview = Chart {
+        kind: Kind::Changes,
+        zone: dataset.zone,
+        minutes,
+        session: None,
+        lines,
+        marks: marks.collect(),
+    };
 
     let body = html! {
         main {

@@ -56,14 +56,27 @@ impl<A: ObjectWriter> Collector<A> {
     ) -> Result<CollectReport, CollectError> {
         let clock = tailcar::window::database_now(&self.db).await?;
         let run = |dataset| Run::new(self, dataset, Plan::of(request, dataset, clock), clock, time, trace);
-        let mut runs: Vec<Run<A>> = self.datasets(request)?.into_iter().map(run).collect();
+        let datasets = self.datasets(request)?;
+        let extended: Vec<Dataset>;
+        let mut runs: Vec<Run<A>> = datasets.iter().copied().map(run).collect();
         let (closed, collected);
         if matches!(request, CollectRequest::Range { .. }) {
+            extended = datasets.iter().filter_map(|dataset| dataset.extended()).collect();
+            runs.extend(extended.iter().map(run));
             collected = all(runs.iter_mut().map(Run::collect_news_of_range).collect()).await;
             closed = all(runs.iter_mut().map(Run::close_windows).collect()).await;
+            // One request continues both the session and its extended hours.
+            let next = runs.iter().filter_map(|run| run.report.next).min();
+            for run in &mut runs {
+                run.report.next = next;
+            }
         } else {
+            let in_session = all(runs.iter_mut().map(Run::close_windows).collect()).await;
+            extended = runs.iter().filter_map(Run::extended_if_due).collect();
+            runs.extend(extended.iter().map(run));
+            let outside = all(runs[datasets.len()..].iter_mut().map(Run::close_windows).collect()).await;
+            closed = in_session.and(outside);
             // News come last, so that no feed delays the current minute.
-            closed = all(runs.iter_mut().map(Run::close_windows).collect()).await;
             collected = all(runs.iter_mut().map(Run::collect_news).collect()).await;
         }
         runs.iter().for_each(Run::log);

@@ -123,7 +123,7 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn of(request: &CollectRequest, dataset: &Dataset, clock: DateTime<Utc>) -> Self {
-        match request {
+        let plan = match request {
             CollectRequest::Schedule { at, .. } => {
                 Self::schedule(dataset, floor(at.unwrap_or(clock).min(clock)))
             }
@@ -131,7 +131,8 @@ impl Plan {
                 let purpose = if *backfill { Purpose::Backfill } else { Purpose::Replay };
                 Self::range(purpose, dataset, *from, *to, clock)
             }
-        }
+        };
+        Self { news_until: plan.news_until.filter(|_| !dataset.is_extended()), ..plan }
     }
 
     fn schedule(dataset: &Dataset, end: DateTime<Utc>) -> Self {

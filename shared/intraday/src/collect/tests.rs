@@ -4,6 +4,7 @@
 
 mod bench;
 mod coverage;
+mod extended;
 mod failures;
 mod late_news;
 mod links;

@@ -116,6 +116,9 @@ fn dataset(name: String, mut table: Section) -> Dataset {
     {
         dataset.set_benchmark(benchmark);
     }
+    if dataset.session.has_extended_hours() && dataset.triggers.large_move.is_none() {
+        table.error("session.extended_hours", "needs triggers.large_move, the only rule of those hours");
+    }
     if dataset.bars.is_empty() {
         table.error("sources.bars", "must not be empty");
     }

@@ -5,6 +5,7 @@
 pub mod calendar;
 mod check;
 mod event_kind;
+mod extended;
 mod model;
 mod pace;
 mod phrase;
@@ -22,13 +23,15 @@ use std::cmp::Ordering;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use chrono::Utc;
+use chrono::{TimeDelta, Utc};
 use chrono_tz::Tz;
 use rust_decimal::Decimal;
 use tailcar::{Failure, JobType, Limit};
 
 pub(crate) use self::check::s3_address;
 pub use self::event_kind::EventKind;
+pub use self::extended::ExtendedHours;
+pub(crate) use self::extended::configured_name;
 pub use self::model::{ModelServer, ModelSettings};
 pub use self::phrase::Phrase;
 pub use self::request::{Key, Request};
@@ -249,6 +252,11 @@ impl Dataset {
             free
         });
         self.benchmark = Some(self.instruments[place].symbol.clone());
+    }
+
+    /// How long after its start a bar may first be asked for, at the slowest source.
+    pub(crate) fn bars_lag(&self) -> TimeDelta {
+        self.bars.iter().map(|source| source.pace.delay + source.pace.interval).max().unwrap_or_default()
     }
 
     /// The configured spelling of `symbol`, ignoring case; `None` if it is not an instrument.

@@ -9,12 +9,16 @@ use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Weekday};
 use chrono_tz::Tz;
 use toml::Value;
 
+use super::ExtendedHours;
+use super::calendar::WINDOW;
 use super::check::parsed;
 use super::section::Section;
 
 /// By market identifier code. Each is a session in the syntax of the configuration, with `zone` and `until`.
 const CALENDARS: [(&str, &str); 2] =
     [("XKRX", include_str!("calendars/XKRX.toml")), ("XNYS", include_str!("calendars/XNYS.toml"))];
+/// The calendars are generated from a source that knows only regular hours.
+const EXTENDED_HOURS: [(&str, &str); 1] = [("XNYS", "04:00-20:00")];
 /// Time enough to upgrade before a calendar runs out.
 const NOTICE: TimeDelta = TimeDelta::days(90);
 const LAST_MINUTE: NaiveTime = NaiveTime::from_hms_opt(23, 59, 0).expect("a valid time");
@@ -31,6 +35,10 @@ pub struct Session {
     days: BTreeMap<NaiveDate, Hours>,
     /// The last day that the exchange calendar covers, if one is used.
     known_until: Option<NaiveDate>,
+    /// The span of a regular day that is collected, if it is longer than the session.
+    extended: Option<Range<NaiveTime>>,
+    /// The span in which the calendar's exchange trades, whether or not it is collected.
+    extended_by_exchange: Option<Range<NaiveTime>>,
 }
 
 impl Session {
@@ -42,6 +50,8 @@ impl Session {
             holidays: BTreeSet::new(),
             days: BTreeMap::new(),
             known_until: None,
+            extended: None,
+            extended_by_exchange: None,
         }
     }
 
@@ -49,6 +59,43 @@ impl Session {
     pub fn date_at(&self, at: NaiveDateTime) -> Option<NaiveDate> {
         let mut dates = at.date().iter_days().take(2);
         dates.find(|date| self.hours(*date).is_some_and(|hours| hours.trade_at(*date, at)))
+    }
+
+    pub fn has_extended_hours(&self) -> bool {
+        self.extended.is_some()
+    }
+
+    /// Turns on the exchange's extended hours, unless others are configured. Returns whether the session has any now.
+    pub(crate) fn extend(&mut self) -> bool {
+        let usual = self.extended_by_exchange.clone().filter(|span| self.regular.is_within(span));
+        self.extended = self.extended.take().or(usual);
+        self.has_extended_hours()
+    }
+
+    /// The extended hours as a session of their own, in which this one is a break.
+    pub(super) fn extended(&self) -> Option<Self> {
+        Some(Self {
+            regular: self.around(&self.regular)?,
+            days: self.days.iter().filter_map(|(date, day)| Some((*date, self.around(day)?))).collect(),
+            extended: None,
+            ..self.clone()
+        })
+    }
+
+    pub(super) fn extended_hours_at(&self, at: NaiveDateTime) -> Option<ExtendedHours> {
+        let day = self.hours(at.date())?;
+        let side = if at.time() < day.first { ExtendedHours::BeforeOpen } else { ExtendedHours::AfterClose };
+        self.around(day)?.trade_at(at.date(), at).then_some(side)
+    }
+
+    /// The extended hours of a `day`. They shift with its open and close, so a half day in New York ends at 17:00.
+    fn around(&self, day: &Hours) -> Option<Hours> {
+        let span = self.extended.as_ref()?;
+        Some(Hours {
+            first: moved(span.start, day.first - self.regular.first),
+            last: moved(span.end - WINDOW, day.last - self.regular.last),
+            breaks: vec![day.first..day.last + WINDOW],
+        })
     }
 
     /// A warning if the exchange calendar has run out, or is about to.
@@ -90,20 +137,43 @@ impl Session {
                 Err(_) => table.error("days", format_args!("{date:?} is not {DATE}")),
             }
         }
+        session.read_extended_hours(&mut table);
         session
+    }
+
+    fn read_extended_hours(&mut self, table: &mut Section) {
+        let expected = "true, false or a span around the session such as 08:00-20:00";
+        let entry = table.optional("extended_hours", expected, |value| match value {
+            Value::Boolean(is_on) => Some((*is_on, None)),
+            _ => Some((true, Some(span(value.as_str()?).filter(|span| self.regular.is_within(span))?))),
+        });
+        let Some((true, own)) = entry else { return };
+        self.extended = own;
+        if !self.extend() {
+            table.error(
+                "extended_hours",
+                "are not known for this session; give a span such as \"08:00-20:00\"",
+            );
+        }
     }
 
     fn calendar(table: &mut Section, zone: Option<Tz>) -> Option<Self> {
         let expected = format!("a built-in calendar: {}", CALENDARS.map(|(name, _)| name).join(", "));
-        let data = table.optional("calendar", &expected, |value| {
-            CALENDARS.iter().find(|(name, _)| value.as_str() == Some(name))?.1.parse().ok()
+        let (code, data) = table.optional("calendar", &expected, |value| {
+            let (code, text) = CALENDARS.iter().find(|(name, _)| value.as_str() == Some(name))?;
+            Some((code, text.parse().ok()?))
         })?;
         let mut data = table.nested("calendar", data);
         let own_zone: Tz = data.required("zone", "a time zone", parsed);
         if zone.is_some_and(|zone| zone != own_zone) {
             table.error("calendar", format_args!("needs the dataset's zone to be {own_zone}"));
         }
-        Some(Self { known_until: data.optional("until", DATE, parsed), ..Self::read(data, None) })
+        let extended = EXTENDED_HOURS.iter().find(|(name, _)| name == code);
+        Some(Self {
+            known_until: data.optional("until", DATE, parsed),
+            extended_by_exchange: extended.and_then(|(_, text)| span(text)),
+            ..Self::read(data, None)
+        })
     }
 
     /// Keeps the distance of each special day from the regular hours: extended trading, too, ends three hours early
@@ -148,8 +218,7 @@ impl Hours {
         // Counted from the open, so that a break may span midnight.
         let minute = |time: NaiveTime| (time - first).num_minutes().rem_euclid(24 * 60);
         let breaks = table.list("breaks", "a span within the session such as 12:00-13:00", |value| {
-            let (start, end) = value.as_str()?.split_once('-')?;
-            let (start, end) = (time(start)?, time(end)?);
+            let Range { start, end } = span(value.as_str()?)?;
             (minute(start) < minute(end) && minute(end) <= minute(last)).then_some(start..end)
         });
         Self { first, last, breaks: inherited.unwrap_or(breaks) }
@@ -157,6 +226,10 @@ impl Hours {
 
     fn is_overnight(&self) -> bool {
         self.last < self.first
+    }
+
+    fn is_within(&self, span: &Range<NaiveTime>) -> bool {
+        !self.is_overnight() && span.start <= self.first && self.last <= span.end - WINDOW
     }
 
     /// Whether `at` is a trading minute if these are the hours of `date`.
@@ -172,6 +245,11 @@ impl Hours {
 
 fn time(text: &str) -> Option<NaiveTime> {
     NaiveTime::parse_from_str(text.trim(), "%H:%M").ok()
+}
+
+fn span(text: &str) -> Option<Range<NaiveTime>> {
+    let (start, end) = text.split_once('-')?;
+    Some(time(start)?..time(end)?)
 }
 
 /// Stays within the day.

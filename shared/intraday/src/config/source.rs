@@ -88,7 +88,7 @@ fn request(table: &mut Section, url: &str) -> Request {
         [("url", url)].into_iter().chain(history_url.as_deref().map(|url| ("history_url", url)))
     {
         match filled(url, |name| {
-            one(is_key(name) || ["symbol", "from", "to", "month", "page"].contains(&name))
+            one(is_key(name) || ["symbol", "from", "to", "month", "page", "extended"].contains(&name))
         }) {
             Err(error) => table.error(entry, error),
             Ok(url) if Url::parse(&url).is_ok_and(|url| ["http", "https"].contains(&url.scheme())) => {}

@@ -120,6 +120,11 @@ pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence
         Rule::PreviousClose if prices.split_adjusted => format!("since the split-adjusted close of {date}"),
         Rule::PreviousClose => format!("since the close of {date}"),
     };
+    let against = match prices.extended_hours {
+        Some(hours) if prices.split_adjusted => format!("{}, {against}", hours.words()),
+        Some(hours) => hours.words().to_owned(),
+        None => against,
+    };
     format!("{} {} {against}", verb(key.direction), percent(prices.change.abs()))
 }
 
@@ -161,6 +166,9 @@ fn judgement(evidence: &TriggerEvidence) -> String {
         Some(Role::Mention) => format!("no reason was recognised in the news about {symbol}"),
         None if !evidence.has_name => {
             format!("no news has the ticker {symbol}, and the configuration has no name to look for")
+        }
+        None if evidence.prices.extended_hours.is_some() => {
+            format!("no news about {symbol} was found since the close")
         }
         None => format!("no news about {symbol} was found for this session or the night before"),
     };

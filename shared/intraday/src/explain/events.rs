@@ -17,7 +17,7 @@ pub(super) async fn explained(
     values: &Values,
     explanation: &Explanation,
 ) -> Result<(), Error> {
-    let details = json!({
+    let mut details = json!({
         "close": values.close,
         "reference_window": values.reference_at,
         "reference_close": values.reference_close,
@@ -26,6 +26,9 @@ pub(super) async fn explained(
         "explanation": explanation.text,
         "evidence": explanation.evidence,
     });
+    if let Some(hours) = values.extended_hours {
+        details["extended_hours"] = json!(hours);
+    }
     publish(tx, dataset, key, Some(details)).await
 }
 

@@ -8,6 +8,7 @@ use super::Subject;
 use super::closes::Close;
 use super::relevance::{Basis, Role};
 use super::tone::Tone;
+use crate::config::ExtendedHours;
 
 /// How [`News::matched`] begins if it rests on a provider's ticker, and not on the text.
 pub(crate) const TAGGED: &str = "tagged ";
@@ -42,6 +43,9 @@ pub struct Prices {
     pub reference: Price,
     /// The close that crossed the threshold.
     pub crossing: Price,
+    /// `None` if it did so within the session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extended_hours: Option<ExtendedHours>,
     /// The move as a signed fraction of the reference.
     #[serde(rename = "move")]
     pub change: Decimal,

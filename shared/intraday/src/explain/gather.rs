@@ -15,8 +15,8 @@ use super::relevance::{Period, Role};
 use super::tone::Tone;
 use super::trigger::{Context, Rule, TriggerKey, Values};
 use super::{Subject, closes, split};
-use crate::config::Dataset;
 use crate::config::calendar::WINDOW;
+use crate::config::{Dataset, ExtendedHours};
 
 /// How many minutes before the crossing the symbol's closes are shown.
 const BEFORE_MINUTES: i32 = 10;
@@ -39,17 +39,20 @@ pub async fn evidence(
             market(tx, dataset, key, values.reference_at).await?,
         )
     };
-    let is_overnight = key.rule == Rule::PreviousClose;
+    let is_overnight =
+        key.rule == Rule::PreviousClose && values.extended_hours != Some(ExtendedHours::AfterClose);
+    let bars_of = if values.extended_hours.is_some() { &dataset.extended_name() } else { &dataset.name };
     let declared_split = dataset.triggers.split(&key.symbol, values.session).filter(|_| is_overnight);
     let prices = Prices {
         reference: Price { at: values.reference_at, close: values.reference_close },
         crossing: Price { at: key.at, close: values.close },
+        extended_hours: values.extended_hours,
         change: values.r#move(),
         threshold,
         own_move: market.part().map(|part| values.r#move() - part),
         split_adjusted: declared_split.is_some(),
         likely_split: split::likely(values.r#move()).filter(|_| is_overnight && !key.is_market()),
-        before: before(tx, subject).await?,
+        before: before(tx, bars_of, key).await?,
         after: after.into_iter().map(Price::from).collect(),
     };
     let instrument = dataset.instruments.iter().find(|instrument| instrument.symbol == key.symbol);
@@ -105,10 +108,7 @@ async fn former_names(
     .await
 }
 
-async fn before(
-    tx: &mut PgConnection,
-    Subject { dataset, key, .. }: &Subject,
-) -> Result<Vec<Price>, sqlx::Error> {
+async fn before(tx: &mut PgConnection, dataset: &str, key: &TriggerKey) -> Result<Vec<Price>, sqlx::Error> {
     let minutes: Vec<_> = (1..=BEFORE_MINUTES).map(|minutes| key.at - WINDOW * minutes).collect();
     let closes = closes::read(tx, dataset, slice::from_ref(&key.symbol), &minutes).await?;
     Ok(closes.into_values().flatten().map(Price::from).collect())

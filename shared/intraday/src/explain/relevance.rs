@@ -74,7 +74,8 @@ pub struct Period {
 }
 
 impl Period {
-    /// From the previous close until that of the minute `at`, and at least half an hour after it.
+    /// From the previous close until that of the minute `at`, and at least half an hour after it. In extended
+    /// hours it ends with the next open.
     pub fn around(dataset: &Dataset, at: DateTime<Utc>) -> Self {
         let session = dataset.session_date(at);
         let (mut open, mut close) = (at, at - WINDOW);
@@ -85,6 +86,10 @@ impl Period {
                 Some(_) => break,
             }
             close -= WINDOW;
+        }
+        if dataset.extended_hours(at).is_some() {
+            let end = dataset.windows_between(at, at + AFTER_MAX).next().unwrap_or(at + AFTER_MAX);
+            return Self { published: close..end.max(at + AFTER), open };
         }
         let later = dataset.windows_between(at, at + TimeDelta::days(1));
         let last = later.take_while(|start| dataset.session_date(*start) == session).last().unwrap_or(at);
@@ -104,6 +109,11 @@ impl Period {
         } else {
             self.freshness(published_at, moving)
         }
+    }
+
+    /// Whether the minute `at` is in the first half hour of its session.
+    pub(super) fn is_at_open(&self, at: DateTime<Utc>) -> bool {
+        at - self.open < TimeDelta::minutes(30)
     }
 
     /// Whether news is of the evening or the weekend before the session.

@@ -8,6 +8,7 @@ use tailcar::FaultPoint;
 use super::Subject;
 use super::compose::Explanation;
 use super::trigger::{Context, Values};
+use crate::config::ExtendedHours;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stored {
@@ -26,6 +27,7 @@ pub async fn lock(
         r#"
         -- explanation::rows::lock
         select session_date, reference_window, reference_close, close, revision,
+               extended_hours as "extended_hours: ExtendedHours",
                case when context_revision = revision then context end as "context: Json<Context>",
                withdrawn_at is not null as "withdrawn!"
           from price_trigger
@@ -48,6 +50,7 @@ pub async fn lock(
     Ok(row.filter(|row| row.revision == subject.revision && !row.withdrawn).map(|row| {
         let values = Values {
             session: row.session_date,
+            extended_hours: row.extended_hours,
             reference_at: row.reference_window,
             reference_close: row.reference_close,
             close: row.close,

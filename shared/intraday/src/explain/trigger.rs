@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::closes::Close;
 use super::evidence::Market;
-use crate::config::Dataset;
+use crate::config::{Dataset, ExtendedHours};
 use crate::instant;
 
 /// The symbol of a trigger that is about the whole market.
@@ -127,6 +127,8 @@ pub(crate) fn title(symbol: &str, dataset: &Dataset) -> String {
 pub struct Values {
     /// The trading day of the window.
     pub session: NaiveDate,
+    /// `None` within the session.
+    pub extended_hours: Option<ExtendedHours>,
     /// The window that the move is compared with.
     pub reference_at: DateTime<Utc>,
     pub reference_close: Decimal,

@@ -23,10 +23,10 @@ use tokio::net::TcpListener;
 
 pub use self::names::how_to_name;
 use self::objects::Folder;
-pub use self::watchlist::{configuration, set_model};
+pub use self::watchlist::{configuration, set_extended_hours, set_model};
 use crate::collect::Collector;
 use crate::config::calendar::WINDOW;
-use crate::config::{Config, Key};
+use crate::config::Config;
 use crate::explain::{self, notify};
 use crate::input::sources::Fetcher;
 use crate::job_types::{self, NEWS, PRICE};
@@ -43,7 +43,7 @@ pub struct Market {
 }
 
 impl Market {
-    /// Migrates `db`, tries the model and looks for the names that `config` lacks. Since the watch list may have changed, it searches
+    /// Migrates `db`, tries the model and the webhook, and looks for the names that `config` lacks. Since the watch list may have changed, it searches
     /// the stored news again. Objects are kept in `folder`.
     pub async fn prepare(
         mut config: Config,
@@ -52,13 +52,12 @@ impl Market {
         aws: &SdkConfig,
     ) -> Result<Self, Failed> {
         config.notifications.has_terminal = true;
-        // A variable cannot be corrected while this runs, so its mistake should not wait for the first move.
-        if let Some(variable @ Key::Environment(_)) = &config.notifications.webhook {
-            notify::webhook::address(variable).await?;
-        }
         tailcar::database::migrate::install_shared(&db).await?;
         if let Some(model) = &config.model {
             health::check(model, aws, &db).await?;
+        }
+        if let Some(webhook) = &config.notifications.webhook {
+            notify::try_webhook(webhook, &db).await?;
         }
         let fetcher = Fetcher::new(aws::s3(aws))?;
         for dataset in &mut config.datasets {

@@ -80,6 +80,50 @@ struct Schedule<'d> {
     dataset: &'d Dataset,
     last_run: Option<DateTime<Utc>>,
     news: MissedNews<'d>,
+    /// Those of the session, and then those of its extended hours.
+    bars: Vec<MissedBars>,
+}
+
+impl<'d> Schedule<'d> {
+    fn new(dataset: &'d Dataset) -> Self {
+        let both = [dataset.clone()].into_iter().chain(dataset.extended());
+        let bars = both.map(|dataset| MissedBars { dataset, retry: None }).collect();
+        Self { dataset, last_run: None, news: MissedNews::new(dataset), bars }
+    }
+
+    async fn tick(&mut self, collector: &Collector<Folder>, now: DateTime<Utc>) -> Result<(), CollectError> {
+        let wanted = wanted(self.dataset, now);
+        let oldest = wanted.first().copied().unwrap_or(floor(now) - LOOK_BACK);
+        let mut news_read = Ok(());
+        if let Some(from) = slept_since(&wanted, self.last_run, now) {
+            self.news.add(from, floor(now), oldest);
+            news_read = self.news.read(collector, TimeLeft::lasting(HEAD_START)).await;
+        }
+        for bars in &mut self.bars {
+            bars.collect(collector, self.last_run, now).await?;
+        }
+        let request = CollectRequest::Schedule { dataset: Some(self.dataset.name.clone()), at: Some(now) };
+        collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
+        self.last_run = Some(now);
+        self.news.resume(&collector.db, floor(now), oldest).await?;
+        news_read
+    }
+}
+
+/// After a start or a sleep, the last of the `wanted` minutes that was seen before it, or else the first.
+fn slept_since(
+    wanted: &[DateTime<Utc>],
+    last_run: Option<DateTime<Utc>>,
+    now: DateTime<Utc>,
+) -> Option<DateTime<Utc>> {
+    let has_woken = last_run.is_none_or(|last| now - last > LOOK_BACK / 2);
+    let before = wanted.iter().rfind(|start| Some(**start) <= last_run).or(wanted.first());
+    before.copied().filter(|_| has_woken)
+}
+
+/// Collects the wanted minutes that a scheduled run no longer reaches.
+struct MissedBars {
+    dataset: Dataset,
     retry: Option<Retry>,
 }
 
@@ -91,41 +135,27 @@ struct Retry {
     wait: TimeDelta,
 }
 
-impl<'d> Schedule<'d> {
-    fn new(dataset: &'d Dataset) -> Self {
-        Self { dataset, last_run: None, news: MissedNews::new(dataset), retry: None }
-    }
-
-    async fn tick(&mut self, collector: &Collector<Folder>, now: DateTime<Utc>) -> Result<(), CollectError> {
-        let name = &self.dataset.name;
-        let wanted = wanted(self.dataset, now);
-        let stored = read_many(&collector.db, name, &wanted).await?;
+impl MissedBars {
+    async fn collect(
+        &mut self,
+        collector: &Collector<Folder>,
+        last_run: Option<DateTime<Utc>>,
+        now: DateTime<Utc>,
+    ) -> Result<(), CollectError> {
+        let wanted = wanted(&self.dataset, now);
+        let stored = read_many(&collector.db, &self.dataset.name, &wanted).await?;
         let missing =
             wanted.iter().copied().find(|start| !stored.contains_key(start) && *start < now - LOOK_BACK);
-
-        let has_woken = self.last_run.is_none_or(|last| now - last > LOOK_BACK / 2);
-        let before = wanted.iter().rfind(|start| Some(**start) <= self.last_run).or(wanted.first());
-        let unread = before.copied().filter(|_| has_woken);
-        let oldest = wanted.first().copied().unwrap_or(floor(now) - LOOK_BACK);
-        let mut news_read = Ok(());
-        if let Some(from) = unread {
-            self.news.add(from, floor(now), oldest);
-            news_read = self.news.read(collector, TimeLeft::lasting(HEAD_START)).await;
-        }
         let failed = self.retry.filter(|retry| retry.at <= now).map(|retry| retry.from);
 
-        let from = [missing, unread, failed].into_iter().flatten().min();
+        let from = [missing, slept_since(&wanted, last_run, now), failed].into_iter().flatten().min();
         if let (Some(from), Some(&first), Some(&last)) = (from, wanted.first(), wanted.last()) {
             let from = self.retry.map_or(from, |retry| retry.from.min(from)).max(first);
             let wait = self.retry.map_or(WINDOW, |retry| (retry.wait * 2).min(RETRY_MAX));
             let has_failed = self.catch_up(collector, from, last).await?;
             self.retry = has_failed.then_some(Retry { from, at: floor(now) + wait, wait });
         }
-        let request = CollectRequest::Schedule { dataset: Some(name.clone()), at: Some(now) };
-        collector.run(&request, TimeLeft::lasting(RUN_TIME), None).await?;
-        self.last_run = Some(now);
-        self.news.resume(&collector.db, floor(now), oldest).await?;
-        news_read
+        Ok(())
     }
 
     /// Returns whether a source has failed.
@@ -137,7 +167,7 @@ impl<'d> Schedule<'d> {
     ) -> Result<bool, CollectError> {
         let (mut next, mut has_failed) = (Some(from), false);
         while let Some(from) = next {
-            let report = collector.catch_up_on_bars(self.dataset, from..=to, RUN_TIME).await?;
+            let report = collector.catch_up_on_bars(&self.dataset, from..=to, RUN_TIME).await?;
             has_failed |= report.bars_incomplete;
             next = report.next.filter(|next| *next > from);
         }
@@ -196,7 +226,7 @@ mod tests {
             bars.write("a.csv", file);
             schedule.tick(&market.collector, at(minute)).await.unwrap();
             assert_eq!(
-                schedule.retry.map(|retry| (retry.from, retry.at)),
+                schedule.bars[0].retry.map(|retry| (retry.from, retry.at)),
                 next.map(|next| (at(0), at(next))),
                 "{minute}"
             );

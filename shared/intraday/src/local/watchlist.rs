@@ -1,6 +1,7 @@
 //! Turns a few tickers into a configuration.
 
 use tailcar::Failed;
+use tracing::warn;
 
 use crate::config::{Config, Instrument, Key, ModelServer, ModelSettings, ignoring_case};
 use crate::input::error::quoted;
@@ -40,6 +41,23 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
         dataset.set_benchmark(benchmark);
     }
     Ok(config)
+}
+
+/// Obeys `TAILCAR_EXTENDED_HOURS`, which turns on the extended hours of each dataset whose exchange has them.
+pub fn set_extended_hours(config: &mut Config, variable: &str) -> Result<(), Failed> {
+    match variable.trim().to_lowercase().as_str() {
+        "1" | "true" => {}
+        "0" | "false" => return Ok(()),
+        _ => return Err(format!("TAILCAR_EXTENDED_HOURS is {}; 1 or 0 is expected", quoted(variable)).into()),
+    }
+    for dataset in &mut config.datasets {
+        if dataset.triggers.large_move.is_none() {
+            warn!("{} gets no extended hours, since it has no triggers.large_move", dataset.name);
+        } else if !dataset.session.extend() {
+            warn!("{} gets no extended hours, since Tailcar knows only those of New York", dataset.name);
+        }
+    }
+    Ok(())
 }
 
 /// Replaces the `id`, `url` and `key` of the model by those that are given. If `config` has no model, the new one only

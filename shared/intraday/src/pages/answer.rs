@@ -141,7 +141,10 @@ impl Finality {
         // Earlier and later news revise an explanation, and a later bar confirms a jump.
         let inputs = match needs {
             Needs::BarsAndReferences(_) => {
-                let newest = dataset.windows_between(from.max(last - TimeDelta::days(1)), last).last();
+                let newest_of = |dataset: &Dataset| {
+                    dataset.windows_between(from.max(last - TimeDelta::days(1)), last).last()
+                };
+                let newest = newest_of(dataset).max(dataset.extended().as_ref().and_then(newest_of));
                 let end = newest.map(|newest| Period::around(dataset, newest).published.end);
                 Period::around(dataset, from).published.start..end.unwrap_or(last).max(last + AFTER)
             }
@@ -183,7 +186,7 @@ impl Finality {
                      where dataset = $3 and window_start >= $4 and window_start < $5) as "windows!",
                    (select case when count(*) >= $2 then count(*)
                                 else count(*) filter (
-                                         where (open.dataset = $3 and open.window_start >= $6 and open.window_start < $13)
+                                         where (open.dataset in ($3, $14) and open.window_start >= $6 and open.window_start < $13)
                                             -- Explain jobs. Compared as text, since a dead job may have any payload.
                                             or (coalesce(payload -> 'actual', payload) ->> 'dataset' = $3
                                                 and payload ->> 'window_start' collate "C" between $10 and $11)
@@ -206,6 +209,7 @@ impl Finality {
             instant::text(last),
             inputs.start,
             inputs.end,
+            dataset.extended_name(),
         )
         .fetch_one(db)
         .fault_point("pages::answer::finality")

@@ -66,7 +66,7 @@ impl<'s> Day<'s> {
         }
         triggers.sort_by_key(|trigger| trigger.window_start);
         let after = Position::before(Period::around(session.dataset, session.span.start).published.start);
-        let to = if session.is_newest() { session.span.end + CLOSED_MAX } else { session.span.end };
+        let to = if session.is_newest() { session.whole.end + CLOSED_MAX } else { session.whole.end };
         let about = Wanted { after, to, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
         let (bars, news) = (session.bars(db, symbol).await?, news::read(db, &about).await?);
         let previous_close = previous_closes(db, session, &[symbol]).await?.remove(symbol);
@@ -92,7 +92,9 @@ impl<'s> Day<'s> {
             return moves;
         }
         html! {
-            (self.figures().unwrap_or_default())
+            @if !self.bars.is_empty() {
+                dl.stats { (self.extended_figure().unwrap_or_default()) (self.figures().unwrap_or_default()) }
+            }
             (self.chart().figure())
             div.day { div { (moves) } div { h2 { "Headlines" } (self.headlines()) } }
         }
@@ -129,17 +131,37 @@ impl<'s> Day<'s> {
         self.triggers.iter().map(|trigger| Story::new(self.session, trigger, &self.symbol))
     }
 
+    fn regular_bars(&self) -> Vec<&Bars> {
+        self.bars.iter().filter(|bar| self.session.span.contains(&bar.last)).collect()
+    }
+
+    /// The newest price and its change since the last close, if that price is of the extended hours.
+    fn extended_figure(&self) -> Option<Markup> {
+        let newest = self.bars.last().filter(|bar| !self.session.span.contains(&bar.last))?;
+        let (name, from) = if newest.last < self.session.span.start {
+            ("Before the open", self.previous_close)
+        } else {
+            ("After the close", self.regular_bars().last().map(|bar| bar.close))
+        };
+        Some(html! {
+            div {
+                dt { (name) ", at " (clock(newest.last, self.session.dataset.zone)) }
+                dd { (price(newest.close)) @if let Some(from) = from { " " (coloured_percent(change(from, newest.close))) } }
+            }
+        })
+    }
+
+    /// The figures of the session alone.
     fn figures(&self) -> Option<Markup> {
-        let (open, last) = (self.bars.first()?.open, self.bars.last()?.close);
-        let (high, low) =
-            (self.bars.iter().map(|bar| bar.high).max()?, self.bars.iter().map(|bar| bar.low).min()?);
-        let volume = self
-            .bars
+        let bars = self.regular_bars();
+        let (open, last) = (bars.first()?.open, bars.last()?.close);
+        let (high, low) = (bars.iter().map(|bar| bar.high).max()?, bars.iter().map(|bar| bar.low).min()?);
+        let volume = bars
             .iter()
             .filter(|bar| !bar.volume_missing)
             .map(|bar| bar.volume)
             .reduce(Decimal::saturating_add);
-        let last_at = format!("Last, at {}", clock(self.bars.last()?.last, self.session.dataset.zone));
+        let last_at = format!("Last, at {}", clock(bars.last()?.last, self.session.dataset.zone));
         let prices = [
             (last_at.as_str(), Some(last)),
             ("Previous close", self.previous_close),
@@ -148,20 +170,18 @@ impl<'s> Day<'s> {
             ("Low", Some(low)),
         ];
         Some(html! {
-            dl.stats {
-                @for (name, from) in [("Since the previous close", self.previous_close), ("Since the open", Some(open))] {
-                    @if let Some(from) = from { div { dt { (name) } dd { (coloured_percent(change(from, last))) } } }
-                }
-                @for (name, value) in prices {
-                    @if let Some(value) = value { div { dt { (name) } dd { (price(value)) } } }
-                }
-                @if let Some(volume) = volume { div { dt { "Volume" } dd { (grouped(volume.normalize())) } } }
+            @for (name, from) in [("Since the previous close", self.previous_close), ("Since the open", Some(open))] {
+                @if let Some(from) = from { div { dt { (name) } dd { (coloured_percent(change(from, last))) } } }
             }
+            @for (name, value) in prices {
+                @if let Some(value) = value { div { dt { (name) } dd { (price(value)) } } }
+            }
+            @if let Some(volume) = volume { div { dt { "Volume" } dd { (grouped(volume.normalize())) } } }
         })
     }
 
     fn chart(&self) -> Chart<'_> {
-        let until_close = self.news.iter().filter(|item| item.published_at < self.session.span.end);
+        let until_close = self.news.iter().filter(|item| item.published_at < self.session.whole.end);
         let headlines = until_close.map(|item| Mark {
             kind: MarkKind::Headline,
             at: item.published_at,
@@ -173,6 +193,7 @@ impl<'s> Day<'s> {
             kind: Kind::Prices,
             zone: self.session.dataset.zone,
             minutes: &self.session.minutes,
+            session: Some(self.session.span.clone()),
             lines: Vec::from_iter(self.line()),
             marks: headlines.chain(self.moves()).collect(),
         }

@@ -3,9 +3,11 @@
 use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use serde::Deserialize;
+use url::Url;
 
 use super::news::NewsItem;
 use super::session::Session;
+use crate::explain::headline::split_publisher;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Headline {
@@ -22,7 +24,13 @@ impl From<NewsItem> for Headline {
 }
 
 impl Headline {
-    /// `note` follows its time and source.
+    /// The site that it links to. An aggregator links to itself, and ends the title with the publisher.
+    fn publisher(&self) -> Option<String> {
+        let link = Url::parse(self.link.as_ref()?).ok().filter(|_| split_publisher(&self.title).1.is_none())?;
+        Some(link.host_str()?.trim_start_matches("www.").to_owned())
+    }
+
+    /// `note` follows its time, publisher and source.
     pub fn show(&self, session: &Session, note: &Markup) -> Markup {
         let link =
             self.link.as_ref().filter(|link| link.starts_with("https://") || link.starts_with("http://"));
@@ -35,6 +43,7 @@ impl Headline {
                 }
                 small {
                     time datetime=(at.format("%FT%R%:z")) { (at.format(if at.date_naive() == session.date { "%R" } else { "%-d %b %R" })) }
+                    @if let Some(publisher) = self.publisher() { " · " (publisher) }
                     " · " (source) (note)
                 }
             }

@@ -26,12 +26,30 @@ pub(super) struct Quotes {
 impl Quotes {
     pub async fn read(db: &PgPool, session: &Session<'_>, symbols: &[&str]) -> Result<Self, sqlx::Error> {
         let previous = previous_closes(db, session, symbols).await?;
+        if !session.has_opened() {
+            let (name, morning) = (session.dataset.extended_name(), session.whole.start..session.span.start);
+            return Ok(Self { last: last_closes(db, &name, symbols, morning, None).await?, previous });
+        }
+        let name = &session.dataset.name;
         // A share may have been halted hours ago. One without a previous close has probably no bars at all.
         let (traded, others): (Vec<_>, Vec<_>) =
             symbols.iter().partition(|&&symbol| previous.contains_key(symbol));
-        let mut last = last_closes(db, session, &traded, session.span.clone(), None).await?;
-        last.extend(last_closes(db, session, &others, session.span.clone(), Some(LEAD_IN.into())).await?);
+        let mut last = last_closes(db, name, &traded, session.span.clone(), None).await?;
+        last.extend(last_closes(db, name, &others, session.span.clone(), Some(LEAD_IN.into())).await?);
         Ok(Self { last, previous })
+    }
+
+    /// The last prices after the close of `session`, and their changes since that close.
+    pub async fn of_evening(
+        db: &PgPool,
+        session: &Session<'_>,
+        symbols: &[&str],
+    ) -> Result<Self, sqlx::Error> {
+        let Session { dataset, span, whole, .. } = session;
+        Ok(Self {
+            last: last_closes(db, &dataset.extended_name(), symbols, span.end..whole.end, None).await?,
+            previous: last_closes(db, &dataset.name, symbols, span.clone(), None).await?,
+        })
     }
 
     pub fn has(&self, symbol: &str) -> bool {
@@ -70,8 +88,8 @@ pub(super) async fn previous_closes(
     session: &Session<'_>,
     symbols: &[&str],
 ) -> Result<HashMap<String, Decimal>, sqlx::Error> {
-    let open = session.span.start;
-    let mut closes = last_closes(db, session, symbols, open - CLOSED_MAX..open, Some(LEAD_IN.into())).await?;
+    let (name, open) = (&session.dataset.name, session.span.start);
+    let mut closes = last_closes(db, name, symbols, open - CLOSED_MAX..open, Some(LEAD_IN.into())).await?;
     for (symbol, close) in &mut closes {
         let adjusted =
             session.dataset.triggers.split(symbol, session.date).and_then(|ratio| close.checked_div(ratio));
@@ -83,7 +101,7 @@ pub(super) async fn previous_closes(
 /// Looks only at the last `windows` of `span`, if given, since a symbol without bars costs a look-up for each.
 async fn last_closes(
     db: &PgPool,
-    session: &Session<'_>,
+    dataset: &str,
     symbols: &[&str],
     span: Range<DateTime<Utc>>,
     windows: Option<i64>,
@@ -111,7 +129,7 @@ async fn last_closes(
                               order by place
                               limit 1) as newest
         "#,
-        session.dataset.name,
+        dataset,
         symbols as &[&str],
         span.start,
         span.end,

@@ -38,10 +38,12 @@ pub(super) struct Status {
 pub struct Session<'d> {
     pub dataset: &'d Dataset,
     pub date: NaiveDate,
-    /// From the open to the newest window, with those that were not collected.
+    /// Up to the newest window: the session's, with those that were not collected, and the stored extended hours.
     pub minutes: Vec<DateTime<Utc>>,
     /// From the open to the close.
     pub span: Range<DateTime<Utc>>,
+    /// The span with the extended hours that are stored.
+    pub(super) whole: Range<DateTime<Utc>>,
     /// The collected days next to it.
     before: Option<NaiveDate>,
     after: Option<NaiveDate>,
@@ -57,36 +59,65 @@ impl<'d> Session<'d> {
             r#"
             -- pages::session::read
             select array(select window_start from collection_window where dataset = $1 and session_date = $2) as "windows!",
-                   (select max(session_date) from collection_window where dataset = $1 and session_date < $2) as before,
-                   (select min(session_date) from collection_window where dataset = $1 and session_date > $2) as after
+                   array(select window_start from collection_window where dataset = $3 and session_date = $2) as "extended!",
+                   max((select max(session_date) from collection_window where dataset = name and session_date < $2)) as before,
+                   min((select min(session_date) from collection_window where dataset = name and session_date > $2)) as after
+              from unnest(array[$1, $3]) as name
             "#,
             dataset.name,
             date,
+            dataset.extended_name(),
         )
         .fetch_one(db)
         .fault_point("pages::session::read")
         .await?;
-        let Some(newest) = row.windows.iter().max().copied() else {
+        let Some(newest) = row.windows.iter().chain(&row.extended).max().copied() else {
             let nearest = row.before.or(row.after).map(|date| format!(" Try {date}.")).unwrap_or_default();
             return Err(Problem::not_found(format!(
                 "Nothing is stored of {} on {date}.{nearest}",
                 dataset.name
             )));
         };
-        let mut minutes =
-            Vec::from_iter(dataset.session_windows(date).chain(row.windows).collect::<BTreeSet<_>>());
-        let span = minutes[0]..minutes[minutes.len() - 1] + WINDOW;
-        minutes.retain(|at| *at <= newest);
-        Ok(Self { dataset, date, minutes, span, before: row.before, after: row.after })
+        let span_of = |minutes: &BTreeSet<DateTime<Utc>>| {
+            *minutes.first().unwrap_or(&newest)..*minutes.last().unwrap_or(&newest) + WINDOW
+        };
+        let mut minutes: BTreeSet<_> = dataset.session_windows(date).chain(row.windows).collect();
+        let span = span_of(&minutes);
+        minutes.extend(row.extended);
+        let whole = span_of(&minutes);
+        let minutes = minutes.into_iter().filter(|at| *at <= newest).collect();
+        Ok(Self { dataset, date, minutes, span, whole, before: row.before, after: row.after })
+    }
+
+    /// The collected day before this one.
+    pub(super) async fn previous(&self, db: &PgPool) -> Result<Option<Self>, Problem> {
+        let Some(date) = self.before else { return Ok(None) };
+        Self::read(db, self.dataset, date).await.map(Some)
+    }
+
+    /// Whether more is stored than the hours before the open.
+    pub(super) fn has_opened(&self) -> bool {
+        self.minutes.last() >= Some(&self.span.start)
+    }
+
+    pub(super) fn has_evening(&self) -> bool {
+        self.whole.end > self.span.end
     }
 
     pub(super) fn wanted<F>(&self, filter: F) -> Wanted<F> {
-        let after = Position::before(self.span.start);
-        Wanted { dataset: self.dataset.name.clone(), filter, after, to: self.span.end, count: ENTRIES_MAX }
+        let after = Position::before(self.whole.start);
+        Wanted { dataset: self.dataset.name.clone(), filter, after, to: self.whole.end, count: ENTRIES_MAX }
     }
 
+    /// Includes those of the extended hours.
     pub(super) async fn bars(&self, db: &PgPool, symbol: &str) -> Result<Vec<Bars>, sqlx::Error> {
-        bars::read(db, &self.wanted(BarFilter { symbol: symbol.to_owned(), bucket: Bucket::Minute })).await
+        let wanted = self.wanted(BarFilter { symbol: symbol.to_owned(), bucket: Bucket::Minute });
+        let mut bars = bars::read(db, &wanted).await?;
+        if self.whole != self.span {
+            bars.extend(bars::read(db, &Wanted { dataset: self.dataset.extended_name(), ..wanted }).await?);
+            bars.sort_by_key(|bar| bar.last);
+        }
+        Ok(bars)
     }
 
     /// Says whether the day of `symbol`, or of all, can still change. Call it before reading what it is about.
@@ -123,7 +154,11 @@ impl<'d> Session<'d> {
             return Ok(html! {});
         }
         let whole_until = self.minutes.last().filter(|_| !lacks_prices).map(|newest| *newest + WINDOW);
-        sources::warnings(db, self.dataset, whole_until).await
+        let regular = sources::warnings(db, self.dataset, whole_until).await?;
+        // The last failure of the morning stays stored all through the session.
+        let is_outside = self.minutes.last().is_some_and(|newest| !self.span.contains(&(*newest + WINDOW)));
+        let Some(extended) = self.dataset.extended().filter(|_| is_outside) else { return Ok(regular) };
+        Ok(html! { (regular) (sources::warnings(db, &extended, None).await?) })
     }
 
     pub(super) fn is_unlisted(&self, symbol: &str) -> bool {

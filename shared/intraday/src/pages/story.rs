@@ -10,6 +10,7 @@ use super::headline::Headline;
 use super::session::Session;
 use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
+use crate::config::ExtendedHours;
 use crate::explain::evidence::{Benchmark, OBSERVED_MIN};
 use crate::explain::relevance::Basis;
 use crate::explain::split;
@@ -150,8 +151,11 @@ impl<'s> Story<'s> {
             @if let Some(market) = market { (self.exhibit(market)) }
             @if self.model().is_some() { p { small { "No cause was found by " (self.chooser()) "." } } }
             @if !others.is_empty() {
-                p { small { "Other headlines" } }
-                ul.evidence { @for headline in others { li { (headline) } } }
+                // Folded, or a card without a cause would be larger than one with a cause.
+                details {
+                    summary { small { "Other headlines" } }
+                    ul.evidence { @for headline in others { li { (headline) } } }
+                }
             }
         }
     }
@@ -257,9 +261,11 @@ impl<'s> Story<'s> {
     }
 
     fn when(&self) -> String {
-        let Trigger { rule, window_start, reference_window, .. } = self.trigger;
+        let Trigger { rule, window_start, reference_window, extended_hours, .. } = self.trigger;
         let span = match rule.as_str() {
-            "PREVIOUS_CLOSE" => "since the previous close".to_owned(),
+            "PREVIOUS_CLOSE" => {
+                extended_hours.map_or("since the previous close", ExtendedHours::words).to_owned()
+            }
             "SESSION_OPEN" => "since the open".to_owned(),
             _ => format!("in {}", counted((*window_start - *reference_window).num_minutes(), "minute")),
         };

@@ -13,6 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, BYTES_MAX, Entry, Needs};
 use super::asked::{Asked, Filter, Position, Span, Wanted};
+use crate::config::ExtendedHours;
 use crate::explain::compose::ExplanationVerdict;
 
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -40,6 +41,10 @@ pub struct Trigger {
     pub direction: String,
     /// The minute in which the price crossed the threshold.
     pub window_start: DateTime<Utc>,
+    /// Missing if that minute is in the session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline)]
+    pub extended_hours: Option<ExtendedHours>,
     pub close: Decimal,
     pub reference_window: DateTime<Utc>,
     pub reference_close: Decimal,
@@ -78,6 +83,7 @@ pub async fn read(db: &PgPool, wanted: &Wanted<TriggerFilter>) -> Result<Vec<Tri
         r#"
         -- pages::triggers::read
         select symbol, rule, direction, window_start, price_trigger.close, reference_window, reference_close,
+               extended_hours as "extended_hours: ExtendedHours",
                price_trigger.move as change, verdict as "verdict?", body as "explanation?", evidence as "evidence?"
           from price_trigger
           left join explanation using (dataset, symbol, rule, direction, window_start)

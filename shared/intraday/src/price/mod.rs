@@ -2,9 +2,10 @@
 //!
 //! Everything happens in the transaction that completes the job. It locks the session, finds the closes that changed since
 //! the session's checkpoint, follows only their symbols, writes the differences, and enqueues an explain job for each.
-//! The rows end up the same whatever the order and number of runs.
+//! The rows end up the same whatever the order and number of runs. `night` does the same for the extended hours.
 
 mod checkpoint;
+mod night;
 mod session;
 pub mod triggers;
 
@@ -16,11 +17,12 @@ use tailcar::{Failure, Handler, Job, JobType, NewJob, WindowRef};
 use tracing::info;
 
 use self::checkpoint::Checkpoint;
+use self::night::Night;
 use self::session::Window;
 use self::triggers::rows;
 use self::triggers::scan::Scan;
 use self::triggers::writes::{self, Written};
-use crate::config::{Config, Dataset};
+use crate::config::{Config, Dataset, configured_name};
 use crate::explain::{closes, events, notify};
 use crate::job_types::{EXPLAIN, PRICE, enqueue_all, price_identity};
 
@@ -46,16 +48,24 @@ impl Handler for PriceHandler {
     async fn apply(&self, tx: &mut PgConnection, job: &Job<IgnoredAny>, (): ()) -> Result<(), Failure> {
         let no_window = || Failure::permanent("NO_WINDOW", "the job is not tied to a window");
         let window = job.window().ok_or_else(no_window)?;
-        let dataset = self.0.dataset_of_job(&window.dataset)?;
+        let dataset = self.0.dataset_of_job(configured_name(&window.dataset))?;
         let (explain, trace) = (self.0.limits(EXPLAIN), job.trace_header());
-        let (mut jobs, mut is_behind) = (Vec::new(), false);
-        for session in session::lock(tx, dataset, window.start).await? {
+        let (mut jobs, mut changes, mut is_behind) = (Vec::new(), Vec::new(), false);
+        let is_in_session = window.dataset == dataset.name;
+        let sessions =
+            if is_in_session { session::lock(tx, dataset, window.start).await? } else { Vec::new() };
+        for session in sessions {
             let mut windows = session::windows(tx, dataset, session).await?;
             let checkpoint = Checkpoint::open(tx, dataset, session, &windows).await?;
             let until = postpone_excess(&mut windows, checkpoint.scanned.keys().next_back().copied());
             is_behind |= until.is_some();
 
-            let written = Update { dataset, session, windows, until, checkpoint }.run(tx, window).await?;
+            changes.push(Update { dataset, session, windows, until, checkpoint }.run(tx, window).await?);
+        }
+        if let Some(night) = Night::affected_by(dataset, window.start) {
+            changes.push(night.update(tx, window).await?);
+        }
+        for written in changes {
             jobs.extend(written.replaced.iter().map(|subject| subject.job(window, &explain, trace)));
             jobs.extend(
                 written.amended.iter().map(|subject| subject.revision_job(job.id(), &explain, trace)),
@@ -116,10 +126,12 @@ impl Update<'_> {
         let market = closes::read(tx, name, &market.symbols, &market.minutes).await?;
         self.ensure_unchanged(tx).await?;
 
-        let standing = rows::read_standing(tx, name, self.session, scan.since(), self.until).await?;
+        let sessions = self.session..=self.session;
+        let scope = rows::Scope { sessions, is_extended: false, since: scan.since(), until: self.until };
+        let standing = rows::read_standing(tx, name, scope).await?;
         let found = scan.finish(&market);
         self.checkpoint.save(tx, &state).await?;
-        Ok(writes::write(tx, cause, &found, &standing).await?)
+        Ok(writes::write(tx, name, cause, &found, &standing).await?)
     }
 
     /// A checkpoint must not mix two generations of a window. Locking them all instead would hold up the collector.

@@ -49,6 +49,28 @@ pub(super) async fn lock(
     .await
 }
 
+/// Locks the sessions of `dates`, which are sorted, until the transaction ends.
+pub(super) async fn lock_dates(
+    tx: &mut PgConnection,
+    dataset: &str,
+    dates: &[NaiveDate],
+) -> Result<(), sqlx::Error> {
+    sqlx::query!(
+        r#"
+        -- price::session::lock_dates
+        insert into trading_session (dataset, session_date)
+        select $1, unnest($2::date[])
+            on conflict (dataset, session_date) do update set session_date = excluded.session_date
+        "#,
+        dataset,
+        dates,
+    )
+    .execute(tx)
+    .fault_point("price::session::lock_dates")
+    .await?;
+    Ok(())
+}
+
 /// The windows with bars of a session and of its lead-in, oldest first.
 pub(super) async fn windows(
     tx: &mut PgConnection,

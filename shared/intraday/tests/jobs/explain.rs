@@ -258,5 +258,6 @@ async fn card_without_a_cause_has_three_other_headlines(db: PgPool) {
 
     let (_, page) = get(&pipeline, "/").await;
 
-    assert_eq!(page.split_once("Other headlines").unwrap().1.matches("a buy, part").count(), 3);
+    let folded = page.split_once("<details><summary><small>Other headlines").unwrap().1;
+    assert_eq!(["a buy, part", " · wire.example · wire"].map(|text| folded.matches(text).count()), [3, 3]);
 }

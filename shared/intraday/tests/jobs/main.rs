@@ -7,6 +7,7 @@ mod chat;
 mod choice;
 mod events;
 mod explain;
+mod extended;
 mod layout;
 mod model;
 mod news;

@@ -94,6 +94,8 @@ async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
         pipeline.rows(states).await,
         ["TERMINAL 1 SUCCEEDED 1", "TERMINAL 2 SUCCEEDED 1", "WEBHOOK 1 RETRY 1", "WEBHOOK 2 RETRY 0"]
     );
+    let page = crate::pages::get(&pipeline, "/").await.1;
+    assert!(page.contains("Notices may be missing") && page.contains("the webhook has no URL"), "{page}");
 }
 
 #[testkit::test(Shared)]

@@ -102,14 +102,18 @@ impl Pipeline {
     }
 
     async fn store(&self, minute: i64, closes: &[(&str, &str)], backfilled: bool) -> WindowRef {
-        let seen = window::read_many(&self.db, DATASET, &[at(minute)]).await.unwrap();
+        let configured = &self.config.datasets[0];
+        let is_extended =
+            configured.session.has_extended_hours() && configured.session_date(at(minute)).is_none();
+        let dataset = if is_extended { "us8.extended" } else { DATASET };
+        let seen = window::read_many(&self.db, dataset, &[at(minute)]).await.unwrap();
         let generation = seen.get(&at(minute)).map_or(1, |seen| seen.generation + 1);
         let key = format!("window/{minute}/{generation}");
         let digest = sha256_hex(key.as_bytes());
         let mut tx = self.db.begin().await.unwrap();
         testkit::artifacts::referenced(&mut *tx, &key).await;
         let new = NewWindow {
-            dataset: DATASET,
+            dataset,
             start: at(minute),
             session_date: at(minute).date_naive(),
             content_digest: &digest,
@@ -132,9 +136,9 @@ impl Pipeline {
             "insert into price_bar (dataset, symbol, window_start, open, high, low, close, volume)
              select $1, symbol, $2, close, close, close, close, 1 from unnest($3, $4::numeric[]) as bar (symbol, close)",
         )
-        .bind(DATASET).bind(at(minute)).bind(symbols).bind(closes).execute(&mut *tx).await.unwrap();
+        .bind(dataset).bind(at(minute)).bind(symbols).bind(closes).execute(&mut *tx).await.unwrap();
         tx.commit().await.unwrap();
-        WindowRef { dataset: DATASET.to_owned(), start: at(minute), generation }
+        WindowRef { dataset: dataset.to_owned(), start: at(minute), generation }
     }
 
     /// Collects one revision of an item, with its document and its job.
@@ -310,10 +314,10 @@ fn price_job(window: &WindowRef) -> NewJob {
     let start = window.start.to_rfc3339_opts(chrono::SecondsFormat::Secs, true);
     let identity = PRICE
         .identity()
-        .text("dataset", DATASET)
+        .text("dataset", &window.dataset)
         .text("window_start", &start)
         .integer("window_generation", window.generation.into());
-    let payload = json!({"dataset": DATASET, "window_start": start});
+    let payload = json!({"dataset": window.dataset, "window_start": start});
     NewJob { window: Some(window.clone()), ..NewJob::new(&PRICE, identity, payload) }
 }
 

@@ -122,8 +122,12 @@ impl<'d> Heard<'d> {
     /// Whether the source would have returned this bar if it existed.
     pub fn covers(&self, symbol: &str, start: DateTime<Utc>) -> bool {
         let Some(response) = self.answer(symbol, start) else { return false };
-        let Some(spans) = self.session(start) else { return false };
         let (age, newest) = (self.now - start, self.newest_bar());
+        // Outside the session there may be no later bar of any symbol to prove it.
+        if self.dataset.is_extended() {
+            return age > GRACE;
+        }
+        let Some(spans) = self.session(start) else { return false };
         let is_published = spans.get(symbol).is_some_and(|span| *span.end() > start)
             || (age > GRACE && newest >= Some(start))
             // Many providers have no bar for the minute of the closing auction, and no later one follows that day.

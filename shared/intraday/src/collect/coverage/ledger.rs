@@ -49,15 +49,17 @@ impl<'d> Ledger<'d> {
         dataset: &'d Dataset,
         now: DateTime<Utc>,
     ) -> Result<Self, tailcar::Error> {
+        // A request for older extended hours would also download the session between them.
+        let horizon = if dataset.is_extended() { LOOK_BACK + dataset.bars_lag() } else { HORIZON };
         let mut coverage = Vec::new();
         for source in &dataset.bars {
             coverage
-                .push(rows::load(db, dataset, source, &(now - HORIZON..now), now - LOOK_BACK, false).await?);
+                .push(rows::load(db, dataset, source, &(now - horizon..now), now - LOOK_BACK, false).await?);
         }
         let mut gaps = Minutes::default();
         coverage.iter().flatten().for_each(|one| gaps.add(&one.gaps));
         let unchecked = coverage.iter().flatten().filter_map(|one| one.progress.final_until);
-        let unchecked = unchecked.fold(now - LOOK_BACK, DateTime::min).max(now - HORIZON);
+        let unchecked = unchecked.fold(now - LOOK_BACK, DateTime::min).max(now - horizon);
         let oldest = gaps.first().unwrap_or(now).min(unchecked);
         let minutes: Vec<_> = dataset.windows_between(oldest, now - WINDOW).collect();
         // Earlier gaps without a window are those of an unfinished backfill, whose windows must not get jobs.

@@ -87,6 +87,8 @@ pub(super) struct Market {
     provider: Arc<Mutex<Provider>>,
     address: String,
     minutes: i32,
+    /// The entry of the session, which [`Self::configure`] reads.
+    pub extended_hours: &'static str,
 }
 
 impl Market {
@@ -110,7 +112,8 @@ impl Market {
                 let _ = stream.write_all(response.as_bytes());
             }
         });
-        let mut market = Self { bench: CollectorBench::new(db), provider, address, minutes };
+        let mut market =
+            Self { bench: CollectorBench::new(db), provider, address, minutes, extended_hours: "false" };
         market.configure(symbols, entries);
         market
     }
@@ -121,11 +124,14 @@ impl Market {
             (0..symbols).map(|number| format!("{{ symbol = '{}' }}", symbol(number))).collect();
         let text = format!(
             "[datasets.us8]\nzone = 'UTC'\ninstruments = [{}]\n\
-             session = {{ first_window = '13:30', last_window = '{}', weekdays = ['Wed'] }}\n\
+             session = {{ first_window = '13:30', last_window = '{}', weekdays = ['Wed'], extended_hours = {} }}\n\
+             triggers = {{ {} }}\n\
              thresholds = {{ thirty_minutes = '0.01', session_open = '0.04' }}\n\
              [[datasets.us8.sources.bars]]\nname = 'provider'\nurl = '{}&from={{from}}&to={{to}}'\n{}",
             instruments.join(", "),
             start(self.minutes - 1).format("%H:%M"),
+            self.extended_hours,
+            if self.extended_hours == "false" { "" } else { "previous_close = '0.05', large_move = '0.04'" },
             self.address,
             entries.replace("NEWS", &self.address),
         );

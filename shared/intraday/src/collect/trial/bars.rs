@@ -46,8 +46,8 @@ fn check_labels(trial: &mut Trial, bars: &Bars) {
 /// Says why the other bars would not be stored.
 fn storable(trial: &mut Trial, bars: Bars) -> Bars {
     let (dataset, source) = (trial.dataset, trial.source);
-    let (mut bars, outside): (Bars, Bars) =
-        bars.into_iter().partition(|(start, _)| dataset.session_date(*start).is_some());
+    let is_stored = |start| dataset.session_date(start).is_some() || dataset.extended_hours(start).is_some();
+    let (mut bars, outside): (Bars, Bars) = bars.into_iter().partition(|(start, _)| is_stored(*start));
     if let Some((first, _)) = outside.first_key_value() {
         trial.remark(format!(
             "{} rows are outside the sessions and would not be stored, the first at {}; \

@@ -37,6 +37,7 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
         let fetches =
             fetches.map(|(rank, source)| self.fetch(source, FileKind::Bars, self.asks(ledger, rank)));
         let fetched = join_all(fetches.collect::<Vec<_>>()).await;
+        self.requests.iter_mut().zip(&fetched).for_each(|(sent, one)| *sent += one.requests);
         let lacks_files =
             self.plan.purpose == Purpose::Replay && fetched.iter().all(|one| one.documents.is_empty());
         let has_failure = fetched.iter().any(|one| one.incomplete);
@@ -113,6 +114,10 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
 
     /// Reports the gaps that are left in `ledger`.
     pub(super) fn report_gaps(&mut self, ledger: &Ledger<'_>) {
+        // Outside the session, hours without a bar are normal.
+        if ledger.is_scheduled && self.dataset.is_extended() {
+            return;
+        }
         for (rank, source) in self.dataset.bars.iter().enumerate() {
             let lacking = ledger.lacking(rank, &ledger.minutes);
             if !lacking.is_empty() {

@@ -9,6 +9,7 @@ const NEW_YORK: &str = "America/New_York";
 fn dataset(zone: &str, session: &str) -> Result<Dataset, ConfigErrors> {
     let text = format!(
         "[datasets.d]\nzone = '{zone}'\nthresholds = {{ thirty_minutes = '1', session_open = '1' }}\n\
+         triggers = {{ previous_close = '1', large_move = '1' }}\n\
          instruments = [{{ symbol = 'A' }}]\nsources.bars = [{{ name = 'b', folder = 'b' }}]\n\
          [datasets.d.session]\n{session}"
     );
@@ -17,7 +18,10 @@ fn dataset(zone: &str, session: &str) -> Result<Dataset, ConfigErrors> {
 
 /// The first and last minute of each stretch of trading.
 fn spans(zone: &str, session: &str, date: &str) -> String {
-    let dataset = dataset(zone, session).unwrap();
+    spans_of(&dataset(zone, session).unwrap(), date)
+}
+
+fn spans_of(dataset: &Dataset, date: &str) -> String {
     let windows = dataset.session_windows(date.parse().unwrap());
     let windows: Vec<_> = windows.map(|start| start.with_timezone(&dataset.zone)).collect();
     let spans = windows.chunk_by(|left, right| *left + WINDOW == *right);
@@ -100,5 +104,33 @@ fn impossible_session_is_refused() {
         ),
     ] {
         assert_eq!(dataset(NEW_YORK, session).unwrap_err().0[0], format!("datasets.d.session.{expected}"));
+    }
+}
+
+#[test]
+fn extended_hours_follow_half_days_weekends_and_the_clocks() {
+    let new_york = dataset(NEW_YORK, "calendar = 'XNYS'\nextended_hours = true").unwrap().extended().unwrap();
+    for (date, expected) in [
+        ("2025-03-07", "Fri 04:00-09:29, Fri 16:00-19:59"),
+        ("2025-03-09", ""),
+        ("2025-03-10", "Mon 04:00-09:29, Mon 16:00-19:59"),
+        ("2025-11-27", ""),
+        ("2025-11-28", "Fri 04:00-09:29, Fri 13:00-16:59"),
+    ] {
+        assert_eq!(spans_of(&new_york, date), expected);
+    }
+    let own = "calendar = 'XKRX'\nbreaks = ['12:00-13:00']\nextended_hours = '08:00-20:00'";
+    let seoul = dataset("Asia/Seoul", own).unwrap().extended().unwrap();
+    assert_eq!(spans_of(&seoul, "2025-03-10"), "Mon 08:00-08:59, Mon 15:30-19:59");
+}
+
+#[test]
+fn extended_hours_must_be_known_and_enclose_the_session() {
+    for (entry, expected) in
+        [("true", "are not known"), ("'10:00-20:00'", "a span around"), ("1", "a span around")]
+    {
+        let error =
+            dataset("Asia/Seoul", &format!("calendar = 'XKRX'\nextended_hours = {entry}")).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }

@@ -28,6 +28,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
     TriggerEvidence {
         subject: Subject { dataset: "us8".to_owned(), key, revision: 1 },
         prices: Prices {
+            extended_hours: None,
             reference: price(5, "200.0"),
             crossing: price(35, "192.0"),
             change: decimal("-0.04"),

@@ -3,25 +3,35 @@
 //! A notice is a job for each channel, enqueued in the transaction that writes what it tells. It is sent at least once,
 //! and only after its trigger's previous notice.
 
+mod format;
 mod message;
 mod rows;
-pub(crate) mod webhook;
+mod webhook;
 
 use std::time::Duration;
 
+use chrono::Utc;
+use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Error, ExternalHandler, Failure, Job, JobType, Payload};
+use tailcar::lambda::telemetry::Chain;
+use tailcar::{Error, ExternalHandler, Failed, Failure, Job, JobType, Payload};
+use tracing::warn;
 
 use self::message::Message;
 use self::rows::Topic;
 use self::webhook::Webhook;
 use super::evidence::{News, TriggerEvidence};
+use super::relevance::Period;
 use super::since_close;
-use super::trigger::TriggerKey;
-use crate::config::{Config, Dataset, Notifications};
+use super::trigger::{Rule, TriggerKey};
+use crate::config::{Config, Dataset, Key, Notifications};
 use crate::job_types::NOTIFY;
+use crate::model::health;
 
+/// The pages find the webhook's last failure under this name, beside those of models.
+pub(crate) const WEBHOOK: &str = "(webhook)";
+const GREETING: &str = "Tailcar has started, and will post sharp moves here.";
 /// A correction is stored minute by minute, so for a moment the bars can show a move that never was.
 const SETTLING: Duration = Duration::from_secs(10);
 /// A job that waits for more than a minute needs no message meanwhile.
@@ -98,12 +108,38 @@ impl ExternalHandler for NotifyHandler {
                 Ok(())
             }
             (Channel::Webhook, Some(webhook)) => {
-                webhook.post(&notice.message, job.id(), job.deferrals()).await
+                let posted = webhook.post(&notice.message, job.id(), job.deferrals()).await;
+                record(&self.db, &posted).await;
+                posted
             }
             (Channel::Webhook, None) => Err(Failure::transient(
                 "the webhook is no longer configured; bring it back, or cancel this job",
             )),
         }
+    }
+}
+
+/// Posts one line, so that a wrong webhook shows before a move is missed. Only a variable that is no URL is an error, since
+/// it cannot be corrected while the process runs. After any other failure the terminal and the pages still work.
+pub(crate) async fn try_webhook(place: &Key, db: &PgPool) -> Result<(), Failed> {
+    if matches!(place, Key::Environment(_)) {
+        webhook::address(place).await?;
+    }
+    let id = NOTIFY.identity().text("started_at", &Utc::now().to_rfc3339()).job_id();
+    let greeting = Message { text: GREETING.to_owned(), link: None };
+    let posted = Webhook::new(place.clone())?.post(&greeting, &id, 0).await;
+    if let Err(failure) = &posted {
+        warn!("starting although a trial notice failed: {}", Chain(failure));
+    }
+    record(db, &posted).await;
+    Ok(())
+}
+
+/// Tells the pages how a request ended. It never fails, or a notice that was sent would be sent again.
+async fn record(db: &PgPool, posted: &Result<(), Failure>) {
+    let failure = posted.as_ref().err().map(|failure| Chain(failure).to_string());
+    if let Err(error) = health::record(db, WEBHOOK, failure).await {
+        warn!("the pages may not know whether the webhook works: {}", Chain(&error));
     }
 }
 
@@ -116,7 +152,9 @@ pub(super) async fn explained(
     evidence: &TriggerEvidence,
     cause: Option<&News>,
 ) -> Result<(), Failure> {
-    let key = &evidence.subject.key;
+    // The notices of a move that goes on at the open are those of its beginning, so only a first cause is news.
+    let beginning = told_before_the_open(tx, dataset, evidence).await?;
+    let key = beginning.as_ref().unwrap_or(&evidence.subject.key);
     let topic = if cause.is_some() { Topic::Cause } else { Topic::Move };
     let Some(next) = next_notice(tx, settings, dataset, key, topic).await? else { return Ok(()) };
     let message = match cause {
@@ -124,6 +162,26 @@ pub(super) async fn explained(
         _ => Message::of_move(dataset, evidence, since_close::read(tx, dataset, evidence).await?, cause),
     };
     tell(tx, settings, &key.id(&dataset.name), next.number, &message).await
+}
+
+/// The trigger of the extended hours that has told of this gap at the open, unless the move has since doubled or reversed.
+async fn told_before_the_open(
+    tx: &mut PgConnection,
+    dataset: &Dataset,
+    TriggerEvidence { subject, prices, .. }: &TriggerEvidence,
+) -> Result<Option<TriggerKey>, sqlx::Error> {
+    let key = &subject.key;
+    let is_gap = key.rule == Rule::PreviousClose && prices.extended_hours.is_none();
+    if !(is_gap && dataset.session.has_extended_hours() && Period::around(dataset, key.at).is_at_open(key.at))
+    {
+        return Ok(None);
+    }
+    let Some((told, change)) = rows::told_in_the_night(tx, &dataset.name, key, prices.reference.at).await?
+    else {
+        return Ok(None);
+    };
+    let is_same = told.direction == key.direction && prices.change.abs() < change.abs() * Decimal::TWO;
+    Ok(is_same.then_some(told))
 }
 
 pub(crate) async fn withdrawn(
@@ -173,4 +231,28 @@ async fn tell(
         notice.key(job_key).enqueue(tx).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+    use axum::{Router, routing::post};
+    use testkit::http::Server;
+
+    use super::*;
+
+    #[testkit::test(Shared)]
+    async fn failure_of_the_webhook_is_stored_until_a_request_works(db: PgPool) {
+        let server = Server::start(Router::new().route("/right", post(StatusCode::NO_CONTENT))).await;
+        let webhook = Webhook::new(Key::Environment(String::new())).unwrap();
+        let message = Message { text: GREETING.to_owned(), link: None };
+
+        for (path, has_failed) in [("wrong", true), ("right", false)] {
+            let url = format!("{}/{path}", server.url()).parse().unwrap();
+            record(&db, &webhook.post_to(url, &message, &NOTIFY.identity().job_id(), 0).await).await;
+
+            let stored = sqlx::query_scalar::<_, String>("select failure from model_failure").fetch_optional(&db);
+            assert_eq!(stored.await.unwrap().map(|failure| failure.contains("status 404")), has_failed.then_some(true));
+        }
+    }
 }

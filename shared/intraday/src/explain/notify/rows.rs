@@ -1,6 +1,7 @@
 //! What people have been told about a trigger, and so whether there is more to tell.
 
-use chrono::TimeDelta;
+use chrono::{DateTime, TimeDelta, Utc};
+use rust_decimal::Decimal;
 use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
@@ -33,7 +34,6 @@ pub(super) async fn number(
     key: &TriggerKey,
     topic: Topic,
 ) -> Result<Option<Numbered>, sqlx::Error> {
-    let lag = dataset.bars.iter().map(|source| source.pace.delay + source.pace.interval).max();
     sqlx::query_as!(
         Numbered,
         r#"
@@ -67,9 +67,48 @@ pub(super) async fn number(
         key.direction.as_str(),
         key.at,
         topic as _,
-        key.at + lag.unwrap_or_default() + FRESH,
+        key.at + dataset.bars_lag() + FRESH,
     )
     .fetch_optional(tx)
     .fault_point("explain::notify::number")
     .await
+}
+
+/// The last move of the symbol that was told between the close at `since` and the session of `key`, with its size. `None`
+/// if `key` has had a notice of its own.
+pub(super) async fn told_in_the_night(
+    tx: &mut PgConnection,
+    dataset: &str,
+    key: &TriggerKey,
+    since: DateTime<Utc>,
+) -> Result<Option<(TriggerKey, Decimal)>, sqlx::Error> {
+    let told = sqlx::query!(
+        r#"
+        -- explain::notify::told_in_the_night
+        select rule, direction, window_start, move as change
+          from price_trigger
+         where (dataset, symbol, rule) = ($1, $2, $3)
+           and window_start > $6 and window_start < $5
+           and extended_hours is not null
+           and notified in ('MOVE', 'CAUSE')
+           and not exists (select
+                             from price_trigger
+                            where (dataset, symbol, rule, direction, window_start) = ($1, $2, $3, $4, $5)
+                              and notice_count > 0)
+         order by window_start desc
+         limit 1
+        "#,
+        dataset,
+        key.symbol,
+        key.rule.as_str(),
+        key.direction.as_str(),
+        key.at,
+        since,
+    )
+    .fetch_optional(tx)
+    .fault_point("explain::notify::told_in_the_night")
+    .await?;
+    Ok(told.and_then(|row| {
+        Some((TriggerKey::read(key.symbol.clone(), &row.rule, &row.direction, row.window_start)?, row.change))
+    }))
 }

@@ -1,4 +1,4 @@
-//! Posts a message that both Slack and Discord accept. Each reads its own fields, and ignores the other's.
+//! Posts a message to a chat's webhook, and says whether a failure may pass.
 //!
 //! The URL is a secret. No error has it, nor the response's body, in which a server may repeat it.
 
@@ -7,10 +7,10 @@ use std::time::Duration;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url};
-use serde_json::{Value, json};
 use tailcar::lambda::telemetry::Chain;
 use tailcar::{Failure, FaultPoint, JobId};
 
+use super::format;
 use super::message::Message;
 use crate::config::Key;
 use crate::input::sources::{retry_after, secret};
@@ -22,8 +22,6 @@ const WAIT_TRUSTED: Duration = Duration::from_secs(30);
 const WAIT_MAX: Duration = Duration::from_mins(5);
 /// Discord refuses clients that send none.
 const USER_AGENT: &str = concat!("tailcar/", env!("CARGO_PKG_VERSION"));
-/// Discord's flag against previews of links.
-const SUPPRESS_EMBEDS: u8 = 4;
 
 #[derive(Debug)]
 pub(super) struct Webhook {
@@ -44,13 +42,10 @@ impl Webhook {
         self.post_to(address(&self.url).await.map_err(Failure::transient)?, message, id, deferrals).await
     }
 
-    async fn post_to(&self, url: Url, message: &Message, id: &JobId, deferrals: u32) -> Result<(), Failure> {
-        let request = self
-            .client
-            .post(url)
-            .header(CONTENT_TYPE, "application/json")
-            .header("idempotency-key", id.as_str());
-        match request.body(body(message).to_string()).send().fault_point("webhook::post").await {
+    pub(super) async fn post_to(&self, url: Url, message: &Message, id: &JobId, deferrals: u32) -> Result<(), Failure> {
+        let (content_type, body) = format::body(&url, message);
+        let request = self.client.post(url).header(CONTENT_TYPE, content_type).header("idempotency-key", id.as_str());
+        match request.body(body).send().fault_point("webhook::post").await {
             Ok(response) => check(&response, deferrals),
             Err(error) => Err(Failure::transient(format!(
                 "the webhook cannot be reached: {}",
@@ -61,7 +56,7 @@ impl Webhook {
 }
 
 /// The URL at `place`.
-pub(crate) async fn address(place: &Key) -> Result<Url, String> {
+pub(super) async fn address(place: &Key) -> Result<Url, String> {
     let text = secret(place).await.map_err(|error| format!("the webhook has no URL: {}", Chain(&*error)))?;
     let (Key::Secret(name) | Key::Environment(name)) = place;
     let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
@@ -80,7 +75,7 @@ fn check(response: &Response, deferrals: u32) -> Result<(), Failure> {
         // These last in Slack and Discord, and Discord restricts a client that repeats them.
         (status, _) if matches!(status.as_u16(), 400 | 401 | 403 | 404 | 410) => Err(Failure::permanent(
             "WEBHOOK_REFUSED",
-            format!("the webhook returned status {status}; check its URL and channel, then redrive this job"),
+            format!("the webhook returned status {status}; check its URL and channel"),
         )),
         (status, _) if matches!(status.as_u16(), 300..=410) => {
             Err(Failure::transient(format!("the webhook returned status {status}; check its URL")))
@@ -93,24 +88,6 @@ fn check(response: &Response, deferrals: u32) -> Result<(), Failure> {
 fn snooze(asked: Duration, deferrals: u32) -> Duration {
     let backoff = Duration::from_secs(2_u64.saturating_pow(deferrals.saturating_add(1)));
     if asked <= WAIT_TRUSTED { asked } else { asked.min(backoff).min(WAIT_MAX) }
-}
-
-fn body(Message { text, link }: &Message) -> Value {
-    // A space of no width keeps a name from being a mention, and an address from being a link.
-    let text = text.replace('@', "@\u{200b}").replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.");
-    let escaped = text.chars().flat_map(|c| r"\*_~`|[]<>".contains(c).then_some('\\').into_iter().chain([c]));
-    let discord =
-        escaped.collect::<String>() + &link.as_ref().map(|link| format!(" <{link}>")).unwrap_or_default();
-    let slack = Message { text, link: link.clone() }.to_string();
-    json!({
-        "text": slack.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-        "mrkdwn": false,
-        "unfurl_links": false,
-        "unfurl_media": false,
-        "content": discord,
-        "allowed_mentions": {"parse": []},
-        "flags": SUPPRESS_EMBEDS,
-    })
 }
 
 #[cfg(test)]
@@ -167,17 +144,5 @@ mod tests {
         };
         let waits = |asked| [0, 1, 2, 6, u32::MAX].map(|deferrals| wait(asked, deferrals));
         assert_eq!([1_900, 60, 30].map(waits), [[2, 4, 8, 128, 300], [2, 4, 8, 60, 60], [30; 5]]);
-    }
-
-    #[test]
-    fn headline_stays_text_and_mentions_nobody() {
-        let text = "<!channel> @here *A&B* [x](http://e.org)".to_owned();
-
-        let body = body(&Message { text, link: Some("https://e.org/a_b".to_owned()) });
-
-        let [slack, discord] =
-            ["text", "content"].map(|field| body[field].as_str().unwrap().replace('\u{200b}', "·"));
-        assert_eq!(slack, "&lt;!channel&gt; @·here *A&amp;B* [x](http:·//e.org) https://e.org/a_b");
-        assert_eq!(discord, r"\<!channel\> @·here \*A&B\* \[x\](http:·//e.org) <https://e.org/a_b>");
     }
 }

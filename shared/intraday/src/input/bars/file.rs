@@ -271,7 +271,8 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             let message = format!("has no prices{others}: nothing was traded");
             self.found.errors.push(self.origin.noted(Some(first), None, message));
         }
-        if !self.found.incomplete && !self.in_session && self.without_trade.is_none() {
+        let is_elsewhere = !self.in_session && !self.reader.dataset.is_extended();
+        if !self.found.incomplete && is_elsewhere && self.without_trade.is_none() {
             let Dataset { name, zone, .. } = self.reader.dataset;
             let message = format!("has no minute in a session of {name} ({zone})");
             self.found.errors.push(self.origin.noted(None, None, message));

@@ -24,6 +24,7 @@ pub(super) struct Question {
     from: String,
     to: String,
     month: String,
+    is_extended: bool,
 }
 
 /// `ask` in parts of at most `minutes_per_request`, oldest first. Bars are not asked for while the market is closed.
@@ -54,6 +55,7 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
         name: if let [symbol] = symbols[..] { symbol.to_owned() } else { last_part(request) },
         symbols: spelled.join(","),
         month: ask.from.with_timezone(&dataset.zone).format("%Y-%m").to_string(),
+        is_extended: dataset.is_extended(),
         from: time(if request.first_bar_lacks_volume { ask.from - WINDOW } else { ask.from }),
         to: time(ask.until + source.shape.label_offset()),
     }
@@ -85,6 +87,8 @@ pub(super) fn address(
             "from" => &question.from,
             "to" => &question.to,
             "month" => &question.month,
+            "extended" if question.is_extended => "true",
+            "extended" => "false",
             "page" => page.unwrap_or("1"),
             _ => key.get(name)?,
         };

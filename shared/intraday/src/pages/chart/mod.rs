@@ -6,6 +6,7 @@
 mod axis;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use chrono::{DateTime, Timelike, Utc};
 use chrono_tz::Tz;
@@ -40,6 +41,8 @@ pub struct Chart<'c> {
     pub zone: Tz,
     /// The horizontal axis, sorted. Minutes that it lacks, such as a break, take no room.
     pub minutes: &'c [DateTime<Utc>],
+    /// The minutes outside it are extended hours, and are shaded.
+    pub session: Option<Range<DateTime<Utc>>>,
     /// At most one for each of the [`COLOURS`].
     pub lines: Vec<Line<'c>>,
     pub marks: Vec<Mark>,
@@ -147,6 +150,9 @@ impl Chart<'_> {
                     @if self.baseline().is_some() {
                         (key(html! { path d="M-7 0H7" stroke="currentColor" stroke-dasharray="4 2" {} }, "Previous close"))
                     }
+                    @if self.shaded().next().is_some() {
+                        (key(html! { path d="M-7-7H7V7H-7z" fill="currentColor" opacity=".15" {} }, "Extended hours"))
+                    }
                     @if self.volume_max().is_some() {
                         (key(html! { path d="M-4 6V0M0 6V-6M4 6V-2" stroke="currentColor" stroke-width="3" opacity=".5" {} }, "Volume"))
                     }
@@ -167,6 +173,10 @@ impl Chart<'_> {
                     line x2="100%" y1=(y) y2=(y) stroke="currentColor" stroke-dasharray="4 2" opacity=".7" {}
                 }
                 svg height=(base) viewBox={ "-0.5 0 " (self.minutes.len()) " " (base) } preserveAspectRatio="none" {
+                    @for positions in self.shaded() {
+                        rect.extended x=(positions.start) y=(TOP) width=(positions.len()) height=(base - TOP)
+                            transform="translate(-0.5)" opacity=".07" {}
+                    }
                     @if let Some(most) = volume_max {
                         path d=(self.volume_path(most, base)) stroke="currentColor" stroke-width=".8" opacity=".35" {}
                     }
@@ -181,6 +191,16 @@ impl Chart<'_> {
                 @for mark in &self.marks { (self.mark(mark, &axis)) }
             }
         }
+    }
+
+    /// The positions of the minutes before the open and after the close.
+    fn shaded(&self) -> impl Iterator<Item = Range<usize>> {
+        let position = |end: DateTime<Utc>| self.minutes.partition_point(|at| *at < end);
+        let sides = self
+            .session
+            .as_ref()
+            .map(|span| [0..position(span.start), position(span.end)..self.minutes.len()]);
+        sides.into_iter().flatten().filter(|side| !side.is_empty())
     }
 
     fn grid(&self, axis: &Axis, base: f64) -> Markup {

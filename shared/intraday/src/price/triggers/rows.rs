@@ -1,6 +1,7 @@
 //! Reads the stored triggers, under the lock of their session.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use chrono::{DateTime, NaiveDate, Utc};
 use sqlx::PgConnection;
@@ -8,6 +9,7 @@ use sqlx::types::Json;
 use tailcar::FaultPoint;
 
 use super::{Context, TriggerKey, Values};
+use crate::config::ExtendedHours;
 
 /// A row of `price_trigger` that is not withdrawn.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,30 +19,42 @@ pub struct Standing {
     pub context: Option<Context>,
 }
 
-/// The session's triggers from `since` to `until`, exclusive. `None` is no limit.
+/// The triggers that one job is responsible for.
+#[derive(Clone, Debug)]
+pub struct Scope {
+    pub sessions: RangeInclusive<NaiveDate>,
+    /// It has the triggers outside those sessions, in place of the ones within.
+    pub is_extended: bool,
+    /// `until` is exclusive, and `None` is no limit.
+    pub since: Option<DateTime<Utc>>,
+    pub until: Option<DateTime<Utc>>,
+}
+
 pub async fn read_standing(
     tx: &mut PgConnection,
     dataset: &str,
-    session: NaiveDate,
-    since: Option<DateTime<Utc>>,
-    until: Option<DateTime<Utc>>,
+    scope: Scope,
 ) -> Result<BTreeMap<TriggerKey, Standing>, sqlx::Error> {
     let rows = sqlx::query!(
         r#"
         -- triggers::rows::read_standing
-        select symbol, rule, direction, window_start, reference_window, reference_close, close,
+        select symbol, rule, direction, window_start, session_date, reference_window, reference_close, close,
+               extended_hours as "extended_hours: ExtendedHours",
                case when context_revision = revision then context end as "context: Json<Context>"
           from price_trigger
          where dataset = $1
-           and session_date = $2
-           and window_start >= coalesce($3::timestamptz, '-infinity')
-           and window_start < coalesce($4::timestamptz, 'infinity')
+           and session_date between $2 and $3
+           and window_start >= coalesce($4::timestamptz, '-infinity')
+           and window_start < coalesce($5::timestamptz, 'infinity')
+           and (extended_hours is not null) = $6
            and withdrawn_at is null
         "#,
         dataset,
-        session,
-        since,
-        until,
+        scope.sessions.start(),
+        scope.sessions.end(),
+        scope.since,
+        scope.until,
+        scope.is_extended,
     )
     .fetch_all(tx)
     .fault_point("triggers::rows::read_standing")
@@ -49,7 +63,8 @@ pub async fn read_standing(
     let standing = rows.into_iter().filter_map(|row| {
         let key = TriggerKey::read(row.symbol, &row.rule, &row.direction, row.window_start)?;
         let values = Values {
-            session,
+            session: row.session_date,
+            extended_hours: row.extended_hours,
             reference_at: row.reference_window,
             reference_close: row.reference_close,
             close: row.close,

@@ -128,8 +128,7 @@ impl Track {
             if self.open.is_some_and(|open| open.session != close.session) {
                 self.begin_session(scope, close);
             }
-            let bytes = close.price.serialize().into_iter().chain(close.at.timestamp().to_le_bytes());
-            self.checksum = bytes.fold(self.checksum, fnv1a);
+            self.checksum = checksum(self.checksum, close);
             if scope.dataset.triggers.confirm_jumps && self.is_jump(scope.dataset, close) {
                 self.held = Some(close);
             } else {
@@ -158,8 +157,7 @@ impl Track {
     fn begin_session(&mut self, scope: Scope<'_>, first: Close) {
         let Some(last) = &mut self.last else { return };
         if let Some(ratio) = scope.dataset.triggers.split(scope.symbol, first.session) {
-            let adjusted = last.price.checked_div(ratio).and_then(|price| price.round_sf(10));
-            last.price = adjusted.filter(|price| !price.is_zero()).unwrap_or(last.price).normalize();
+            last.price = split_adjusted(last.price, ratio);
         }
         // A calm afternoon says little about the next morning.
         if first.at - last.at > REFERENCE_AGE_MAX {
@@ -299,7 +297,14 @@ pub(super) fn has_milestones(dataset: &Dataset) -> bool {
     dataset.triggers.large_move.is_some() && dataset.instruments.len() <= SAMPLE_SIZE
 }
 
-/// The hashers of the standard library may change between releases, and this hash is stored.
-fn fnv1a(hash: u32, byte: u8) -> u32 {
-    (hash ^ u32::from(byte)).wrapping_mul(16_777_619)
+/// What a share at `price` is worth once it has become `ratio` new ones.
+pub(in crate::price) fn split_adjusted(price: Decimal, ratio: Decimal) -> Decimal {
+    let adjusted = price.checked_div(ratio).and_then(|price| price.round_sf(10));
+    adjusted.filter(|price| !price.is_zero()).unwrap_or(price).normalize()
+}
+
+/// Adds `close` to an FNV-1a hash. The hashers of the standard library may change between releases, and this one is stored.
+pub(in crate::price) fn checksum(hash: u32, close: Close) -> u32 {
+    let bytes = close.price.serialize().into_iter().chain(close.at.timestamp().to_le_bytes());
+    bytes.fold(hash, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(16_777_619))
 }

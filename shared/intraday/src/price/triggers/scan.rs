@@ -312,6 +312,7 @@ fn trigger(symbol: &str, signal: &Signal, moves: &Moves<'_>) -> (TriggerKey, (Va
     let key = key(symbol, signal);
     let values = Values {
         session: close.session,
+        extended_hours: None,
         reference_at: reference.at,
         reference_close: reference.price,
         close: close.price,

@@ -46,11 +46,11 @@ struct Returned {
 /// `cause` is the window whose job writes.
 pub async fn write(
     tx: &mut PgConnection,
+    dataset: &str,
     cause: &WindowRef,
     found: &Triggers,
     standing: &BTreeMap<TriggerKey, Standing>,
 ) -> Result<Written, sqlx::Error> {
-    let dataset = &cause.dataset;
     let (mut to_replace, mut to_amend) = (Vec::new(), Vec::new());
     for (key, (values, context)) in found {
         let row = Row { key, values, r#move: values.r#move(), context };
@@ -64,7 +64,7 @@ pub async fn write(
     if to_replace.is_empty() && to_amend.is_empty() && withdrawn.is_empty() {
         return Ok(Written::default());
     }
-    let replaced = subjects(dataset, upsert(tx, cause, &to_replace).await?);
+    let replaced = subjects(dataset, upsert(tx, dataset, cause, &to_replace).await?);
     let amended = subjects(dataset, amend(tx, dataset, &to_amend).await?);
     withdraw(tx, dataset, &withdrawn).await?;
     let outdated =
@@ -83,6 +83,7 @@ fn subjects(dataset: &str, rows: Vec<Returned>) -> Vec<Subject> {
 
 async fn upsert(
     tx: &mut PgConnection,
+    dataset: &str,
     cause: &WindowRef,
     rows: &[Row<'_>],
 ) -> Result<Vec<Returned>, sqlx::Error> {
@@ -92,13 +93,15 @@ async fn upsert(
         -- triggers::writes::upsert
         insert into price_trigger as known
                (dataset, symbol, rule, direction, window_start, session_date, reference_window, reference_close,
-                close, move, context, context_revision, cause_window_start, cause_window_generation)
+                close, move, context, extended_hours, context_revision, cause_window_start, cause_window_generation)
         select $1, found.*, 1, $3, $4
           from jsonb_to_recordset($2) as found (symbol text, rule text, direction text, window_start timestamptz,
-                   session date, reference_at timestamptz, reference_close numeric, close numeric, move numeric, context jsonb)
+                   session date, reference_at timestamptz, reference_close numeric, close numeric, move numeric, context jsonb,
+                   extended_hours text)
             on conflict (dataset, symbol, rule, direction, window_start) do update
            set revision                = known.revision + 1,
                session_date            = excluded.session_date,
+               extended_hours          = excluded.extended_hours,
                reference_window        = excluded.reference_window,
                reference_close         = excluded.reference_close,
                close                   = excluded.close,
@@ -110,7 +113,7 @@ async fn upsert(
                withdrawn_at            = null
         returning symbol, rule, direction, window_start, revision
         "#,
-        cause.dataset,
+        dataset,
         Json(rows) as _,
         cause.start,
         cause.generation,

@@ -92,3 +92,29 @@ fn newsapi_stays_within_100_requests_a_day_and_gives_no_cut_text() {
     assert!(source.pace.interval * 100 >= chrono::TimeDelta::days(1));
     assert_eq!(dataset("news", "preset = 'newsapi'\nfolder = 'x'").news[0].pace.interval.num_minutes(), 1);
 }
+
+#[test]
+fn yahoo_is_asked_for_extended_hours_only_by_their_dataset() {
+    let mut dataset = dataset("bars", "preset = 'yahoo'");
+    assert!(dataset.session.extend());
+    for (dataset, ending) in [(dataset.extended().unwrap(), "true"), (dataset, "false")] {
+        let address = &addresses(&dataset, &dataset.bars[0])[0];
+        assert!(address.ends_with(&format!("&includePrePost={ending}")), "{address}");
+    }
+}
+
+#[test]
+fn hours_without_a_trade_are_no_failure_of_a_preset() {
+    for (preset, response) in [
+        ("alpaca", r#"{"bars": {}, "next_page_token": null}"#),
+        (
+            "yahoo",
+            r#"{"chart": {"result": [{"meta": {"symbol": "AAPL"}, "indicators": {"quote": [{}]}}], "error": null}}"#,
+        ),
+    ] {
+        let dataset = dataset("bars", &format!("preset = '{preset}'"));
+        let (origin, shape) = (Origin::new("s", "AAPL"), &dataset.bars[0].shape);
+        let found = crate::input::bars::parse(response.as_bytes(), &origin, &dataset, shape, |_| true);
+        assert!(!found.incomplete && found.rejected.is_empty(), "{preset}: {found:?}");
+    }
+}
