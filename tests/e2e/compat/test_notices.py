@@ -35,11 +35,14 @@ class ModelAndWebhook(BaseHTTPRequestHandler):
     def do_POST(self):
         request, status, response = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), 200, {}
         if self.path != "/webhook":
-            prompt = json.loads(request["messages"][-1]["content"])
-            self.server.asked.append(prompt["move"]["of"]["symbol"])
+            # A release sends one line of JSON. Today the move has the first line, and each headline a further one.
+            first, *lines = request["messages"][-1]["content"].splitlines()
+            prompt = json.loads(first)
+            self.server.asked.append(prompt.get("move", prompt)["of"]["symbol"])
+            title = next(line for line in lines if line.startswith("1 ")).split(" ", 2)[2] if lines else prompt["headlines"][0]["title"]
             # Each version gets only the fields that its schema asks for.
             fields = request["response_format"]["json_schema"]["schema"]["required"]
-            choice = {"first_words": prompt["headlines"][0]["title"], "cause": 1}
+            choice = {"first_words": title, "cause": 1}
             response = {"choices": [{"message": {"content": json.dumps({field: choice[field] for field in fields})}}]}
         elif self.server.takes_notices:
             self.server.notices.append(request["text"])

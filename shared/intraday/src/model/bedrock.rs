@@ -79,6 +79,8 @@ impl Bedrock {
                 answer.stop_reason(),
                 StopReason::MaxTokens | StopReason::ModelContextWindowExceeded
             ),
+            // Bedrock refuses a prompt that is too long.
+            is_prompt_cut: false,
             input_tokens: usage.map_or(0, TokenUsage::input_tokens),
             output_tokens: usage.map_or(0, TokenUsage::output_tokens),
         })
@@ -118,7 +120,7 @@ impl From<SdkError<ConverseError>> for AskError {
             // The model itself failed or took too long, or the answer cannot be read.
             Some(200 | 408 | 424 | 500) => Self::Failed,
             _ if matches!(error, SdkError::TimeoutError(_)) => Self::Failed,
-            _ => Self::Busy,
+            _ => |source| Self::Busy(source, None),
         };
         variant(Box::new(error))
     }

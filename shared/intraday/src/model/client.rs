@@ -53,20 +53,27 @@ pub struct Answer {
     /// May be empty or anything else.
     pub text: String,
     pub is_cut_off: bool,
+    /// The server has read only a part of the prompt.
+    pub is_prompt_cut: bool,
     pub input_tokens: i32,
     pub output_tokens: i32,
 }
 
 impl Answer {
     pub fn whole(&self) -> Result<&str, Unusable> {
-        if self.is_cut_off { Err(Unusable::CutOff) } else { Ok(&self.text) }
+        match self {
+            Self { is_prompt_cut: true, .. } => Err(Unusable::PromptCut),
+            Self { is_cut_off: true, .. } => Err(Unusable::CutOff),
+            Self { text, .. } => Ok(text),
+        }
     }
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
+    /// It has the wait that the server asks for.
     #[error("the model is throttled or unavailable")]
-    Busy(#[source] Source),
+    Busy(#[source] Source, Option<Duration>),
     #[error("the model failed or took too long")]
     Failed(#[source] Source),
     #[error("the model refuses this question")]

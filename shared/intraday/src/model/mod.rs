@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use aws_config::SdkConfig;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Deserializer, Value, json};
 use sqlx::PgPool;
 use tailcar::lambda::metrics::Line;
 use tailcar::lambda::telemetry::Chain;
@@ -44,6 +44,8 @@ const SERVER_CHOICES_MAX: usize = 2;
 pub enum Unusable {
     #[error("the response was cut off; raise max_tokens")]
     CutOff,
+    #[error("the server has read only a part of the prompt; give it a context of 16384 tokens")]
+    PromptCut,
     #[error("the response is not the JSON that was asked for")]
     Malformed,
     #[error("the text does not support the response")]
@@ -134,13 +136,13 @@ impl Model {
         };
         rows::release(&self.db, &digest).await?;
         health::record(&self.db, &self.settings.id, Some(error.summary())).await?;
-        if !matches!(error, AskError::Busy(_) | AskError::Failed(_) | AskError::Refused(_)) {
+        if !matches!(error, AskError::Busy(..) | AskError::Failed(_) | AskError::Refused(_)) {
             error!(model = self.settings.id, error = %Chain(&error), "the model is misconfigured");
             Line::stack().count("ModelMisconfigured", 1).emit();
         }
         match error {
-            AskError::Busy(_)
-            | AskError::Denied(_)
+            AskError::Busy(_, wait) => Err(Failure::busy(wait, error)),
+            AskError::Denied(_)
             | AskError::Unreachable(_)
             | AskError::WrongUrl(_)
             | AskError::WrongKey(_) => Err(Failure::busy(None, error)),
@@ -171,8 +173,42 @@ fn counted<T>(outcome: Result<T, impl Error + 'static>) -> Option<T> {
     outcome.inspect_err(|error| warn!(error = %Chain(error), "falling back to the rules")).ok()
 }
 
-/// Reads the JSON in an answer. Some models write words or a fence around it.
+/// Reads the last JSON object in an answer. Some models write words, a fence or a draft before it.
 pub(crate) fn parsed<T: DeserializeOwned>(answer: &str) -> Result<T, Unusable> {
-    let json = answer.find('{').zip(answer.rfind('}')).and_then(|(start, end)| answer.get(start..=end));
-    json.and_then(|json| serde_json::from_str(json).ok()).ok_or(Unusable::Malformed)
+    let (mut rest, mut last) = (answer, None);
+    while let Some(start) = rest.find('{') {
+        let mut values = Deserializer::from_str(&rest[start..]).into_iter::<Value>();
+        let length = match values.next() {
+            Some(Ok(object)) => {
+                last = Some(object);
+                values.byte_offset()
+            }
+            // The result is unfinished, and neither its draft nor one of its parts may stand for it.
+            Some(Err(error)) if error.is_eof() => return Err(Unusable::Malformed),
+            _ => 1,
+        };
+        rest = &rest[start + length..];
+    }
+    last.and_then(|object| serde_json::from_value(object).ok()).ok_or(Unusable::Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_object_of_an_answer_is_its_result() {
+        for (answer, expected) in [
+            (r#"Draft: ```{"a": 1}``` Result: ```{"a": 2, "b": {"a": 3}}```"#, Some(2)),
+            (r#"I fill {a} in: {"a": 2, "b": "}"} :-}"#, Some(2)),
+            (r#"{"a": 1} No, wait: {"b": {"a": 3}, "a": "#, None),
+            ("none", None),
+        ] {
+            assert_eq!(
+                parsed::<Value>(answer).ok().and_then(|object| object["a"].as_i64()),
+                expected,
+                "{answer}"
+            );
+        }
+    }
 }

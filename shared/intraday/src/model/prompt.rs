@@ -10,6 +10,10 @@ pub const EXTRACTION: [&str; ModelSettings::NEWEST_PROMPT as usize] =
 pub const EXPLANATION: &str = include_str!("prompts/explanation.txt");
 pub const CHOICE: &str = include_str!("prompts/choice.txt");
 
+/// The most bytes of the headlines among which a model chooses, about 3,300 tokens. With the instructions and 4,000 tokens for
+/// the response, that stays within the 8,000 that Groq's free plan allows for one request.
+pub(crate) const HEADLINES_BYTES_MAX: usize = 12_000;
+
 #[derive(Clone, Debug)]
 pub struct Prompt {
     pub instructions: &'static str,

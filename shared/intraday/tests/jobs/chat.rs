@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use aws_config::{BehaviorVersion, SdkConfig};
 use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::map_response;
+use axum::response::Response;
 use axum::{Json, Router, routing::post};
 use intraday::config::Config;
 use intraday::config::location::BUNDLED;
@@ -16,7 +18,7 @@ use sqlx::PgPool;
 use testkit::http::Server;
 
 use crate::choice::causes;
-use crate::notify::found_after;
+use crate::notify::{found_after, sent};
 use crate::pages::get;
 use crate::pipeline::{Pipeline, at};
 
@@ -25,7 +27,7 @@ const HEADLINE: &str = "Apple sues Intel";
 const KEY: &str = "key = 'env:CARGO_PKG_NAME'";
 
 /// The status and message with which a request is rejected, given its number from 0. With status 200, the completion's
-/// message as JSON.
+/// message as JSON, which may have the `usage` too. Each response asks for a wait of an hour.
 type Script = fn(usize, &Value) -> Option<(u16, &'static str)>;
 
 struct ChatServer {
@@ -44,7 +46,10 @@ impl ChatServer {
             seen.push(request);
             if let Some((200, message)) = rejection {
                 let message: Value = serde_json::from_str(message).unwrap();
-                return (StatusCode::OK, Json(json!({"choices": [{"message": message}]})));
+                return (
+                    StatusCode::OK,
+                    Json(json!({"choices": [{"message": message}], "usage": message["usage"]})),
+                );
             } else if let Some((status, message)) = rejection {
                 return (StatusCode::from_u16(status).unwrap(), Json(json!({"error": {"message": message}})));
             }
@@ -52,10 +57,9 @@ impl ChatServer {
             let content = json!({"first_words": HEADLINE, "cause": 1, "findings": [finding]}).to_string();
             (StatusCode::OK, Json(json!({"choices": [{"message": {"content": content}}]})))
         };
-        Self {
-            server: Server::start(Router::new().route("/v1/chat/completions", post(respond))).await,
-            requests,
-        }
+        let with_wait = map_response(async |response: Response| ([("retry-after", "3600")], response));
+        let router = Router::new().route("/v1/chat/completions", post(respond)).layer(with_wait);
+        Self { server: Server::start(router).await, requests }
     }
 
     fn pipeline(&self, db: &PgPool, path: &str, entries: &str) -> Pipeline {
@@ -91,7 +95,7 @@ async fn server_reads_and_chooses_and_is_sent_no_option_that_it_has_refused(db: 
             ("/max_tokens", "Use 'max_completion_tokens' instead."),
             ("/temperature", "'temperature' does not support 0"),
             ("/response_format", "This response_format type is unavailable"),
-            ("/messages/1", "System role not supported"),
+            ("/messages/1", "Developer instruction is not enabled"),
         ];
         refusals.into_iter().find_map(|(option, message)| request.pointer(option).map(|_| (400, message)))
     })
@@ -147,7 +151,9 @@ async fn other_trouble_shows_on_the_page_until_a_call_works(db: PgPool) {
 
 #[testkit::test(Shared)]
 async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
-    let cases: [(Script, &str); 4] = [
+    let cases: [(Script, &str); 6] = [
+        (|_, _| Some((200, r#"{"content": "{\"word\": \"Lorne\"}"}"#)), "did not repeat the first word"),
+        (|_, request| (request.to_string().len() > 13_000).then_some((413, "Too large")), "413: Too large"),
         (|_, _| Some((200, r#"{"content": "Hello!"}"#)), "not the JSON that was asked for"),
         (|_, _| Some((200, r#"{"content": null, "reasoning": "So {}"}"#)), "not the JSON that was asked for"),
         (|_, _| Some((404, "No endpoints found matching your data policy")), "model is not found"),
@@ -164,6 +170,48 @@ async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
 
         assert!(get(&pipeline, "/").await.1.contains(expected), "{expected}");
     }
+}
+
+#[testkit::test(Shared)]
+async fn throttled_call_is_repeated_when_the_server_allows_it_and_uses_no_budget(db: PgPool) {
+    const OWN: &str = "Apple raises its guidance";
+    let chat = ChatServer::start(|number, _| (number == 0).then_some((429, "Slow down"))).await;
+    let entries = format!("{KEY}\nreads_news = false\ncalls_per_move = 1\ntexts_per_day = 1");
+    let mut pipeline = chat.pipeline(&db, "/v1", &entries);
+    pipeline.publish("first", HEADLINE, at(19)).await;
+    pipeline.publish("own", OWN, at(20)).await;
+    found_after(&mut pipeline, 1).await;
+    pipeline.deliver_all("news").await;
+
+    for _ in 0..6 {
+        pipeline.pass_time().await;
+        pipeline.deliver("explain", &pipeline.waiting("explain").await).await;
+        sqlx::query("update news_item set extracted_at = $1").bind(at(30)).execute(&db).await.unwrap();
+    }
+
+    assert!(sent(&pipeline).await[1].to_string().contains(OWN), "the rules' cause is told meanwhile");
+    let wait = "select to_jsonb(round(extract(epoch from enqueued_at - now()) / 3600)::int) from job where finished_at is null";
+    assert_eq!(pipeline.rows(wait).await, [1]);
+    let pass = "update job set enqueued_at = now(), next_attempt_at = now() where finished_at is null";
+    sqlx::query(pass).execute(&db).await.unwrap();
+    pipeline.settle().await;
+    assert_eq!(causes(&pipeline).await, [HEADLINE, "small"]);
+}
+
+#[testkit::test(Shared)]
+async fn answer_to_a_prompt_that_was_cut_off_leaves_the_rules_cause(db: PgPool) {
+    const OWN: &str = "Apple raises its guidance";
+    const NONE: &str =
+        r#"{"content": "{\"first_words\": \"\", \"cause\": 0}", "usage": {"prompt_tokens": 2048}}"#;
+    let chat = ChatServer::start(|_, _| Some((200, NONE))).await;
+    let mut pipeline = chat.pipeline(&db, "/v1", &format!("{KEY}\nreads_news = false\ncalls_per_move = 1"));
+    pipeline.publish("own", OWN, at(20)).await;
+    found_after(&mut pipeline, 1).await;
+
+    pipeline.settle().await;
+
+    assert_eq!(causes(&pipeline).await, [OWN]);
+    assert!(get(&pipeline, "/").await.1.contains("has read only a part of the prompt"));
 }
 
 #[testkit::test(Shared)]

@@ -49,14 +49,9 @@ fn picks(number: usize, first_words: &str) -> Reaction {
 /// The headlines of each question.
 fn shown(model: &ScriptedModel) -> Vec<Vec<String>> {
     let titles = |request: &Value| {
-        let input: Value =
-            serde_json::from_str(request["messages"][0]["content"][0]["text"].as_str().unwrap()).unwrap();
-        input["headlines"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|one| one["title"].as_str().unwrap().to_owned())
-            .collect()
+        let lines = request["messages"][0]["content"][0]["text"].as_str().unwrap().lines();
+        let numbered = lines.filter(|line| line.starts_with(|c: char| c.is_ascii_digit()));
+        numbered.map(|line| line.splitn(3, ' ').last().unwrap().to_owned()).collect()
     };
     crate::model::requests(model).iter().map(titles).collect()
 }
@@ -125,7 +120,7 @@ async fn trigger_that_was_withdrawn_during_its_round_is_asked_about_when_it_is_b
 
 #[testkit::test(Shared)]
 async fn rules_cause_of_a_live_move_is_told_after_the_first_call_that_fails(db: PgPool) {
-    let model = ScriptedModel::new(|_| Reaction::Fails(429));
+    let model = ScriptedModel::new(|_| Reaction::Fails(500));
     let mut pipeline = moved(&db, &model, "").await;
     // So the session's news are not in yet.
     pipeline.config.datasets[0].news[0].pace.interval = Utc::now() - at(0);
@@ -280,7 +275,6 @@ mod long {
         for (script, entries, requests) in [
             (prose, "", 1),
             (|_| picks(2, OWN), "", 1),
-            (|_| Reaction::Fails(429), "calls_per_move = 1", 8),
             (|_| Reaction::Fails(500), "calls_per_move = 1", 8),
             (|_| picks(0, ""), "texts_per_day = 0", 0),
         ] {

@@ -4,6 +4,7 @@
 //! since. That job asks, stores the answer and explains again. Its key is the number of the round, so however much news
 //! arrives, a round has one such job, and one more if a headline brings it forward. The later of the two is stale.
 
+mod listing;
 mod question;
 mod rounds;
 mod rows;
@@ -27,6 +28,7 @@ use super::{Subject, since_close};
 use crate::config::{Config, Dataset, ModelSettings};
 use crate::job_types::CHOOSE;
 use crate::model::Model;
+use crate::model::client::AskError;
 use crate::model::prompt::Prompt;
 
 /// The first call about a past session is made once none of its news has been read for this long.
@@ -160,7 +162,7 @@ fn wait_for_news(
 ) -> Option<Duration> {
     let is_last = rounds.is_last_call(settings);
     let quiet = if rounds.is_first_call() && !is_last { QUIET } else { LONG_QUIET };
-    if is_last && deferrals == 0 {
+    if is_last && deferrals == 0 && rounds.refusals == 0 {
         Some(LAST_WAIT)
     } else {
         (question.news_read_at > Some(now - quiet)).then_some(QUIET)
@@ -184,6 +186,9 @@ async fn ask(
     };
     match model.ask(prompt, is_last_attempt, check).await {
         // A pause of the destination would hold up the explanations and notices, which need no model.
+        Err(Failure::Busy { after, source }) if matches!(source.downcast_ref(), Some(AskError::Busy(..))) => {
+            return Ok(Outcome::Refused(after));
+        }
         Err(Failure::Busy { source, .. }) if !is_last_attempt => {
             return Err(Failure::Transient(source));
         }

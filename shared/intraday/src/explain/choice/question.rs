@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use tailcar::sha256_hex;
 
+use super::listing;
 use super::rows::{self, Item};
 use super::scope::{Relation, Scope};
 use crate::config::Dataset;
@@ -26,7 +27,6 @@ use crate::input::printable::shortened;
 use crate::model::prompt::{CHOICE, Prompt, object_schema};
 use crate::model::{self, Unusable};
 
-/// About 5,000 tokens.
 const HEADLINES_MAX: usize = 120;
 const TITLE_CHARS_MAX: usize = 250;
 /// A response must quote so many letters or the whole headline, since many begin with the same name.
@@ -39,7 +39,9 @@ const ASKED_WORDS: usize = 6;
 const FEED_DELAY: TimeDelta = TimeDelta::minutes(10);
 
 pub(super) struct Question {
+    /// The move and the headlines, in the form of which stored answers have the digest.
     input: Value,
+    zone: Tz,
     /// When a half and three quarters of the time from the move to the end of its period have passed.
     pub halftime: DateTime<Utc>,
     pub last_quarter: DateTime<Utc>,
@@ -105,6 +107,7 @@ impl Question {
         let named = offered.iter().filter(|one| is_named(&items[*one])).cloned().collect();
         Ok(Self {
             input,
+            zone: dataset.zone,
             halftime: key.at + (published.end - key.at) / 2,
             last_quarter: published.end - (published.end - key.at) / 4,
             news_in_at: published.end + FEED_DELAY + interval,
@@ -117,11 +120,15 @@ impl Question {
 
     /// `since_close` is no part of the digest, so that the answers that earlier releases stored stay valid.
     pub(super) fn prompt(&self, since_close: Option<Decimal>) -> Prompt {
-        let mut input = self.input.clone();
-        input["move"]["since_previous_close"] = json!(since_close.map(signed));
+        let mut of = self.input["move"].clone();
+        of["since_previous_close"] = json!(since_close.map(signed));
+        let headline = |item: &Item| {
+            (item.published_at.with_timezone(&self.zone), shortened(&item.title, TITLE_CHARS_MAX))
+        };
+        let headlines: Vec<_> = self.offered.iter().map(|one| headline(&self.items[one])).collect();
         // The words come first, or a model would copy those of its wrong number.
         let schema = object_schema(&json!({"first_words": {"type": "string"}, "cause": {"type": "integer"}}));
-        Prompt { instructions: CHOICE, input: input.to_string(), schema }
+        Prompt { instructions: CHOICE, input: format!("{of}\n{}", listing::lines(&headlines)), schema }
     }
 
     /// The time of the newest headline that names the company, and that the `last` answer has not seen.

@@ -1,5 +1,7 @@
 //! When a model is asked about a move, and how often. Pure.
 
+use std::time::Duration;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +15,13 @@ const NAMED_WAIT_MINUTES: [i64; 2] = [1, 4];
 /// How many calls are kept for the second half of the period, besides the one after the close.
 const LATE_CALLS: u32 = 2;
 
+/// After so many refusals in a row the call counts as failed, so that a server that always refuses is not asked for ever.
+/// With [`BACKOFF_MAX`] they take at least an hour.
+const REFUSALS_MAX: u32 = 20;
+const BACKOFF_MAX: Duration = Duration::from_mins(5);
+/// A daily quota is renewed by then, whatever the server says.
+const WAIT_MAX: Duration = Duration::from_hours(24);
+
 /// The choose jobs of one trigger so far, as they are stored.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -23,6 +32,9 @@ pub(super) struct Rounds {
     called_at: Option<DateTime<Utc>>,
     /// That one got no response.
     pub has_failed: bool,
+    /// How often in a row the server has been too busy, and when it may be asked again. Those rounds are no calls.
+    pub refusals: u32,
+    refused_until: Option<DateTime<Utc>>,
     /// The newest. Its question may be outdated.
     pub answer: Option<Answer>,
 }
@@ -31,7 +43,9 @@ pub(super) struct Rounds {
 #[derive(Clone, Debug)]
 pub enum Outcome {
     Answered(Answer),
-    /// The model is unavailable, or the day's budget is used up.
+    /// The server is throttled or overloaded, and may have said for how long.
+    Refused(Option<Duration>),
+    /// The model has failed, or the day's budget is used up.
     Failed,
     /// There was nothing to ask any more.
     Needless,
@@ -47,11 +61,16 @@ pub(super) struct Due {
 
 impl Rounds {
     /// When `question` may be asked; `None` if it need not, or no call is left.
-    ///
+    pub(super) fn next_call(&self, question: &Question, settings: &ModelSettings) -> Option<Due> {
+        let Due { regular, early } = self.planned_call(question, settings)?;
+        let allowed = |at: DateTime<Utc>| self.refused_until.map_or(at, |until| until.max(at));
+        Some(Due { regular: allowed(regular), early: early.map(allowed) })
+    }
+
     /// Of six calls, two are for any change, one for a headline that names the company, two for such headlines in the second
     /// half of the period, and one for when the news are in. The later of those two waits for the last quarter, so that
     /// chatter cannot take both at once.
-    pub(super) fn next_call(&self, question: &Question, settings: &ModelSettings) -> Option<Due> {
+    fn planned_call(&self, question: &Question, settings: &ModelSettings) -> Option<Due> {
         if !question.is_open(self.answer.as_ref()) || self.calls >= settings.calls_per_move {
             return None;
         }
@@ -84,13 +103,32 @@ impl Rounds {
     }
 
     pub(super) fn after(self, outcome: Outcome, now: DateTime<Utc>) -> Self {
-        let (ended, calls, called_at) = (self.ended + 1, self.calls + 1, Some(now));
+        let ended = self.ended + 1;
+        let called = Self { ended, calls: self.calls + 1, called_at: Some(now), ..Self::default() };
         match outcome {
-            Outcome::Answered(answer) => {
-                Self { ended, calls, called_at, has_failed: false, answer: Some(answer) }
+            Outcome::Answered(answer) => Self { answer: Some(answer), ..called },
+            Outcome::Refused(asked) if self.refusals < REFUSALS_MAX => {
+                let backoff = Duration::from_secs(1 << self.refusals).min(BACKOFF_MAX);
+                let refused_until = Some(now + asked.unwrap_or_default().clamp(backoff, WAIT_MAX));
+                Self { ended, has_failed: true, refusals: self.refusals + 1, refused_until, ..self }
             }
-            Outcome::Failed => Self { ended, calls, called_at, has_failed: true, ..self },
+            Outcome::Refused(_) | Outcome::Failed => Self { has_failed: true, answer: self.answer, ..called },
             Outcome::Needless => Self { ended, ..self },
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_no_calls_until_they_have_lasted_an_hour() {
+        let (mut rounds, mut now) = (Rounds::default(), DateTime::UNIX_EPOCH);
+        while rounds.is_first_call() {
+            rounds = rounds.after(Outcome::Refused(None), now);
+            now = rounds.refused_until.unwrap_or(now);
+        }
+        assert_eq!((rounds.ended, now.timestamp() / 3_600), (REFUSALS_MAX + 1, 1));
     }
 }

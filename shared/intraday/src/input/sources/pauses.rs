@@ -5,6 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use reqwest::Url;
+use rust_decimal::Decimal;
+use rust_decimal::prelude::ToPrimitive;
 
 /// Over before the next minute's run, so that a limit for each minute costs no run.
 const BACKOFF_MIN: TimeDelta = TimeDelta::seconds(45);
@@ -60,9 +62,12 @@ impl Pauses {
 
 /// The wait that a header `Retry-After` asks for, in seconds or by a date. `None` if it is unreadable or over.
 pub(crate) fn retry_after(header: &str) -> Option<TimeDelta> {
-    let seconds = header.parse::<u32>().map(|seconds| TimeDelta::seconds(seconds.into()));
-    let date = |_| DateTime::parse_from_rfc2822(header).map(|date| date.to_utc() - Utc::now());
-    seconds.or_else(date).ok().filter(|wait| *wait > TimeDelta::zero())
+    let seconds = header.parse::<Decimal>().ok().and_then(|seconds| seconds.ceil().to_u32());
+    let date = || Some(DateTime::parse_from_rfc2822(header).ok()?.to_utc() - Utc::now());
+    seconds
+        .map(|seconds| TimeDelta::seconds(seconds.into()))
+        .or_else(date)
+        .filter(|wait| *wait > TimeDelta::zero())
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

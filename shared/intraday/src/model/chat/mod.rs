@@ -2,20 +2,21 @@
 //!
 //! It is bounded in tokens, bytes and time. The key is in no error, and follows no redirect.
 
+mod context;
 mod response;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use reqwest::header::CONTENT_TYPE;
+use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 use tailcar::FaultPoint;
 use tokio::sync::{Mutex, OnceCell};
 use url::Host;
 
-use self::response::Rejection;
+use self::response::{Rejection, Response};
 use super::client::{Answer, AskError, BLAMES_THE_SCHEMA};
 use super::prompt::Prompt;
 use crate::config::{ModelServer, ModelSettings};
@@ -25,12 +26,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// For each optional part of a request, the words with which a server refuses it. [`Chat::body`] has the same order.
-const OPTIONS: [&[&str]; 4] = [
-    &["max_completion_tokens"],
-    &["temperature"],
-    &BLAMES_THE_SCHEMA,
-    &["system role", "'system'", "roles must alternate"],
-];
+///
+/// The last is the system message. Each server has its own words for that, so it goes after any refusal that is not understood.
+const OPTIONS: [&[&str]; 4] = [&["max_completion_tokens"], &["temperature"], &BLAMES_THE_SCHEMA, &[]];
 
 pub struct Chat {
     server: ModelServer,
@@ -67,18 +65,23 @@ impl Chat {
         let key = self.key().await?;
         let mut options = self.takes.each_ref().map(|takes| takes.load(Relaxed));
         loop {
-            let (status, body) = self.post(&self.body(prompt, options), key.as_deref()).await?;
-            if let Some(answer) = response::completion(status, &body) {
+            let response = self.post(&self.body(prompt, options), key.as_deref()).await?;
+            if let Some(answer) = response::completion(response.status, &response.body) {
                 // Only a success shows that the option was at fault, and not this one text.
                 self.takes.iter().zip(options).for_each(|(takes, is_taken)| takes.store(is_taken, Relaxed));
-                return Ok(answer);
+                return Ok(Answer { is_prompt_cut: context::is_cut(prompt, answer.input_tokens), ..answer });
             }
-            let rejection = Rejection::new(status, &body, key.as_deref());
+            let rejection = Rejection::new(&response, key.as_deref());
+            let error = rejection.error(&self.model);
+            let is_blamed = |words: &[&str]| match words {
+                [] => matches!(error, AskError::Invalid(_)),
+                words => rejection.blames(words),
+            };
             let refused =
-                options.iter_mut().zip(OPTIONS).find(|(is_sent, words)| **is_sent && rejection.blames(words));
+                options.iter_mut().zip(OPTIONS).find(|(is_sent, words)| **is_sent && is_blamed(words));
             let Some((is_sent, _)) = refused else {
                 *self.key.lock().await = None;
-                return Err(rejection.into_error(&self.model));
+                return Err(error);
             };
             *is_sent = false;
         }
@@ -118,7 +121,7 @@ impl Chat {
         Ok(kept.clone())
     }
 
-    async fn post(&self, body: &Value, key: Option<&str>) -> Result<(u16, Vec<u8>), AskError> {
+    async fn post(&self, body: &Value, key: Option<&str>) -> Result<Response, AskError> {
         let http = self.http.get_or_try_init(async || self.http_client()).await?;
         let url = format!("{}/chat/completions", self.server.url.as_str().trim_end_matches('/'));
         let mut request = http.post(url).header(CONTENT_TYPE, "application/json").body(body.to_string());
@@ -133,7 +136,9 @@ impl Chat {
                 return Err(AskError::Failed("the response is larger than 1 MiB".into()));
             }
         }
-        Ok((response.status().as_u16(), bytes))
+        let retry_after =
+            response.headers().get(RETRY_AFTER).and_then(|wait| Some(wait.to_str().ok()?.to_owned()));
+        Ok(Response { status: response.status().as_u16(), retry_after, body: bytes })
     }
 
     fn http_client(&self) -> Result<reqwest::Client, reqwest::Error> {

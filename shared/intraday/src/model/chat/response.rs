@@ -1,8 +1,11 @@
 //! Reads a chat server's response: a completion, or the reason why there is none. Pure.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::input::printable::{printable, shortened};
+use crate::input::sources::retry_after;
 use crate::model::client::{ANSWER_CHARS_MAX, Answer, AskError, BLAMES_THE_TEXT};
 
 const MESSAGE_CHARS_MAX: usize = 300;
@@ -10,6 +13,12 @@ const MESSAGE_CHARS_MAX: usize = 300;
 const ENDS_OF_REASONING: [&str; 3] = ["</think>", "</thinking>", "</thought>"];
 /// Moderation refuses one text, but may do so with the status of a refused key or model.
 const OF_MODERATION: [&str; 3] = ["moderation", "prompt was flagged", "content management policy"];
+
+pub(super) struct Response {
+    pub status: u16,
+    pub retry_after: Option<String>,
+    pub body: Vec<u8>,
+}
 
 pub(super) fn completion(status: u16, body: &[u8]) -> Option<Answer> {
     let body = json(body);
@@ -23,6 +32,7 @@ pub(super) fn completion(status: u16, body: &[u8]) -> Option<Answer> {
     Some(Answer {
         text: without_reasoning(&text).chars().filter(|c| *c != '\0').take(ANSWER_CHARS_MAX).collect(),
         is_cut_off: choice["finish_reason"] == "length",
+        is_prompt_cut: false,
         input_tokens: tokens("prompt_tokens"),
         output_tokens: tokens("completion_tokens"),
     })
@@ -59,16 +69,25 @@ pub(super) struct Rejection {
     shown: String,
     /// The body has the form of this API, so the URL is right.
     is_of_the_api: bool,
+    /// How long the server asks us to wait.
+    wait: Option<Duration>,
 }
 
 impl Rejection {
-    pub(super) fn new(status: u16, body: &[u8], key: Option<&str>) -> Self {
-        let body = json(body);
-        let places = ["/error/message", "/0/error/message", "/error", "/message", "/detail"];
-        let message = match places.into_iter().find_map(|place| body.pointer(place)) {
-            Some(Value::String(text)) => text.clone(),
-            other => other.map(Value::to_string).unwrap_or_default(),
-        };
+    pub(super) fn new(response: &Response, key: Option<&str>) -> Self {
+        let (status, body) = (response.status, json(&response.body));
+        // Google wraps its error in a list.
+        let body = body.get(0).unwrap_or(&body);
+        let own =
+            ["/error/message", "/error", "/message", "/detail"].into_iter().find_map(|at| body.pointer(at));
+        // OpenRouter's own message says only that its provider has failed.
+        let reasons = own.into_iter().chain(body.pointer("/error/metadata/raw"));
+        let reasons = reasons.map(|reason| reason.as_str().map_or_else(|| reason.to_string(), str::to_owned));
+        let message = reasons.collect::<Vec<_>>().join(": ");
+        // Google sends no header.
+        let mut details = body["error"]["details"].as_array().into_iter().flatten();
+        let delay = details.find_map(|detail| detail["retryDelay"].as_str()?.strip_suffix('s'));
+        let wait = response.retry_after.as_deref().or(delay).and_then(retry_after);
         // A gateway that has begun its response can only put the status into the body.
         let inner = body["error"]["code"].as_u64().and_then(|code| code.try_into().ok());
         Self {
@@ -76,6 +95,7 @@ impl Rejection {
             shown: key.map_or_else(|| message.clone(), |key| message.replace(key, "…")),
             message,
             is_of_the_api: body.get("choices").is_some() || body["error"].is_object(),
+            wait: wait.and_then(|wait| wait.to_std().ok()),
         }
     }
 
@@ -89,7 +109,7 @@ impl Rejection {
         words.iter().any(|word| message.contains(word))
     }
 
-    pub(super) fn into_error(self, model: &str) -> AskError {
+    pub(super) fn error(&self, model: &str) -> AskError {
         let status = format!("status {}", self.status);
         let blames_model = self.message.contains(model)
             || self.message.to_lowercase().starts_with("model ")
@@ -101,6 +121,8 @@ impl Rejection {
             // Such a message may quote a part of the key.
             return AskError::WrongKey(status.into());
         }
+        let message = shortened(&printable(&self.shown), MESSAGE_CHARS_MAX);
+        let source = if message.is_empty() { status } else { format!("{status}: {message}") }.into();
         let variant = match self.status {
             _ if is_moderated || self.blames(&BLAMES_THE_TEXT) => AskError::Refused,
             413 => AskError::Refused,
@@ -109,11 +131,10 @@ impl Rejection {
             200 if self.is_of_the_api => AskError::Failed,
             ..400 | 404 | 405 | 410 | 501 => AskError::WrongUrl,
             408 | 500 | 504 => AskError::Failed,
-            429 | 502.. => AskError::Busy,
+            429 | 502.. => return AskError::Busy(source, self.wait),
             _ => AskError::Invalid,
         };
-        let message = shortened(&printable(&self.shown), MESSAGE_CHARS_MAX);
-        variant(if message.is_empty() { status } else { format!("{status}: {message}") }.into())
+        variant(source)
     }
 }
 
@@ -139,6 +160,18 @@ mod tests {
     }
 
     #[test]
+    fn wait_is_that_of_the_header_or_else_of_googles_details() {
+        let body =
+            json!([{"error": {"details": [{"reason": "QUOTA"}, {"retryDelay": "45.83s"}]}}]).to_string();
+        let wait = |header: Option<&str>| {
+            let response =
+                Response { status: 429, retry_after: header.map(str::to_owned), body: body.clone().into() };
+            Rejection::new(&response, None).wait.map(|wait| wait.as_secs())
+        };
+        assert_eq!([Some("7"), Some("0.2"), Some("-1"), None].map(wait), [Some(7), Some(1), None, Some(46)]);
+    }
+
+    #[test]
     fn each_rejection_has_its_kind_and_none_has_the_key() {
         let error = |message: &str| json!({"error": {"message": message}}).to_string();
         for (status, body, kind) in [
@@ -153,6 +186,11 @@ mod tests {
             (403, error("The project does not have access to model `qwen`"), "Denied"),
             (403, error("Forbidden"), "WrongKey"),
             (400, error("the request exceeds the available context size"), "Refused"),
+            (
+                400,
+                json!({"error": {"message": "Provider error", "metadata": {"raw": "too long"}}}).to_string(),
+                "Refused",
+            ),
             (422, error("t0ken may not do that"), "Invalid"),
             (429, error("You exceeded your current quota"), "Busy"),
             (503, error("Loading model"), "Busy"),
@@ -162,8 +200,8 @@ mod tests {
             (500, error("out of memory"), "Failed"),
         ] {
             assert_eq!(completion(status, body.as_bytes()), None);
-            let error =
-                format!("{:?}", Rejection::new(status, body.as_bytes(), Some("t0ken")).into_error("qwen"));
+            let response = Response { status, retry_after: None, body: body.clone().into() };
+            let error = format!("{:?}", Rejection::new(&response, Some("t0ken")).error("qwen"));
             assert!(error.starts_with(kind) && !error.contains("t0k"), "{body}: {error}");
         }
     }
