@@ -1,6 +1,7 @@
 """The pipeline of the tests that start processes. A job's name says what it does."""
 
 import ast
+import asyncio
 import multiprocessing
 import os
 import signal
@@ -18,6 +19,18 @@ if limit := os.environ.get("LIMIT"):
     pipeline.limit("work", **ast.literal_eval(limit))
 
 events = tailcar.Pipeline(event_queues=["audit"])
+
+
+if os.environ.get("THREADS"):
+
+    @pipeline.external(tailcar.JobType("calls", Work, destination="work"))
+    def call(job):
+        time.sleep(0.2)
+        Path(os.environ["CALLS_IN"], job.id).touch()
+
+    @pipeline.external(tailcar.JobType("awaits", Work, destination="work"))
+    async def call_async(job):
+        await asyncio.to_thread(call, job)
 
 
 @pipeline.transaction(WORK)

@@ -15,7 +15,7 @@ from worker_site import PRELOAD, Site
 Start = Callable[..., psutil.Popen]
 
 KEPT = json.dumps({"CONN_MAX_AGE": 600})
-KEEP_BRIEFLY = "import __main__; __main__.KEEP_SECONDS = 0.1"
+KEEP_BRIEFLY = "from tailcar._worker.attempts import Attempts; Attempts.keep_seconds = 0.1"
 # This does to the process's own connections what a proxy does to idle ones.
 CUT = """
 import psutil, psycopg

@@ -7,7 +7,7 @@ sql("create temporary table staging ()")
 write(sql("select current_setting('app.tenant', true)"))
 sql("set app.tenant = 'acme'")
 """
-SHORTEN_IDLE_LIMIT = "import __main__; __main__.Clock.idle_max = lambda *_: timedelta(seconds=1)"
+SHORTEN_IDLE_LIMIT = "from tailcar._worker.attempts import LeaseClock; LeaseClock.idle_max = lambda *_: timedelta(seconds=1)"
 IDLE = """
 import select
 select.select([connection.connection], [], [], 30)

@@ -154,11 +154,13 @@ def test_each_failure_means_what_the_file_says(outbox, driver, kind, subtests):
     try_each_case(outbox, kind, subtests, lambda job_id: (outbox.send(job_id), outbox.deliver(pipeline, job_id)))
 
 
-@pytest.mark.parametrize(("name", "kind"), [("sqlalchemy", "transaction"), ("django", "external")])
-def test_each_failure_means_the_same_in_a_worker(outbox, start, tmp_path, name, kind, subtests):
+@pytest.mark.parametrize(
+    ("name", "kind", "threads"), [("sqlalchemy", "transaction", 1), ("django", "external", 1), ("django", "external", 4)]
+)
+def test_each_failure_means_the_same_in_a_worker(outbox, start, tmp_path, name, kind, threads, subtests):
     pipeline = f"test_failures.misbehaving({outbox.url!r}, subject.DRIVERS[{name!r}], {kind!r})"
     (tmp_path / "jobs.py").write_text(f"import subject, test_failures\npipeline = {pipeline}")
 
-    start("tailcar", "worker", "jobs", "--processes=1", *PRELOAD, cwd=tmp_path)
+    start("tailcar", "worker", "jobs", "--processes=1", f"--threads={threads}", *PRELOAD, cwd=tmp_path)
 
     try_each_case(outbox, kind, subtests, lambda job_id: until(lambda: outbox.job(job_id).status in ("RETRY", "DEAD")))

@@ -419,18 +419,25 @@ def test_worker_that_cannot_start_says_why_and_claims_nothing(site, outbox, flag
 
 
 @pytest.mark.skipif("JOBS" not in os.environ, reason="slow: `make chaos` runs it")
-def test_chaos_among_workers_leaves_each_effect_once(outbox, start):
-    """`make chaos` sets JOBS and SEED. Two workers run at a time, with each driver in turn."""
+def test_chaos_among_workers_leaves_each_effect_once(outbox, start, tmp_path_factory):
+    """`make chaos` sets JOBS and SEED. Two workers run at a time, with each driver in turn.
+
+    With THREADS, two jobs in three are calls, of which each must happen at least once.
+    """
     jobs, seed = int(os.environ["JOBS"]), int(os.environ.get("SEED") or 1)
     draw, drivers = random.Random(seed), list(DRIVERS)
-    tailcar.enqueue_all(outbox.db, [WORK.job(Work(name)) for name in draw.choices(["plain", "flaky"], [9, 1], k=jobs)])
+    threads, calls = os.environ.get("THREADS"), tmp_path_factory.mktemp("calls")
+    types = [WORK, *(tailcar.JobType(name, Work, destination="work") for name in ("calls", "awaits") if threads)]
+    names = draw.choices(["plain", "flaky"], [9, 1], k=jobs)
+    tailcar.enqueue_all(outbox.db, [draw.choice(types).job(Work(name)) for name in names])
     kinds = ["kill child", "freeze child", "kill parent", "freeze parent", "disconnect"]
     kinds += ["kill fork server", "freeze fork server"] if PRELOAD else []
     faults = [fault for _ in range(1 + jobs // 1000) for fault in draw.sample(kinds, len(kinds))]
 
     def worker():
         drivers.append(drivers.pop(0))
-        return start("tailcar", "worker", "app", "--lease=2", "--processes=2", *PRELOAD, DRIVER=drivers[0], PAUSE="0.02")
+        flags = ["--lease=2", "--processes=2", f"--threads={threads or 1}", *PRELOAD]
+        return start("tailcar", "worker", "app", *flags, DRIVER=drivers[0], PAUSE="0.02", CALLS_IN=str(calls))
 
     workers = [worker(), worker()]
     for number, fault in enumerate(faults, 1):
@@ -452,7 +459,9 @@ def test_chaos_among_workers_leaves_each_effect_once(outbox, start):
             workers[0] = worker()
     until(lambda: outbox.value(SUCCEEDED) == jobs, seconds=300)
 
-    assert tuple(outbox.db.execute("select count(*) as all, count(distinct job_id) from effect").fetchone()) == (jobs, jobs)
+    writes = outbox.value("select count(*) from tailcar_outbox.job where job_type = 'work'")
+    assert tuple(outbox.db.execute("select count(*) as all, count(distinct job_id) from effect").fetchone()) == (writes, writes)
+    assert len(list(calls.iterdir())) == jobs - writes
     assert [each.poll() for each in workers] == [None, None]
     cut_off = outbox.value("select count(*) from tailcar_outbox.job_failure where split_part(error, chr(10), 1) not like '%once'")
     print(f"seed {seed}: {jobs} jobs in workers, {len(faults)} faults, {cut_off} attempts cut off")

@@ -15,6 +15,7 @@ from ._handler import Job
 from ._job_type import JobState, JobType
 from ._pipeline import Pipeline
 from ._request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
+from ._stop import StopSignal, stop_signal
 from ._trace import trace_with
 from ._wake import wake, wake_async
 
@@ -33,10 +34,12 @@ __all__ = [
     "Permanent",
     "Pipeline",
     "SchemaTooOld",
+    "StopSignal",
     "enqueue_all",
     "enqueue_all_async",
     "publish",
     "publish_async",
+    "stop_signal",
     "trace_with",
     "wake",
     "wake_async",

@@ -12,6 +12,7 @@ from ._errors import sqlstate
 from ._failure import Failure, has_lost_outbox, is_obstacle
 from ._handler import Handler
 from ._runner import Runner
+from ._stop import StopSignal
 
 FAIL = "select action, state from tailcar_outbox.tailcar_fail(%s, %s::uuid, %s, %s, %s::interval, %s)"
 FINISH_ALONE = "select tailcar_outbox.tailcar_finish(%s, set_config('tailcar.claim', %s, true)::uuid)"
@@ -46,7 +47,7 @@ class Consumer(Runner):
         if claim.action != "RUN":
             return Delivered(claim.action == "KEEP", "unclaimed")
         handler = self._pipeline._handlers[claim.job_type]
-        with self._around(handler, claim) as seen:
+        with self._around(handler, claim, StopSignal()) as seen:
             try:
                 self._complete(handler, claim, deadline)
             except CallbackFailed as failed:
@@ -60,8 +61,8 @@ class Consumer(Runner):
             return Delivered(False, "done", seen.error)
 
     def _complete(self, handler: Handler, claim: Claim, deadline: Deadline) -> None:
-        with self._loop.cancelling_on_failure():
-            self._run(handler, claim, deadline)
+        with self.loop.cancelling_on_failure():
+            self._run(handler, claim, deadline, self.loop)
             if not handler.has_transaction:
                 self._record(FINISH_ALONE, [claim.job_id, claim.token], deadline)
 

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from datetime import timedelta
 
+from . import _stop
+
 # The end of an invocation is kept for giving jobs back.
 RESERVE_SECONDS = 1.0
 # A job that had this share of the time is too slow by itself. With less, the jobs before it may be why.
@@ -60,8 +62,15 @@ class Deadline:
 
 
 def limited_to(timeout: timedelta) -> AbstractContextManager[None]:
-    seconds = timeout.total_seconds()
-    return _alarm(seconds, Stopped(f"it was stopped at its type's timeout of {seconds:g} s", is_own_fault=True))
+    return _alarm(timeout.total_seconds(), timed_out(timeout))
+
+
+def timed_out(timeout: timedelta) -> Stopped:
+    return Stopped(f"it was stopped at its type's timeout of {timeout.total_seconds():g} s", is_own_fault=True)
+
+
+def interrupted() -> Stopped:
+    return Stopped("it was stopped by its worker", is_own_fault=False)
 
 
 @contextmanager
@@ -71,7 +80,10 @@ def _alarm(seconds: float, error: Stopped) -> Iterator[None]:
         yield
         return
 
+    stop_signal = _stop.current()
+
     def stop(*_: object) -> None:
+        stop_signal._set()
         raise error
 
     former = signal.signal(signal.SIGALRM, stop)

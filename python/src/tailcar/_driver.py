@@ -12,7 +12,7 @@ from ._errors import Error
 from ._fence import fenced
 from ._handler import Handler, Isolation, Job
 from ._libpq import Link, commits_at_once, connect, libpq
-from ._loop import Loop
+from ._loop import Awaiter, Loop
 
 Db = TypeVar("Db")
 Parameters = Sequence[object] | Mapping[str, object]
@@ -110,7 +110,7 @@ class Driver(ABC, Generic[Db]):
         """Called before a job without a transaction, and before its hook."""
         return
 
-    def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+    def _run_external(self, handler: Handler, job: Job[Any], loop: Awaiter) -> None:
         if inspect.isawaitable(returned := handler(job)):
             loop.run(returned)
 

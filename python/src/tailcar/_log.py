@@ -26,6 +26,10 @@ def about(claim: Claim) -> Iterator[None]:
         current_job.reset(token)
 
 
+def fields_of(claim: Claim) -> dict[str, object]:
+    return {"job.id": claim.job_id, "job.type": claim.job_type, "job.attempt": claim.attempt}
+
+
 def enable() -> None:
     """By default `dictConfig`, and so Django's LOGGING, disables each logger that exists and that it does not name."""
     log.disabled = False
@@ -73,7 +77,7 @@ def _log(
 ) -> None:
     # A handler may have configured logging.
     enable()
-    fields = {"job.id": claim.job_id, "job.type": claim.job_type, "job.attempt": claim.attempt}
+    fields = fields_of(claim)
     exception = None if error is None else (type(error), error, from_handler(error))
     text, arguments = f"%s job %s{text}", (claim.job_type, claim.job_id, *arguments)
     arguments = tuple(one_line(each) if isinstance(each, str) else each for each in arguments)

@@ -4,10 +4,11 @@ import asyncio
 import select
 import sys
 import time
-from collections.abc import Awaitable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from concurrent.futures import Executor
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import Any
+from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from ._forks import ending_forks
@@ -19,14 +20,27 @@ CANCEL_TRIES = 2
 SPAWNERS = ("create_task", "ensure_future", "_ensure_future")
 
 
+class Awaiter(Protocol):
+    """Runs an async handler for a thread, which waits for its end."""
+
+    @property
+    def caller(self) -> Executor | None:
+        """Runs calls in that thread, unless the thread is busy with running the loop."""
+
+    def run(self, awaitable: Awaitable[object]) -> None: ...
+
+
 class Loop:
+    """It runs in the caller's thread, and so for one job at a time."""
+
+    caller = None
+
     def __init__(self, own_packages: Collection[str]) -> None:
-        self._own_packages = own_packages
-        self._creators: WeakKeyDictionary[asyncio.Task[Any], str] = WeakKeyDictionary()
+        self._creators = Creators(own_packages)
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def run(self, awaitable: Awaitable[object]) -> None:
-        self._loop = self._loop or self._new_loop()
+        self._loop = self._loop or self._creators.new_loop()
         # A task's `sys.exit` leaves the loop without passing through the handler.
         with self.cancelling_on_failure(), ending_forks():
             self._loop.run_until_complete(awaitable)
@@ -54,33 +68,13 @@ class Loop:
             yield
         except BaseException:
             for _ in range(CANCEL_TRIES):
-                self._cancel({task for task in self._tasks() - older if not self._serves_library(task)})
+                self._cancel({task for task in self._tasks() - older if not self._creators.serves_library(task)})
             raise
 
     def close(self) -> None:
         if self._loop:
             self._cancel(self._tasks())
             self._loop.close()
-
-    def _new_loop(self) -> asyncio.AbstractEventLoop:
-        """It notes the package that creates each task. A task factory could be replaced, as by Sentry's."""
-        loop = asyncio.new_event_loop()
-        create_task = loop.create_task
-
-        def noting_creator(*arguments: Any, **options: Any) -> asyncio.Task[Any]:
-            task, frame = create_task(*arguments, **options), sys._getframe(1)
-            while frame.f_code.co_name in SPAWNERS and frame.f_back:
-                frame = frame.f_back
-            self._creators[task] = frame.f_globals.get("__name__", "").partition(".")[0]
-            return task
-
-        vars(loop)["create_task"] = noting_creator
-        return loop
-
-    def _serves_library(self, task: asyncio.Task[Any]) -> bool:
-        """A pool or a client starts its background tasks in the first job that uses it, and later jobs need them."""
-        creator = self._creators.get(task, "asyncio")
-        return creator not in ("asyncio", *self._own_packages) and creator in _installed_packages()
 
     def _tasks(self) -> set[asyncio.Task[Any]]:
         return asyncio.all_tasks(self._loop) if self._loop else set()
@@ -93,6 +87,35 @@ class Loop:
             # A task group raises these once more, if one of its tasks has.
             with suppress(KeyboardInterrupt, SystemExit):
                 self._loop.run_until_complete(asyncio.wait([ended], timeout=CANCEL_SECONDS))
+
+
+class Creators:
+    """Knows which package has created each task of a loop."""
+
+    def __init__(self, own_packages: Collection[str]) -> None:
+        self._own_packages = own_packages
+        self._packages: WeakKeyDictionary[asyncio.Task[Any], str] = WeakKeyDictionary()
+
+    def new_loop(self, on_task: Callable[[asyncio.Task[Any]], None] = lambda _: None) -> asyncio.AbstractEventLoop:
+        """It wraps `create_task`, since a task factory could be replaced, as by Sentry's."""
+        loop = asyncio.new_event_loop()
+        create_task = loop.create_task
+
+        def recording_creator(*arguments: Any, **options: Any) -> asyncio.Task[Any]:
+            task, frame = create_task(*arguments, **options), sys._getframe(1)
+            while frame.f_code.co_name in SPAWNERS and frame.f_back:
+                frame = frame.f_back
+            self._packages[task] = frame.f_globals.get("__name__", "").partition(".")[0]
+            on_task(task)
+            return task
+
+        vars(loop)["create_task"] = recording_creator
+        return loop
+
+    def serves_library(self, task: asyncio.Task[Any]) -> bool:
+        """A pool or a client starts its background tasks in the first job that uses it, and later jobs need them."""
+        creator = self._packages.get(task, "asyncio")
+        return creator not in ("asyncio", *self._own_packages) and creator in _installed_packages()
 
 
 @cache

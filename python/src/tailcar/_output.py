@@ -4,11 +4,13 @@ import io
 import json
 import logging
 import sys
+import threading
 from datetime import datetime, timezone
 from traceback import format_exception
 from typing import Any
 
 from ._libraries import QuietLibraries
+from ._log import current_job, fields_of
 from ._one_line import one_line
 
 # The command's names for the levels.
@@ -34,6 +36,12 @@ class UtcFormatter(logging.Formatter):
     def formatTime(self, record: logging.LogRecord, datefmt: str | None = None) -> str:
         return datetime.fromtimestamp(record.created, timezone.utc).strftime(datefmt or "%Y-%m-%dT%H:%M:%S.%fZ")
 
+    def formatMessage(self, record: logging.LogRecord) -> str:
+        """The lines of jobs that run in threads are mixed, so each names its job. Tailcar's own do that already."""
+        claim, line = current_job.get(), super().formatMessage(record)
+        is_mixed = record.thread != threading.main_thread().ident and not hasattr(record, "job.id")
+        return f"{line} job.id={claim.job_id}" if claim and is_mixed else line
+
     def formatException(self, ei: Any) -> str:
         """Python's traceback, with each exception's message on one line."""
         lines = []
@@ -49,12 +57,14 @@ class JsonFormatter(UtcFormatter):
     """One object on each line, with the command's names for the fields that both have."""
 
     def format(self, record: logging.LogRecord) -> str:
-        fields = {
+        fields: dict[str, object] = {
             "timestamp": self.formatTime(record),
             "level": LEVELS.get(record.levelname, record.levelname),
             "message": record.getMessage(),
             "logger": record.name,
         }
+        if claim := current_job.get():
+            fields |= fields_of(claim)
         fields |= {name: getattr(record, name) for name in JOB_FIELDS if hasattr(record, name)}
         if record.exc_info:
             fields["exception"] = self.formatException(record.exc_info)

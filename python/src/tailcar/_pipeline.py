@@ -154,6 +154,7 @@ class Pipeline(Generic[Db]):
             "version": DESCRIPTION_VERSION if self._for_workers else 2,
             "worker_protocol": WORKER_PROTOCOL,
             "can_preload": True,
+            "can_thread": True,
             "runtime": f"python{sys.version_info.major}.{sys.version_info.minor}",
             "job_types": [handler.describe() for handler in self._handlers.values()],
             "schedules": self._schedules,

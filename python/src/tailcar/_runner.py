@@ -11,8 +11,9 @@ from ._database import Database
 from ._driver import Connection
 from ._handler import Handler, Isolation
 from ._hook import Seen, around
-from ._loop import Loop
+from ._loop import Awaiter, Loop
 from ._pipeline import Pipeline
+from ._stop import StopSignal, signalled_by
 from ._transaction import completing
 
 
@@ -33,24 +34,25 @@ class Runner:
         lends = any(handler.has_transaction for handler in pipeline._handlers.values())
         self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
         self._pipeline = pipeline
-        self._loop = Loop({handler.package() for handler in pipeline._handlers.values()})
+        self.packages = {handler.package() for handler in pipeline._handlers.values()}
+        self.loop = Loop(self.packages)
         _log.enable()
         if lends:
             pipeline._driver._check_packages()
         pipeline._driver._start(self.database.set_up)
 
     def close(self) -> None:
-        self._loop.close()
+        self.loop.close()
         self.database.close()
 
     @contextmanager
-    def _around(self, handler: Handler, claim: Claim) -> Iterator[Seen]:
+    def _around(self, handler: Handler, claim: Claim, stop: StopSignal) -> Iterator[Seen]:
         """The job's sessions end after its hook, which may use them too."""
         sessions = self.database.around_job(has_transaction=handler.has_transaction)
-        with _log.about(claim), sessions, around(self._pipeline._hook, claim) as seen:
+        with _log.about(claim), sessions, signalled_by(stop), around(self._pipeline._hook, claim) as seen:
             yield seen
 
-    def _run(self, handler: Handler, claim: Claim, clock: Clock) -> None:
+    def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
         """A handler's transaction completes its job. After an external handler that is left to the host."""
         job = claim.job(handler.job_type)
         if handler.has_transaction:
@@ -59,12 +61,12 @@ class Runner:
             self._before_transaction(connection, claim, isolation)
             with completing(connection, isolation, claim, clock.idle_max(handler.timeout)):
                 with clock.enforced(handler.timeout):
-                    connection.lend(handler, job, self._loop)
+                    connection.lend(handler, job, self.loop)
                 self._before_completion()
         else:
             try:
                 with clock.enforced(handler.timeout):
-                    self._pipeline._driver._run_external(handler, job, self._loop)
+                    self._pipeline._driver._run_external(handler, job, loop)
             except BaseException as error:
                 if not handler.has_returned(job):
                     raise

@@ -18,7 +18,7 @@ from .._libpq import link
 from .._loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
-from .tenant import Tenant, forget_search_path
+from .tenant import Tenant, forget_search_path, record_settings
 
 # The undocumented attributes of a connection that lending it depends on.
 PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
@@ -30,6 +30,7 @@ class DjangoConnection(Connection):
     def __init__(self, database: BaseDatabaseWrapper) -> None:
         super().__init__(link(database.connection))
         self.database = database
+        record_settings(database)
         self.tenant = Tenant(database)
         self._is_withheld = False
         self._fence = Fence(self.link)

@@ -5,6 +5,7 @@ The count is in the outbox, since a process may end with its job: the first proc
 """
 
 import logging
+import threading
 import time
 from collections.abc import Mapping
 from contextlib import closing, suppress
@@ -38,6 +39,8 @@ class MailLimit(logging.Filter):
         self.login: Mapping[str, str] = {}
         """Django's test database has none, so that one test's mail does not suppress another's."""
         self._quiet_until: dict[str, float] = {}
+        # Jobs that fail together would otherwise each open a connection.
+        self._deciding = threading.RLock()
 
     def install(self) -> None:
         for logger in (logging.root, *logging.root.manager.loggerDict.values()):
@@ -48,7 +51,8 @@ class MailLimit(logging.Filter):
     def filter(self, record: logging.LogRecord) -> bool:
         claim = current_job.get()
         if claim and self.login and settings.ADMINS and not hasattr(record, IS_MAILED):
-            setattr(record, IS_MAILED, self._is_first(claim))
+            with self._deciding:
+                setattr(record, IS_MAILED, self._is_first(claim))
         return getattr(record, IS_MAILED, True)
 
     def _is_first(self, claim: Claim) -> bool:

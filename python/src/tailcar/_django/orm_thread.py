@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import Executor, Future, ThreadPoolExecutor, wait
 from typing import Any, TypeVar
 
 import asgiref
@@ -14,7 +14,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._errors import unsupported
 from .._fence import GRACE_SECONDS, REVOKED
-from .._loop import Loop
+from .._loop import Awaiter, Loop
 
 T = TypeVar("T")
 
@@ -66,6 +66,20 @@ class OrmThread(ThreadPoolExecutor):
         connections.close_all()
 
 
+def run_with_orm_in_caller(handler: Awaitable[object], loop: Awaiter, caller: Executor) -> None:
+    """By default all jobs on a loop would take turns in one thread, and so share its connections."""
+
+    async def routed() -> None:
+        _route_to(caller)
+        await handler
+
+    try:
+        loop.run(routed())
+    finally:
+        # Otherwise `async_to_sync` in this thread's next job would run on the shared loop, and could block it.
+        vars(SyncToAsync.threadlocal).clear()
+
+
 def check_asgiref() -> None:
     """Raises unless `sync_to_async` uses the thread that it is given."""
 
@@ -83,7 +97,7 @@ def check_asgiref() -> None:
             raise unsupported("asgiref", asgiref.__version__, UNFIT)
 
 
-def _route_to(executor: ThreadPoolExecutor) -> None:
+def _route_to(executor: Executor) -> None:
     # The context is never left, so that it lasts as long as any task that has inherited it.
     context = ThreadSensitiveContext()
     SyncToAsync.thread_sensitive_context.set(context)

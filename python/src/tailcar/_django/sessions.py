@@ -45,7 +45,8 @@ class Sessions:
     def close(self, *, only_obsolete: bool) -> None:
         """Covers this thread and that of the async ORM. As in a request, the service's own threads close their own."""
         self._close_in_this_thread(only_obsolete)
-        if self._of_other_threads:
+        # In a threaded process the async ORM runs in each job's own thread.
+        if self._of_other_threads and threading.get_ident() == self._thread:
             wait([SyncToAsync.single_thread_executor.submit(self._close_in_this_thread, only_obsolete)], THREAD_SECONDS)
 
     def adopt(self, connection: BaseDatabaseWrapper, **_: object) -> None:
@@ -57,7 +58,9 @@ class Sessions:
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             self._set_up(connection.connection)
-            record_settings(connection)
+            # A session that ends with its job has nothing to restore for the next.
+            if not is_obsolete(connection):
+                record_settings(connection)
 
     def _close_in_this_thread(self, only_obsolete: bool) -> None:
         """Unlike `close_old_connections`, this sends no statement, which a server that has vanished would never answer."""

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Any
+from weakref import WeakValueDictionary
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
@@ -37,10 +38,17 @@ class Arguments:
     kwargs: dict[str, Any] = field(default_factory=dict)
 
 
-@dataclass
 class _Progress:
-    returned_for: Job[Any] | None = None
-    """The latest attempt in which the task's function has returned."""
+    """The attempts in which the task's function has returned. With threads, several run at once."""
+
+    def __init__(self) -> None:
+        self._returned: WeakValueDictionary[int, Job[Any]] = WeakValueDictionary()
+
+    def record_return(self, job: Job[Any]) -> None:
+        self._returned[id(job)] = job
+
+    def has_returned(self, job: Job[Any]) -> bool:
+        return id(job) in self._returned
 
 
 @dataclass(frozen=True)
@@ -48,7 +56,7 @@ class _TaskHandler(Handler):
     progress: _Progress = field(default_factory=_Progress)
 
     def has_returned(self, job: Job[Any]) -> bool:
-        return self.progress.returned_for is job
+        return self.progress.has_returned(job)
 
     def report_death(self, record: logging.LogRecord) -> None:
         mail_admins(record)
@@ -67,7 +75,7 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         # A plain decorator has hidden an async function.
         if inspect.isawaitable(returned):
             return attempt.finish(lambda: returned)
-        progress.returned_for = job
+        progress.record_return(job)
         attempt.succeeded(returned)
         return None
 
@@ -114,7 +122,7 @@ class _Attempt:
         except BaseException as error:
             await sync_to_async(self.failed)(error)
             raise
-        self._progress.returned_for = self._job
+        self._progress.record_return(self._job)
         await sync_to_async(self.succeeded)(returned)
 
     def succeeded(self, returned: object) -> None:

@@ -37,16 +37,15 @@ class Tenant:
         if hasattr(database, "set_tenant"):
             database.set_tenant(self._of_backend)
 
-    def restore(self, database: Any) -> None:
-        self.restore_backend(database)
-        self.restore_server(database)
-
     def _set(self, database: Any, *, local: bool) -> None:
         with database.connection.cursor() as cursor:
             cursor.execute(SET, _initial[database.connection] | {"local": local})
 
 
 def record_settings(database: Any) -> None:
+    """Only the first call for a session counts."""
+    if database.connection in _initial:
+        return
     with database.connection.cursor() as cursor:
         cursor.execute(READ)
         role, path = cursor.fetchone()

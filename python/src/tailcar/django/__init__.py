@@ -13,9 +13,9 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._django.connection import DjangoConnection
 from .._django.mail_limit import MailLimit
-from .._django.orm_thread import check_asgiref
+from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
 from .._django.outages import mark_if_broken, watch_errors
-from .._django.sessions import Sessions, close_with_pool
+from .._django.sessions import Sessions, close_with_pool, is_obsolete
 from .._django.strays import watch_connections
 from .._django.tenant import Tenant
 from .._driver import Connection, Driver
@@ -23,7 +23,7 @@ from .._errors import Error
 from .._failure import explain
 from .._handler import Handler, Job
 from .._libpq import required_options
-from .._loop import Loop
+from .._loop import Awaiter
 
 __all__ = ["Django"]
 
@@ -85,23 +85,31 @@ class Django(Driver[BaseDatabaseWrapper]):
         watch_errors(connections[self._using])
         close_old_connections()
 
-    def _run_external(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
+    def _run_external(self, handler: Handler, job: Job[Any], loop: Awaiter) -> None:
         try:
             if inspect.isawaitable(returned := handler(job)):
-                loop.run(self._with_fresh_orm_thread(returned))
+                if loop.caller:
+                    run_with_orm_in_caller(returned, loop, loop.caller)
+                else:
+                    loop.run(self._with_fresh_orm_thread(returned))
         except Exception as error:
             # Django does not see the errors of the driver's own methods, such as `copy`.
             mark_if_broken(error, connections[self._using])
             raise
         finally:
-            self._tenant.restore(connections[self._using])
+            self._restore_tenant()
+
+    def _restore_tenant(self) -> None:
+        self._tenant.restore_backend(database := connections[self._using])
+        if not is_obsolete(database):
+            self._tenant.restore_server(database)
 
     async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
         """The ORM's async methods run in a thread that has connections of its own."""
 
         def refresh() -> None:
             self._begin_external()
-            self._tenant.restore(connections[self._using])
+            self._restore_tenant()
 
         await sync_to_async(refresh)()
         await handler

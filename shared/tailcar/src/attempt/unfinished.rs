@@ -34,17 +34,15 @@ pub enum Excuse {
     /// A lock, a connection or a shutdown was in the way.
     #[error("{0}")]
     Blocked(String),
-    /// Its handler has not begun.
-    #[error("{NO_PROCESS}")]
-    NotStarted,
+    /// Its handler has not begun, for this reason.
+    #[error("{0}")]
+    NotStarted(&'static str),
 }
 
 /// The error of a failed attempt that a worker's process has already logged, with its traceback and the job's death.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Logged(pub String);
-
-const NO_PROCESS: &str = "not started: its process had ended, or had no connection";
 
 impl From<Excuse> for Failure {
     fn from(excuse: Excuse) -> Self {
@@ -70,7 +68,7 @@ impl Unfinished {
         let Self::Failed(_, Failure::Transient(source)) = &self else { return self };
         match source.downcast_ref() {
             Some(Excuse::Blocked(why)) => Self::Blocked(why.clone()),
-            Some(Excuse::NotStarted) => Self::Skipped(NO_PROCESS),
+            Some(Excuse::NotStarted(why)) => Self::Skipped(why),
             None => self,
         }
     }

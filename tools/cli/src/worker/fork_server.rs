@@ -10,9 +10,10 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Options;
+use super::link::fault;
 use super::pool::Pool;
 use super::process::Process;
-use super::slot::{self, RESTART, fault};
+use super::slot::{self, RESTART};
 
 /// A fork takes milliseconds, so a fork server that needs this long hangs.
 const FORK_MAX: Duration = Duration::from_secs(10);

@@ -1,17 +1,28 @@
 //! `tailcar worker`: the crate's worker, with its handlers in a pool of child processes.
 //!
-//! This process claims, renews, gives back and does the upkeep. A child runs one job at a time, and completes it only in the
-//! handler's own transaction. So whatever a handler does to its process stops no lease and no other job.
+//! This process claims, renews, gives back and does the upkeep. A child completes a job only in the handler's own
+//! transaction. So whatever a handler does to its process stops no lease, and no job of another process.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`pool`] | passes each claimed job to an idle thread of the right kind of process |
+//! | [`slot`] | starts a process, and replaces it |
+//! | [`thread`] | runs and stops the jobs of one thread. Without `--threads`, each process has one |
+//! | [`link`] | shares a process among its threads, and ends it |
+//! | [`process`], [`exit`], [`fork_server`] | deal with the operating system |
+//! | [`protocol`] | has the messages |
 
 mod exit;
 mod fork_server;
+mod link;
 mod options;
 mod pool;
 mod process;
 mod protocol;
 mod slot;
+mod thread;
 
-use std::io;
+use std::io::{self, PipeWriter};
 use std::os::unix::net::UnixStream;
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,13 +33,13 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::info;
 use tracing::level_filters::LevelFilter;
+use tracing::{info, warn};
 
 use self::fork_server::ForkServer;
 use self::options::LogFormat;
 pub use self::options::Options;
-use self::pool::Pool;
+use self::pool::{Kind, Pool};
 use self::protocol::Described;
 use crate::Error;
 use crate::database::Database;
@@ -38,7 +49,7 @@ use crate::target::Target;
 /// For claims, completions, the upkeep, health and metrics. No handler uses them.
 const CONNECTIONS: u32 = 4;
 
-pub async fn run(options: Options) -> Result<(), Error> {
+pub async fn run(mut options: Options) -> Result<(), Error> {
     // First, since the first process of a container ignores a signal for which it has no handler.
     let signal = stop_signal()?;
     start_logging(options.log_format);
@@ -49,8 +60,21 @@ pub async fn run(options: Options) -> Result<(), Error> {
     let (console, database) = (console.transpose()?, Database::from_environment()?);
     let db = database.unchecked_pool(CONNECTIONS);
     let description = options.pipeline.describe()?;
-    let pool = Arc::new(Pool::new(Described::read(&description, options.preload)?, options.processes.into()));
-    let worker = options.apply(foreign::worker(db, description, Arc::clone(&pool) as _));
+    let described = Described::read(&description, &options)?;
+    if let Some(hazard) = &described.fork_hazard {
+        warn!("{hazard}");
+        options.preload = false;
+    }
+    let (shutdown, running) = io::pipe()?;
+    let pool = Arc::new(Pool::new(described, options.processes.into(), options.threads.into(), shutdown));
+    let mut worker = foreign::worker(db, description, Arc::clone(&pool) as _);
+    if pool.main_kind == Kind::Threaded {
+        // More of their jobs would only wait for a solo process, while other workers may have one.
+        for destination in pool.described.transactional_destinations().filter(|name| options.runs(name)) {
+            worker = worker.concurrency(destination, options.processes.into());
+        }
+    }
+    let worker = options.apply(worker);
     if let Some(address) = options.listen {
         let listener = TcpListener::bind(address).await;
         let listener = listener.map_err(|error| format!("cannot listen on {address}: {error}"))?;
@@ -64,7 +88,7 @@ pub async fn run(options: Options) -> Result<(), Error> {
 
     let options = Arc::new(options);
     let slots = start_processes(&pool, &options);
-    let ended = work(worker, &pool, &options, signal).await;
+    let ended = work(worker, &pool, &options, signal, running).await;
     pool.end();
     slots.join_all().await;
     ended
@@ -77,8 +101,14 @@ fn start_processes(pool: &Arc<Pool>, options: &Arc<Options>) -> JoinSet<()> {
         tasks.spawn(running);
         server
     });
-    for _ in 0..options.processes {
-        tasks.spawn(slot::keep_filled(Arc::clone(pool), Arc::clone(options), fork_server.clone()));
+    let kinds: &[Kind] = match pool.main_kind {
+        Kind::Solo => &[Kind::Solo],
+        Kind::Threaded => &[Kind::Threaded, Kind::Solo],
+    };
+    for &kind in kinds {
+        for _ in 0..options.processes {
+            tasks.spawn(slot::keep_filled(kind, Arc::clone(pool), Arc::clone(options), fork_server.clone()));
+        }
     }
     tasks
 }
@@ -88,6 +118,7 @@ async fn work(
     pool: &Arc<Pool>,
     options: &Options,
     signal: impl Future<Output = ()>,
+    running: PipeWriter,
 ) -> Result<(), Error> {
     let mut signal = pin!(signal);
     tokio::select! {
@@ -97,6 +128,7 @@ async fn work(
     }
     let shutdown = async {
         signal.await;
+        drop(running);
         let (pool, grace) = (Arc::clone(pool), options.grace());
         tokio::spawn(async move {
             sleep(grace).await;

@@ -15,16 +15,19 @@ use crate::python::App;
 pub struct Options {
     /// Its module, such as shop.jobs. Add :NAME unless it is called pipeline there.
     pub(super) pipeline: App,
-    /// How many processes run handlers, one job at a time each.
+    /// How many processes run handlers.
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = value_parser!(u16).range(1..=1000))]
     pub(super) processes: u16,
+    /// How many jobs without a transaction each process runs at a time, plain or async.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=1000))]
+    pub(super) threads: u16,
     /// Import the pipeline once and fork the processes, which then share most of their memory. Needs Linux.
     #[arg(long)]
     pub(super) preload: bool,
     /// Run only the jobs of these destinations.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     destinations: Option<Vec<String>>,
-    /// Give a destination at most N of the processes.
+    /// Run at most N jobs of a destination at a time.
     #[arg(long, value_name = "NAME=N", value_parser = of_destination::<usize>)]
     concurrency: Vec<(String, usize)>,
     /// Work beside a stack: take the jobs of a destination from its SQS queue.
@@ -32,7 +35,7 @@ pub struct Options {
     queue: Vec<(String, String)>,
     /// Replace a process after so many jobs.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
-    max_jobs: Option<u64>,
+    pub(super) max_jobs: Option<u64>,
     /// Replace a process after the job in which it has used more memory.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub(super) max_megabytes: Option<u64>,
@@ -69,7 +72,7 @@ impl Options {
     pub(super) fn apply(&self, worker: Worker) -> Worker {
         let mut worker = worker
             .grace(self.grace())
-            .lease(Duration::from_secs(self.lease.into()))
+            .lease(self.lease())
             .retention(Duration::from_hours(24) * self.retention.into());
         if let Some(chosen) = &self.destinations {
             worker = worker.destinations(chosen);
@@ -79,12 +82,16 @@ impl Options {
         self.queue.iter().fold(worker, |worker, (name, url)| worker.queue(name, url))
     }
 
+    pub(super) fn runs(&self, destination: &str) -> bool {
+        self.destinations.as_ref().is_none_or(|chosen| chosen.iter().any(|name| name == destination))
+    }
+
     pub(super) fn grace(&self) -> Duration {
         Duration::from_secs(self.grace.into())
     }
 
-    pub(super) fn is_worn_out(&self, jobs: u64, megabytes: u64) -> bool {
-        self.max_jobs.is_some_and(|max| jobs >= max) || self.max_megabytes.is_some_and(|max| megabytes > max)
+    pub(super) fn lease(&self) -> Duration {
+        Duration::from_secs(self.lease.into())
     }
 }
 

@@ -1,18 +1,41 @@
-//! Where jobs meet idle processes. The worker claims only as many as this has places for.
+//! Where claimed jobs meet the idle threads of the worker's processes.
+//!
+//! Each idle thread makes an [`Offer`], and the worker claims only as many jobs as there are offers. Without `--threads` all
+//! processes are [solo](Kind::Solo), and that is the whole story.
+//!
+//! With `--threads` only the threaded processes count, since the worker learns a job's kind by claiming it. A job that needs a
+//! process to itself then waits in a second queue, for which solo processes are started on demand. So neither kind of job
+//! ever waits for a process that the other kind is using.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::io::PipeReader;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tailcar::Failure;
 use tailcar::foreign::{Assignment, Capacity, Excuse, Processes, ReadyProcess};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
+use tokio::time::timeout;
 
 use super::process::STOP_TIME;
-use super::protocol::{Described, Refusal};
+use super::protocol::{Described, Refusal, interned};
+
+/// How long a claimed job waits for a process. It is then released without an attempt, so that another worker can take it.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// A job whose last error ends with these words runs alone. They are stored with the job, so every worker of a fleet sees them.
+const RUNS_ALONE: &str = "; any further attempt gets a process to itself";
 
 pub(super) type Outcome = Result<(), Failure>;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    /// The process runs one job at a time in its main thread, where signals can stop it.
+    Solo,
+    /// The process runs jobs without a transaction side by side.
+    Threaded,
+}
 
 pub(super) struct Order {
     pub job: Assignment,
@@ -22,18 +45,35 @@ pub(super) struct Order {
 }
 
 pub(super) struct Pool {
-    described: Described,
-    idle: Mutex<VecDeque<(oneshot::Sender<Order>, ReadyProcess)>>,
+    pub described: Described,
+    /// The kind of process that is always running, and whose threads the worker claims jobs for.
+    pub main_kind: Kind,
+    solo: Queue,
+    threaded: Queue,
     capacity: Capacity,
+    /// Limits how many jobs the worker claims beyond its threads, in place of those that need a solo process.
+    substitutes: Semaphore,
     /// Why a process has failed to start, if waiting will not help.
     mistake: watch::Sender<Option<String>>,
+    /// Every process inherits this pipe, whose other end is closed when the worker begins to shut down.
+    pub shutdown: PipeReader,
     is_over: watch::Sender<bool>,
 }
 
 impl Pool {
-    pub fn new(described: Described, processes: usize) -> Self {
-        let (idle, mistake, is_over) = Default::default();
-        Self { described, idle, capacity: Capacity::of(processes), mistake, is_over }
+    pub fn new(described: Described, processes: usize, threads: usize, shutdown: PipeReader) -> Self {
+        let threads = if described.has_only_transactions() { 1 } else { threads };
+        Self {
+            described,
+            main_kind: if threads > 1 { Kind::Threaded } else { Kind::Solo },
+            solo: Queue::default(),
+            threaded: Queue::default(),
+            capacity: Capacity::of(processes * threads),
+            substitutes: Semaphore::new(processes * threads),
+            mistake: watch::Sender::default(),
+            shutdown,
+            is_over: watch::Sender::default(),
+        }
     }
 
     /// Waits for the first process that is ready, for as long as only the database is in the way.
@@ -45,11 +85,26 @@ impl Pool {
         }
     }
 
-    /// For a process that is ready.
-    pub fn offer(&self) -> Offer<'_> {
-        let (sender, order) = oneshot::channel();
-        self.idle().push_back((sender, self.capacity.add()));
-        Offer { pool: self, order }
+    /// Offers the idle thread with this number in its process.
+    pub fn offer(&self, kind: Kind, thread: usize) -> Offer<'_> {
+        let (queue, (sender, order)) = (self.queue(kind), oneshot::channel());
+        let key = (thread, queue.offers.fetch_add(1, Ordering::Relaxed));
+        queue.idle().insert(key, (sender, (kind == self.main_kind).then(|| self.capacity.add())));
+        queue.offered.notify_one();
+        Offer { queue, key, order }
+    }
+
+    /// Returns when a job waits for a process of this kind.
+    pub async fn until_wanted(&self, kind: Kind) {
+        let queue = self.queue(kind);
+        if queue.turn.try_lock().is_ok() {
+            queue.wanted.notified().await;
+        }
+    }
+
+    /// Words the error of a job that may have harmed its process, so that it has no neighbours the next time.
+    pub fn isolating(&self, error: &str) -> String {
+        [error, if self.main_kind == Kind::Threaded { RUNS_ALONE } else { "" }].concat()
     }
 
     pub fn note(&self, refusal: &Refusal) {
@@ -60,7 +115,7 @@ impl Pool {
         self.capacity.set_trouble(why);
     }
 
-    /// Has each process stop its job, and exit.
+    /// Has each process stop its jobs, and exit.
     pub fn end(&self) {
         self.is_over.send_replace(true);
     }
@@ -79,8 +134,31 @@ impl Pool {
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, VecDeque<(oneshot::Sender<Order>, ReadyProcess)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self, kind: Kind) -> &Queue {
+        match kind {
+            Kind::Solo => &self.solo,
+            Kind::Threaded => &self.threaded,
+        }
+    }
+
+    async fn dispatch(&self, job: Assignment) -> Outcome {
+        let is_isolated = job.last_error.as_ref().is_some_and(|error| error.ends_with(RUNS_ALONE));
+        let is_solo = is_isolated || self.described.has_transaction(&job.job_type);
+        let kind = if is_solo { Kind::Solo } else { self.main_kind };
+        // The thread that this job was claimed for stays idle, so the worker may claim another job for it.
+        let substitute = if kind == self.main_kind { None } else { self.substitutes.try_acquire().ok() };
+        let _substitute = substitute.map(|permit| (permit, self.capacity.add()));
+        let not_started = |why: &str| {
+            let why = format!("not started: {why}");
+            Failure::from(Excuse::NotStarted(interned(&if is_isolated { self.isolating(&why) } else { why })))
+        };
+
+        let taken = self.unless_over(timeout(WAIT_MAX, self.queue(kind).take())).await;
+        let (thread, _counted) =
+            taken.and_then(Result::ok).ok_or_else(|| not_started("no process was free for it"))?;
+        let (reply, outcome) = oneshot::channel();
+        drop(thread.send(Order { timeout: self.described.timeout_of(&job.job_type), job, reply }));
+        outcome.await.map_err(|_| not_started("its process had ended, or had no connection"))?
     }
 }
 
@@ -94,24 +172,54 @@ impl Processes for Pool {
     }
 
     fn run(&self, job: Assignment) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
-        Box::pin(async {
-            let (process, _place) = self.idle().pop_front().ok_or(Excuse::NotStarted)?;
-            let (reply, outcome) = oneshot::channel();
-            drop(process.send(Order { timeout: self.described.timeout_of(&job.job_type), job, reply }));
-            outcome.await.map_err(|_| Excuse::NotStarted)?
-        })
+        Box::pin(self.dispatch(job))
     }
 }
 
-/// Dropping it takes it back.
+/// A thread's number in its process, and then the number of its offer. Taking the lowest first spreads jobs evenly over the
+/// processes, and leaves unneeded threads unstarted.
+type Key = (usize, u64);
+type IdleThread = (oneshot::Sender<Order>, Option<ReadyProcess>);
+
+/// The idle threads of one kind of process, and the jobs that wait for one.
+#[derive(Default)]
+struct Queue {
+    idle: Mutex<BTreeMap<Key, IdleThread>>,
+    offers: AtomicU64,
+    /// The job that has waited longest holds this lock, and the others queue for it.
+    turn: tokio::sync::Mutex<()>,
+    offered: Notify,
+    wanted: Notify,
+}
+
+impl Queue {
+    async fn take(&self) -> IdleThread {
+        if self.idle().is_empty() {
+            self.wanted.notify_one();
+        }
+        let _turn = self.turn.lock().await;
+        loop {
+            if let Some((_, thread)) = self.idle().pop_first() {
+                return thread;
+            }
+            self.offered.notified().await;
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, BTreeMap<Key, IdleThread>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Dropping it takes it back. An order that is dropped without a reply counts as not started.
 pub(super) struct Offer<'a> {
-    pool: &'a Pool,
+    queue: &'a Queue,
+    key: Key,
     pub order: oneshot::Receiver<Order>,
 }
 
 impl Drop for Offer<'_> {
     fn drop(&mut self) {
-        self.order.close();
-        self.pool.idle().retain(|(process, _)| !process.is_closed());
+        self.queue.idle().remove(&self.key);
     }
 }

@@ -1,6 +1,6 @@
 //! One child. It leads a process group, so that whatever its handlers start ends with it.
 
-use std::io::{self, IoSlice, PipeWriter};
+use std::io::{self, IoSlice, PipeReader, PipeWriter};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::process::ExitStatusExt;
@@ -9,7 +9,6 @@ use std::time::Duration;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use serde::Serialize;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::process::Command;
@@ -18,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::Options;
 use super::exit::Exit;
 use super::options::LogFormat;
-use super::protocol::{Answer, Start, VERSION};
+use super::protocol::{Message, Start, VERSION};
 
 /// What a process that is to end gets for its `finally` blocks and its last reports, before it is killed.
 pub(super) const STOP_TIME: Duration = Duration::from_secs(3);
@@ -29,27 +28,30 @@ pub(super) struct Process {
     exit: Exit,
     id: Pid,
     socket: Lines<BufReader<UnixStream>>,
-    kill_at: Option<Instant>,
     _lifeline: PipeWriter,
 }
 
 impl Process {
     /// Starts an interpreter. With `--preload` that becomes the fork server.
-    pub async fn start(options: &Options) -> io::Result<Self> {
+    pub async fn start(options: &Options, shutdown: &PipeReader) -> io::Result<Self> {
         let ((ours, theirs), (lifeline, held)) = (socket_pair()?, io::pipe()?);
-        fcntl_setfd(&lifeline, FdFlags::empty())?;
+        for inherited in [&lifeline, shutdown] {
+            fcntl_setfd(inherited, FdFlags::empty())?;
+        }
         let child = Command::from(options.pipeline.child()).stdin(theirs).process_group(0).spawn()?;
         let start = Start {
             protocol: VERSION,
             lifeline: lifeline.as_raw_fd(),
+            shutdown: shutdown.as_raw_fd(),
             lease: options.lease,
+            threads: options.threads,
             preload: options.preload,
             limits_memory: options.max_megabytes.is_some(),
             logs_json: options.log_format == LogFormat::Json,
         };
         drop(lifeline);
         let mut process = Self::new(child.id().unwrap_or_default(), Exit::Spawned(child), ours, held)?;
-        process.send(&start).await?;
+        process.write(&serde_json::to_string(&start)?).await?;
         Ok(process)
     }
 
@@ -63,7 +65,7 @@ impl Process {
 
     fn new(id: u32, exit: Exit, socket: UnixStream, lifeline: PipeWriter) -> io::Result<Self> {
         let id = Pid::from_raw(id.cast_signed()).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Self { exit, id, socket: BufReader::new(socket).lines(), kill_at: None, _lifeline: lifeline })
+        Ok(Self { exit, id, socket: BufReader::new(socket).lines(), _lifeline: lifeline })
     }
 
     /// Never has to wait, since the fork server has read all earlier requests.
@@ -76,13 +78,12 @@ impl Process {
         Ok(())
     }
 
-    pub async fn send(&mut self, message: &impl Serialize) -> io::Result<()> {
-        let line = serde_json::to_string(message)? + "\n";
-        self.socket.get_mut().write_all(line.as_bytes()).await
+    pub async fn write(&mut self, line: &str) -> io::Result<()> {
+        self.socket.get_mut().write_all(format!("{line}\n").as_bytes()).await
     }
 
     /// Its next message, or how it has ended. Cancelling this loses neither.
-    pub async fn receive(&mut self) -> Result<Answer, String> {
+    pub async fn receive(&mut self) -> Result<Message, String> {
         // A process that it has forked may keep the socket open.
         let exited = async {
             self.exit.wait(self.id).await;
@@ -113,21 +114,17 @@ impl Process {
         }
     }
 
-    /// The answer of a process that is to end, unless its time for that runs out first.
-    pub async fn last_answer(&mut self) -> Option<Result<Answer, String>> {
-        timeout_at(self.kill_at(), self.receive()).await.ok()
+    /// Lets it exit by itself if it can, since that is when libraries send what they have buffered.
+    pub async fn end(self) {
+        self.end_by(Instant::now() + STOP_TIME).await;
     }
 
-    /// Lets it exit by itself if it can, since that is when libraries send what they have buffered.
-    pub async fn end(mut self) {
+    /// The same, but kills it at `deadline`.
+    pub async fn end_by(mut self, deadline: Instant) {
         drop(self.socket.get_mut().shutdown().await);
-        drop(timeout_at(self.kill_at(), self.exit.wait(self.id)).await);
+        drop(timeout_at(deadline, self.exit.wait(self.id)).await);
         let _ = kill_process_group(self.id, Signal::KILL);
         drop(timeout(EXIT_TIME, self.exit.wait(self.id)).await);
-    }
-
-    fn kill_at(&mut self) -> Instant {
-        *self.kill_at.get_or_insert_with(|| Instant::now() + STOP_TIME)
     }
 }
 

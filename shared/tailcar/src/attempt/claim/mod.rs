@@ -48,6 +48,7 @@ pub struct Claim {
     job_age: Duration,
     group: Option<String>,
     key: Option<String>,
+    last_error: Option<String>,
     delegation: Delegation,
     stop: Stop,
     run_time: RunTime,
@@ -100,6 +101,12 @@ impl Claim {
 
     pub(crate) fn key(&self) -> Option<&str> {
         self.key.as_deref()
+    }
+
+    /// Why the job's previous claim has ended, if it has had one.
+    #[cfg(feature = "pipeline")]
+    pub(crate) fn last_error(&self) -> Option<&str> {
+        self.last_error.as_deref()
     }
 
     pub(crate) fn delegation(&self) -> &Delegation {

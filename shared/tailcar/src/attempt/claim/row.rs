@@ -88,6 +88,7 @@ impl Row {
             job_age: milliseconds(self.age_ms?),
             group: self.group_name,
             key: self.job_key,
+            last_error: self.last_error,
             delegation: Delegation::default(),
             stop: Stop::default(),
             run_time: RunTime::default(),

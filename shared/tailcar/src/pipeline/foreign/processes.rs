@@ -29,6 +29,9 @@ pub trait Processes: Send + Sync {
 pub struct Assignment {
     /// The name of its type.
     pub job_type: String,
+    /// Why its previous claim has ended, which may decide in which process it runs.
+    #[serde(skip)]
+    pub last_error: Option<String>,
     job_id: String,
     token: String,
     /// As text, so that no number is rounded on its way.
@@ -80,6 +83,7 @@ impl From<&Job<IgnoredAny>> for Assignment {
         let claimed = job.claimed();
         Self {
             job_type: claimed.job_type.clone(),
+            last_error: claimed.claim.last_error().map(str::to_owned),
             job_id: job.id().to_string(),
             token: claimed.claim.claimed_by().to_string(),
             payload: claimed.payload.clone(),

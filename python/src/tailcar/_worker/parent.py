@@ -1,0 +1,35 @@
+"""The socket to the worker's parent process. The protocol is private, and described in the command's `worker/protocol.rs`."""
+
+import json
+import os
+import socket
+import threading
+from typing import Any, Protocol
+
+Message = dict[str, Any]
+
+
+class Send(Protocol):
+    def __call__(self, message: Message, *, flush: bool = True) -> None: ...
+
+
+class Parent:
+    def __init__(self) -> None:
+        """Moves the socket from standard input to where no handler and no program that it starts will touch it."""
+        self.descriptor = os.dup(0)
+        self.socket = socket.socket(fileno=self.descriptor)
+        self._lines = self.socket.makefile("rwb")
+        self._writing = threading.Lock()
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+
+    def receive(self) -> Message | None:
+        line = self._lines.readline()
+        return json.loads(line) if line else None
+
+    def send(self, message: Message, *, flush: bool = True) -> None:
+        """Any thread may call this."""
+        line = f"{json.dumps(message)}\n".encode()
+        with self._writing:
+            self._lines.write(line)
+            if flush:
+                self._lines.flush()

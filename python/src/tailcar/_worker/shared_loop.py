@@ -1,0 +1,160 @@
+"""The event loop of a threaded process. All its async handlers share it, since the clients that they share are bound to it.
+
+The loop has a thread of its own. A job's thread hands its handler over through a `JobLoop`, and waits until that has ended.
+Meanwhile it serves as an executor, in which Django's async ORM runs the job's queries.
+"""
+
+import asyncio
+import threading
+from collections.abc import Awaitable, Callable, Collection
+from concurrent.futures import Executor, Future, ThreadPoolExecutor, wait
+from contextlib import suppress
+from contextvars import ContextVar
+from queue import SimpleQueue
+from typing import Any, TypeVar
+from weakref import WeakSet
+
+from .._forks import ending_forks
+from .._loop import CANCEL_SECONDS, CANCEL_TRIES, Creators
+
+T = TypeVar("T")
+
+# asyncio's own executor has at most this many threads, for one job or for all.
+SPARE_THREADS = 32
+
+# Tasks inherit this, so it says which job has begun them.
+_owner: ContextVar["JobLoop | None"] = ContextVar("tailcar_owner", default=None)
+
+
+class SharedLoop:
+    def __init__(self, own_packages: Collection[str], jobs: int) -> None:
+        self.creators = Creators(own_packages)
+        self.late_calls = ThreadPoolExecutor(1, "tailcar-late")
+        """Runs the calls of tasks that have outlived their job, whose thread may have another by then."""
+        self._jobs = jobs
+        self._starting = threading.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def get(self) -> asyncio.AbstractEventLoop:
+        with self._starting:
+            if self._loop is None:
+                loop = self.creators.new_loop(_record_owner)
+                loop.set_default_executor(_DefaultExecutor(self._jobs + SPARE_THREADS, "asyncio"))
+                threading.Thread(target=_run_for_ever, args=[loop], name="tailcar-loop", daemon=True).start()
+                self._loop = loop
+            return self._loop
+
+    def close(self) -> None:
+        """Lets the tasks that jobs have left behind run their `finally` blocks."""
+
+        async def cancel_others() -> None:
+            await _cancel(asyncio.all_tasks() - {asyncio.current_task()})
+
+        if self._loop:
+            wait([asyncio.run_coroutine_threadsafe(cancel_others(), self._loop)], 2 * CANCEL_SECONDS)
+
+
+class JobLoop(Executor):
+    """One attempt's use of the shared loop."""
+
+    def __init__(self, shared: SharedLoop) -> None:
+        self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
+        self.threaded_calls: set[Future[Any]] = set()
+        """What its tasks are running in the loop's default executor, as with `asyncio.to_thread`."""
+        self._shared = shared
+        self._calls: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._handler: asyncio.Future[object] | None = None
+        self._is_running = self._is_cancelled = False
+
+    @property
+    def caller(self) -> Executor:
+        return self
+
+    def run(self, awaitable: Awaitable[object]) -> None:
+        loop = self._shared.get()
+        self._is_running = True
+        supervised = asyncio.run_coroutine_threadsafe(self._supervise(awaitable), loop)
+        supervised.add_done_callback(self._end)
+        while call := self._calls.get():
+            call()
+        if self._is_cancelled:
+            # Cancelling a task does not stop the thread that it was waiting for.
+            wait(self.threaded_calls.copy())
+        supervised.result().result()
+
+    def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
+        if not self._is_running:
+            return self._shared.late_calls.submit(function, *arguments, **options)
+        future: Future[T] = Future()
+
+        def call() -> None:
+            if future.set_running_or_notify_cancel():
+                try:
+                    with ending_forks():
+                        future.set_result(function(*arguments, **options))
+                except BaseException as error:
+                    future.set_exception(error)
+
+        self._calls.put(call)
+        return future
+
+    def cancel(self) -> None:
+        """Any thread may call this, also before the handler has begun."""
+        self._is_cancelled = True
+        if self._is_running:
+            self._shared.get().call_soon_threadsafe(lambda: self._handler and self._handler.cancel())
+
+    def when_responsive(self, callback: Callable[[], object]) -> None:
+        """Calls back in the loop if the job is waiting for that, and otherwise at once."""
+        if self._is_running:
+            self._shared.get().call_soon_threadsafe(callback)
+        else:
+            callback()
+
+    async def _supervise(self, awaitable: Awaitable[object]) -> asyncio.Future[object]:
+        """Returns the handler's task once that has ended, with its `finally` blocks."""
+        _owner.set(self)
+        handler = self._handler = asyncio.ensure_future(awaitable)
+        try:
+            if self._is_cancelled:
+                handler.cancel()
+            await asyncio.wait([handler])
+        finally:
+            # asgiref keeps this executor for as long as the task's context exists, so it must not refer to the task.
+            self._handler = None
+        if handler.cancelled() or handler.exception():
+            for _ in range(CANCEL_TRIES):
+                await _cancel({task for task in self.tasks if not task.done() and not self._shared.creators.serves_library(task)})
+        return handler
+
+    def _end(self, _: object) -> None:
+        self._is_running = False
+        self._calls.put(None)
+
+
+class _DefaultExecutor(ThreadPoolExecutor):
+    def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
+        future = super().submit(function, *arguments, **options)
+        if owner := _owner.get():
+            owner.threaded_calls.add(future)
+            future.add_done_callback(owner.threaded_calls.discard)
+        return future
+
+
+def _record_owner(task: asyncio.Task[Any]) -> None:
+    if owner := _owner.get():
+        owner.tasks.add(task)
+
+
+def _run_for_ever(loop: asyncio.AbstractEventLoop) -> None:
+    while True:
+        # A task's `sys.exit` leaves the loop, and a handler may stop it. The other jobs still need it.
+        with suppress(SystemExit, KeyboardInterrupt), ending_forks():
+            loop.run_forever()
+
+
+async def _cancel(tasks: set[asyncio.Task[Any]]) -> None:
+    if tasks:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait([asyncio.gather(*tasks, return_exceptions=True)], timeout=CANCEL_SECONDS)

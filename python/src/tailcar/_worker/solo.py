@@ -1,0 +1,46 @@
+"""A process that runs one job at a time. It does so in its main thread, where a signal can stop any handler."""
+
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+from datetime import timedelta
+
+from .. import _stop
+from .._deadline import interrupted, limited_to
+from .attempts import Attempts, Control, LeaseClock
+from .parent import Message, Parent
+
+
+class SignalClock(LeaseClock):
+    """A handler runs until its type's timeout, or until the parent interrupts it."""
+
+    _is_interrupted = False
+    _running: _stop.StopSignal | None = None
+
+    def listen(self) -> None:
+        signal.signal(signal.SIGINT, self._interrupt)
+
+    @contextmanager
+    def enforced(self, timeout: timedelta | None) -> Iterator[None]:
+        try:
+            self._running = _stop.current()
+            if self._is_interrupted:
+                self._interrupt()
+            with limited_to(timeout) if timeout else nullcontext():
+                yield
+        finally:
+            self._running = None
+
+    def _interrupt(self, *_: object) -> None:
+        self._is_interrupted = True
+        if self._running:
+            self._running._set()
+            raise interrupted()
+
+
+def serve(request: Message | None, attempts: Attempts, parent: Parent, clock: SignalClock, ready: Callable[[], Message]) -> None:
+    while request and attempts.run(request, Control(parent.send, clock, attempts.loop, _stop.StopSignal(), is_solo=True)):
+        parent.send(ready())
+        while not attempts.loop.run_until_readable(parent.descriptor, attempts.keep_seconds):
+            attempts.database.close_all()
+        request = parent.receive()

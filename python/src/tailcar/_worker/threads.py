@@ -1,0 +1,114 @@
+"""A process that runs several jobs without a transaction, each in a thread.
+
+The main thread only passes the parent's messages on. A job's thread runs its hook and its handler, and so owns its Django
+connections. For an async handler it waits for the shared event loop.
+
+A thread cannot be stopped safely. So a job is only asked to stop, and is reported when it has. If it goes on, the parent
+replaces this process.
+"""
+
+import asyncio
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from contextvars import copy_context
+from datetime import timedelta
+from queue import Empty, SimpleQueue
+
+from .._deadline import Stopped, interrupted, timed_out
+from .._errors import Busy, GroupBusy, Later, Permanent, causes
+from .._failure import explain
+from .._stop import StopSignal
+from .attempts import Attempts, Control, LeaseClock
+from .parent import Message, Parent
+from .shared_loop import JobLoop, SharedLoop
+
+
+def serve(message: Message | None, attempts: Attempts, parent: Parent, size: int, ready: Callable[[], Message]) -> None:
+    threads: dict[int, _Thread] = {}
+    with closing(SharedLoop(attempts.packages, size)) as loop:
+        while message:
+            if (number := message["thread"]) not in threads:
+                threads[number] = _Thread(number, attempts, parent, loop, ready)
+            threads[number].receive(message)
+            message = parent.receive()
+
+
+class _Job(LeaseClock):
+    """One attempt, as both the main thread and its own see it. The parent keeps its time."""
+
+    def __init__(self, request: Message, lease: timedelta, loop: JobLoop) -> None:
+        super().__init__(lease)
+        self.request, self.loop, self.signal = request, loop, StopSignal()
+        self._reason: str | None = None
+
+    def stop(self, reason: str) -> None:
+        self._reason = reason
+        self.signal._set()
+        self.loop.cancel()
+
+    @contextmanager
+    def enforced(self, timeout: timedelta | None) -> Iterator[None]:
+        if self._reason:
+            raise self._stopped(timeout)
+        try:
+            yield
+        except (Exception, asyncio.CancelledError) as error:
+            # A handler that says what should become of its job is taken at its word.
+            if not self._reason or any(isinstance(each, Permanent | Later | Busy | GroupBusy) for each in causes(error)):
+                raise
+            raise self._stopped(timeout) from error
+
+    def _stopped(self, timeout: timedelta | None) -> Stopped:
+        return timed_out(timeout) if timeout and self._reason == "timeout" else interrupted()
+
+
+class _Thread:
+    def __init__(self, number: int, attempts: Attempts, parent: Parent, loop: SharedLoop, ready: Callable[[], Message]) -> None:
+        self._number, self._attempts, self._parent, self._loop, self._ready = number, attempts, parent, loop, ready
+        self._jobs: SimpleQueue[_Job] = SimpleQueue()
+        self._current: _Job | None = None
+        # Handlers see the context variables of the import, as they do in a solo process.
+        self._thread = threading.Thread(target=copy_context().run, args=[self._work], name=f"tailcar-{number}", daemon=True)
+
+    def receive(self, message: Message) -> None:
+        """Called in the main thread."""
+        if "run" in message:
+            self._start(_Job(message["run"], self._attempts.lease, JobLoop(self._loop)))
+        elif job := self._current:
+            job.loop.when_responsive(lambda: self._send({"pong": {}}))
+            if "stop" in message:
+                job.stop(message["stop"])
+
+    def _start(self, job: _Job) -> None:
+        try:
+            if self._thread.ident is None:
+                self._thread.start()
+        except RuntimeError as error:
+            self._send({"refused": {"error": explain(error), "is_passing": True}})
+            return
+        self._current = job
+        self._jobs.put(job)
+
+    def _work(self) -> None:
+        with suppress(ConnectionError):
+            while self._run(self._next_job()):
+                self._current = None
+                self._send(self._ready())
+
+    def _next_job(self) -> _Job:
+        with suppress(Empty):
+            return self._jobs.get(timeout=self._attempts.keep_seconds)
+        self._attempts.database.close_all()
+        return self._jobs.get()
+
+    def _run(self, job: _Job) -> bool:
+        try:
+            return self._attempts.run(job.request, Control(self._send, job, job.loop, job.signal, is_solo=False))
+        except BaseException as error:
+            # This is not the handler's error, but perhaps that of a logging filter. Unreported, it would hold the job for ever.
+            self._send({"failed": {"kind": "transient", "error": explain(error), "was_stopped": True}})
+            raise
+
+    def _send(self, message: Message, *, flush: bool = True) -> None:
+        self._parent.send({"thread": self._number} | message, flush=flush)

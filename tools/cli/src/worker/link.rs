@@ -1,0 +1,171 @@
+//! Shares one process among the tasks that drive [its threads](super::thread), and decides when it ends.
+//!
+//! One task owns the process. It writes what the threads have to say, and passes each answer on to its thread. The process ends
+//! when it fails, or when no thread holds a [`KeepAlive`] any more. A thread whose job cannot be stopped gives that up, so such
+//! a job is killed with its process as soon as the others have ended.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::process::{Process, STOP_TIME};
+use super::protocol::{Answer, Message};
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    #[default]
+    Open,
+    /// The process takes no more jobs.
+    Retired,
+    /// Moreover, one of its jobs should have ended and has not.
+    Stuck,
+}
+
+enum Request {
+    /// The sender is dropped unless the line has been written.
+    Write(String, oneshot::Sender<()>),
+    Interrupt,
+}
+
+/// The process goes on for as long as a copy of this exists.
+pub(super) type KeepAlive = watch::Receiver<()>;
+
+pub(super) struct Link {
+    requests: mpsc::UnboundedSender<Request>,
+    pongs: Vec<Notify>,
+    phase: watch::Sender<Phase>,
+    /// How the process has failed, if it has.
+    fault: OnceLock<String>,
+    /// When the last job that was cut off has had its time to clean up.
+    kill_at: Mutex<Option<Instant>>,
+    offers: AtomicU64,
+    jobs: AtomicU64,
+}
+
+/// What one thread needs of its link. Its channel closes only after the process and all its programs have ended.
+pub(super) type Inbox = (mpsc::UnboundedReceiver<Answer>, KeepAlive);
+
+impl Link {
+    /// The future owns the process, and returns when that has ended.
+    pub fn new(mut process: Process, threads: usize) -> (Arc<Self>, Vec<Inbox>, impl Future<Output = ()>) {
+        let ((requests, unwritten), alive) = (mpsc::unbounded_channel(), watch::Sender::new(()));
+        let inbox = |(sender, answers)| (sender, (answers, alive.subscribe()));
+        let (senders, inboxes): (Vec<_>, _) = (0..threads).map(|_| inbox(mpsc::unbounded_channel())).unzip();
+        let link = Arc::new(Self {
+            requests,
+            pongs: (0..threads).map(|_| Notify::new()).collect(),
+            phase: watch::Sender::default(),
+            fault: OnceLock::new(),
+            kill_at: Mutex::default(),
+            offers: AtomicU64::default(),
+            jobs: AtomicU64::default(),
+        });
+        (Arc::clone(&link), inboxes, async move {
+            tokio::select! {
+                biased;
+                () = alive.closed() => {}
+                fault = link.relay(&mut process, unwritten, &senders) => {
+                    warn!("a process {fault}");
+                    link.fault.get_or_init(|| fault);
+                }
+            }
+            link.advance(Phase::Retired);
+            let kill_at = *link.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
+            process.end_by(kill_at.unwrap_or_else(|| Instant::now() + STOP_TIME)).await;
+        })
+    }
+
+    /// Returns how the process has failed.
+    async fn relay(
+        &self,
+        process: &mut Process,
+        mut requests: mpsc::UnboundedReceiver<Request>,
+        threads: &[mpsc::UnboundedSender<Answer>],
+    ) -> String {
+        loop {
+            tokio::select! {
+                biased;
+                message = process.receive() => match message {
+                    Ok(Message { thread, .. }) if thread >= threads.len() => return fault(message),
+                    Ok(Message { thread, answer: Answer::Pong {} }) => self.pongs[thread].notify_waiters(),
+                    Ok(Message { thread, answer }) => drop(threads[thread].send(answer)),
+                    Err(fault) => return fault,
+                },
+                Some(request) = requests.recv() => match request {
+                    Request::Interrupt => process.interrupt(),
+                    Request::Write(line, written) => {
+                        if process.write(&line).await.is_ok() {
+                            let _ = written.send(());
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Queues the message at once. The future returns whether the process has got it.
+    pub fn send<M: serde::Serialize>(&self, message: &M) -> impl Future<Output = bool> + use<M> {
+        let (sender, written) = oneshot::channel();
+        if let Ok(line) = serde_json::to_string(message) {
+            drop(self.requests.send(Request::Write(line, sender)));
+        }
+        async { written.await.is_ok() }
+    }
+
+    pub fn interrupt(&self) {
+        drop(self.requests.send(Request::Interrupt));
+    }
+
+    /// Returns at the thread's first pong after this call.
+    pub fn pong(&self, thread: usize) -> impl Future<Output = ()> {
+        self.pongs[thread].notified()
+    }
+
+    pub fn phase(&self) -> Phase {
+        *self.phase.borrow()
+    }
+
+    /// Moves on to `phase`, and never back. Returns whether that has changed anything.
+    pub fn advance(&self, phase: Phase) -> bool {
+        self.phase.send_if_modified(|now| std::mem::replace(now, phase.max(*now)) < phase)
+    }
+
+    pub async fn until(&self, phase: Phase) {
+        drop(self.phase.subscribe().wait_for(|now| *now >= phase).await);
+    }
+
+    /// Retires the process, which will not be given time to exit beyond `deadline`.
+    pub fn kill_by(&self, deadline: Instant) {
+        let mut kill_at = self.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
+        *kill_at = kill_at.max(Some(deadline));
+        self.advance(Phase::Retired);
+    }
+
+    pub fn fault(&self) -> Option<&str> {
+        self.fault.get().map(String::as_str)
+    }
+
+    /// Counts a thread's offer, and returns how many there have been. Each can become a job.
+    pub fn count_offer(&self) -> u64 {
+        self.offers.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Counts a job that the process is given, and returns how many there have been.
+    pub fn count_job(&self) -> u64 {
+        self.jobs.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    pub fn jobs(&self) -> u64 {
+        self.jobs.load(Ordering::Relaxed)
+    }
+}
+
+pub(super) const UNEXPECTED_ANSWER: &str = "broke the protocol: its answer was unexpected";
+
+/// What a process has done in place of the answer that was due.
+pub(super) fn fault(message: Result<Message, String>) -> String {
+    message.err().unwrap_or_else(|| UNEXPECTED_ANSWER.to_owned())
+}

@@ -1,0 +1,247 @@
+//! The worker's side of one thread of a process: offers it to the pool, gives it a job, and stops that job if need be.
+//!
+//! A solo process has one such thread. Two rules hold for both kinds of process:
+//!
+//! - A job's outcome is reported only when its handler has ended, or its process has. Until then the worker keeps the claim,
+//!   so neither a retry nor the next job of its group can overtake it.
+//! - A process with a handler that may still be running takes no more jobs, and is killed once its other jobs have ended.
+
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tailcar::Failure;
+use tailcar::foreign::{Assignment, Excuse};
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tracing::{info, warn};
+
+use super::Options;
+use super::link::{Inbox, KeepAlive, Link, Phase, UNEXPECTED_ANSWER};
+use super::pool::{Kind, Order, Outcome, Pool};
+use super::process::STOP_TIME;
+use super::protocol::{Answer, Instruction, Refusal, Stop, ToThread};
+
+/// For the end of a hook, after its job has ended.
+const HOOK_MAX: Duration = Duration::from_secs(30);
+/// A process that was started on demand exits after so long without a job.
+const IDLE_MAX: Duration = Duration::from_mins(5);
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
+const BLOCKED: &str = "a job has blocked its process's interpreter or event loop";
+
+pub(super) struct Thread {
+    address: Address,
+    answers: mpsc::UnboundedReceiver<Answer>,
+    /// `None` once this thread needs its process no more.
+    keep_alive: Option<KeepAlive>,
+    pool: Arc<Pool>,
+    options: Arc<Options>,
+}
+
+#[derive(Clone)]
+pub(super) struct Address {
+    pub link: Arc<Link>,
+    pub kind: Kind,
+    pub number: usize,
+}
+
+impl Thread {
+    pub fn new(
+        address: Address,
+        (answers, keep_alive): Inbox,
+        pool: Arc<Pool>,
+        options: Arc<Options>,
+    ) -> Self {
+        Self { address, answers, keep_alive: Some(keep_alive), pool, options }
+    }
+
+    /// The thread with this number in a retired process may still hold `turn`. Waiting for it keeps the jobs within `--threads`.
+    pub async fn serve(mut self, turn: Arc<Mutex<()>>) {
+        let link = Arc::clone(&self.address.link);
+        let _turn = tokio::select! {
+            biased;
+            () = link.until(Phase::Retired) => return,
+            turn = turn.lock() => turn,
+        };
+        let jobs_max = self.options.max_jobs.unwrap_or(u64::MAX);
+        while link.phase() == Phase::Open && link.count_offer() <= jobs_max {
+            let Some(mut order) = self.next_order().await else { return };
+            if link.count_job() == jobs_max && link.advance(Phase::Retired) {
+                info!(jobs = jobs_max, "a process is replaced after its running jobs");
+            }
+            let Some(outcome) = self.run(&mut order).await else {
+                link.advance(Phase::Retired);
+                return;
+            };
+            drop(order.reply.send(outcome));
+            if self.keep_alive.is_some() {
+                self.until_ready().await;
+            }
+        }
+    }
+
+    async fn next_order(&mut self) -> Option<Order> {
+        let Address { link, kind, number } = &self.address;
+        let mut offer = self.pool.offer(*kind, *number);
+        tokio::select! {
+            biased;
+            order = self.pool.unless_over(&mut offer.order) => order?.ok(),
+            () = link.until(Phase::Retired) => None,
+            () = sleep(IDLE_MAX), if *kind != self.pool.main_kind => None,
+        }
+    }
+
+    /// Waits for the end of the job's hook.
+    async fn until_ready(&mut self) {
+        let link = &self.address.link;
+        match self.pool.unless_over(timeout(HOOK_MAX, self.answers.recv())).await {
+            Some(Ok(Some(Answer::Ready { megabytes }))) => {
+                if self.options.max_megabytes.is_some_and(|max| megabytes > max)
+                    && link.advance(Phase::Retired)
+                {
+                    info!(jobs = link.jobs(), megabytes, "a process is replaced after its running jobs");
+                }
+                return;
+            }
+            Some(Ok(Some(_))) => warn!("after its job, a process {UNEXPECTED_ANSWER}"),
+            Some(Err(_)) => warn!("after its job, a process was not ready within {HOOK_MAX:?}"),
+            Some(Ok(None)) | None => {}
+        }
+        link.advance(Phase::Retired);
+    }
+
+    /// Returns `None` if the handler has not begun.
+    async fn run(&mut self, order: &mut Order) -> Option<Outcome> {
+        let limit = order.timeout.unwrap_or(Duration::MAX);
+        let answer = async {
+            if self.address.start(&order.job).await { Some(self.answers.recv().await) } else { None }
+        };
+        let stop = tokio::select! {
+            biased;
+            answer = answer => return self.outcome(answer?).await,
+            () = sleep(limit) => Stop::Timeout,
+            _ = self.pool.unless_over(order.reply.closed()) => Stop::Interrupt,
+            () = self.address.until_blocked(self.options.lease()) => {
+                self.keep_alive = None;
+                let Some(answer) = self.answers.recv().await else { return Some(Err(self.blocked())) };
+                return self.outcome(Some(answer)).await;
+            }
+        };
+
+        let (answer, was_heard) = self.stop(stop).await;
+        let outcome = match answer {
+            None if self.address.link.fault().is_none() => Err(Failure::transient(self.pool.isolating(
+                &format!("its process was killed, since it did not stop at its type's timeout of {limit:?}"),
+            ))),
+            answer => self.outcome(answer).await?,
+        };
+        Some(match (outcome, stop) {
+            // Only a worker that shuts down still listens.
+            (Err(Failure::Transient(_)), Stop::Interrupt) => {
+                Err(Excuse::Blocked(SHUT_DOWN.to_owned()).into())
+            }
+            // Another job may be to blame. If this one is, its timeout counts once it runs alone.
+            (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.blocked()),
+            (outcome, _) => outcome,
+        })
+    }
+
+    /// Returns the job's answer, unless its process ends first, and whether the request has reached the job in time.
+    async fn stop(&mut self, stop: Stop) -> (Option<Answer>, bool) {
+        let (Address { link, kind, number }, deadline) = (self.address.clone(), Instant::now() + STOP_TIME);
+        let pong = pin!(link.pong(number));
+        match (kind, stop) {
+            (Kind::Threaded, _) => self.address.tell(Instruction::Stop(stop)),
+            // A solo process keeps to the timeout by itself.
+            (Kind::Solo, Stop::Timeout) => link.kill_by(deadline),
+            (Kind::Solo, Stop::Interrupt) => {
+                link.interrupt();
+                link.kill_by(deadline);
+            }
+        }
+        if let Ok(answer) = timeout_at(deadline, self.answers.recv()).await {
+            if kind == Kind::Solo {
+                self.end_process().await;
+            }
+            return (answer, true);
+        }
+        let was_heard = tokio::select! {
+            biased;
+            () = pong => true,
+            () = sleep_until(deadline) => kind == Kind::Solo,
+        };
+        link.kill_by(deadline);
+        if link.advance(Phase::Stuck) && kind == Kind::Threaded && !self.pool.is_over() {
+            warn!(
+                "a job has not stopped, so its process is replaced, and is killed once its other jobs have ended"
+            );
+        }
+        self.keep_alive = None;
+        (self.answers.recv().await, was_heard)
+    }
+
+    /// `answer` is `None` if the process has ended without one.
+    async fn outcome(&mut self, answer: Option<Answer>) -> Option<Outcome> {
+        let outcome = match answer {
+            Some(Answer::Done {}) => return Some(Ok(())),
+            Some(Answer::Failed(failed)) if !failed.was_stopped => return Some(Err(failed.into())),
+            Some(Answer::Failed(failed)) => Some(Err(failed.into())),
+            Some(Answer::Refused(Refusal { error, .. })) => {
+                warn!(error, "a process cannot begin its job");
+                None
+            }
+            Some(Answer::Ready { .. } | Answer::Pong {}) | None => {
+                let fault = self.address.link.fault().unwrap_or(UNEXPECTED_ANSWER);
+                Some(Err(Failure::transient(self.pool.isolating(&format!("its process {fault}")))))
+            }
+        };
+        self.end_process().await;
+        outcome
+    }
+
+    /// Retires the process, and returns when it has ended. Until then, a handler's threads and programs may still be running.
+    async fn end_process(&mut self) {
+        self.address.link.advance(Phase::Retired);
+        self.keep_alive = None;
+        while self.answers.recv().await.is_some() {}
+    }
+
+    fn blocked(&self) -> Failure {
+        Excuse::Blocked(self.pool.isolating(BLOCKED)).into()
+    }
+}
+
+impl Address {
+    /// Returns whether the process has got the job.
+    async fn start(&self, job: &Assignment) -> bool {
+        match self.kind {
+            Kind::Solo => self.link.send(job).await,
+            Kind::Threaded => {
+                self.link.send(&ToThread { thread: self.number, instruction: Instruction::Run(job) }).await
+            }
+        }
+    }
+
+    fn tell(&self, instruction: Instruction) {
+        drop(self.link.send(&ToThread { thread: self.number, instruction }));
+    }
+
+    /// Returns when the process is stuck, and this thread's job has had no chance to run for `patience`. A stuck job may hold
+    /// the interpreter's lock or the event loop, and then the others would never end.
+    async fn until_blocked(&self, patience: Duration) {
+        if self.kind == Kind::Solo {
+            return pending().await;
+        }
+        self.link.until(Phase::Stuck).await;
+        loop {
+            let pong = self.link.pong(self.number);
+            self.tell(Instruction::Ping {});
+            if timeout(patience, pong).await.is_err() {
+                return;
+            }
+            sleep(PING_INTERVAL).await;
+        }
+    }
+}
