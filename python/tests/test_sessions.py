@@ -1,6 +1,7 @@
 """A job gets a new database session where the service gives each request one, and keeps the old one elsewhere."""
 
 import asyncio
+import gc
 from contextlib import closing, contextmanager
 
 import pytest
@@ -106,6 +107,8 @@ def test_engine_with_a_pool_keeps_its_session(outbox):
 
 
 def test_login_for_django_is_read_again_only_when_it_fails(outbox):
+    # An earlier test's driver for a pool would keep this test's session, for as long as it listens to Django's signal.
+    gc.collect()
     pipeline, logins = DJANGO.pipeline(), []
     pipeline.transaction(WORK)(DJANGO.write)
 
