@@ -3,18 +3,20 @@
 import asyncio
 import os
 import sys
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from pathlib import Path
 
 import django
 import tailcar
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections, transaction
 from django.test import TestCase, override_settings
 from django.utils import timezone
 from shop.models import Order
 from tailcar.django import Django
-from tailcar.django.tasks import Backend, add_tasks, options
+from tailcar.django.tasks import Backend, add_tasks, cancel, options
 from tailcar.django.testing import queued, run_queued
 
 if django.VERSION >= (6, 0):
@@ -23,6 +25,12 @@ else:
     from django_tasks import signals, task
 
 TWINS = (lambda: 1, lambda: 2)
+
+
+@contextmanager
+def hook(job):
+    Order.objects.create(email=job.job_type)
+    yield
 
 
 @task(priority=10)
@@ -169,6 +177,27 @@ class Tasks(TestCase):
         plain.enqueue((1, {2: None}), then=2**70)
 
         self.assertEqual([job.payload for job in queued()], [{"args": [[1, {"2": None}]], "kwargs": {"then": 2**70}}])
+
+    def test_task_is_cancelled_by_its_whole_id_and_no_other_is(self):
+        kept, dropped = plain.enqueue("kept"), plain.enqueue("dropped")
+
+        self.assertEqual([cancel(each) for each in ("", kept.id[:8], "0" * 32, dropped.id)], ["unknown"] * 3 + ["cancelled"])
+
+        run_queued()
+        self.assertEqual(([order.email for order in Order.objects.all()], cancel(kept.id)), (["kept"], "finished"))
+
+    def test_hook_that_the_settings_name_surrounds_each_task_and_a_wrong_one_is_refused(self):
+        def naming(hook):
+            return override_settings(TASKS={"default": settings.TASKS["default"] | {"OPTIONS": {"hook": hook}}})
+
+        plain.enqueue("buyer")
+        with naming(f"{__name__}.hook"):
+            run_queued()
+
+        self.assertEqual([order.email for order in Order.objects.order_by("pk")], [plain.module_path, "buyer"])
+        for wrong in ("shop.missing", hook, f"{__name__}.TWINS"):
+            with naming(wrong):
+                self.assertRaisesMessage(ImproperlyConfigured, "of TASKS['default'] cannot be used", run_queued)
 
     def test_settings_that_cannot_work_are_refused(self):
         self.assertRaisesMessage(ImproperlyConfigured, "['retries']", Backend, "default", {"OPTIONS": {"retries": 1}})

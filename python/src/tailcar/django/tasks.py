@@ -8,6 +8,7 @@ from __future__ import annotations
 import copy
 import json
 import logging
+import re
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
@@ -18,26 +19,35 @@ from typing import Any, NoReturn, TypeVar
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils import timezone
-from django.utils.module_loading import autodiscover_modules
+from django.utils.module_loading import autodiscover_modules, import_string
 
+from .._call import Call
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
-from .._job_type import JobType
+from .._job_type import Cancellation, JobType
 from .._pipeline import Pipeline
 from . import Django
 
-__all__ = ["Backend", "add_tasks", "options"]
+__all__ = ["Backend", "add_tasks", "cancel", "options"]
 
 log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
+
+# A result's id is the start of its job's, whose digits are hexadecimal.
+CANCEL = """select coalesce((select lower((tailcar_outbox.tailcar_cancel_job(job_id)).outcome)
+                               from (select job_id from tailcar_outbox.job where job_id between :first and :last limit 1) as found),
+                            'unknown')"""
 
 # By the backend's alias and the task's function. Not in the backend, of which each thread has its own.
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 
 
 class Backend(AnyVersionMixin, BaseTaskBackend):
-    """Enqueues in the caller's transaction, and stores no results. Its OPTIONS are `database`, and defaults for `options`."""
+    """Enqueues in the caller's transaction, and stores no results.
+
+    Its OPTIONS are `database`, `hook`, and defaults for `options`.
+    """
 
     supports_defer = True
     supports_async_task = True
@@ -46,9 +56,10 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
         super().__init__(alias, params)
         given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every"}
         self._database = given.pop("database", DEFAULT_DB_ALIAS)
+        self._hook = given.pop("hook", None)
         if unknown := given.keys() - known:
             raise ImproperlyConfigured(
-                f"TASKS[{alias!r}] has the OPTIONS {sorted(unknown)}, but knows {['database', *sorted(known)]}"
+                f"TASKS[{alias!r}] has the OPTIONS {sorted(unknown)}, but knows {['database', 'hook', *sorted(known)]}"
             )
         self._defaults = _Options(**given)
 
@@ -113,13 +124,26 @@ def options(
     return decorate
 
 
+def cancel(result_id: str, backend: str = "default") -> Cancellation:
+    """Cancels the task whose `enqueue` has returned a result with this `id`, in the caller's transaction.
+
+    A task that is running is stopped by its worker, and the rows of an atomic one cannot commit.
+    """
+    database = connections[_backend(backend)._database]
+    # A shorter text would match some other job.
+    if not re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id):
+        return "unknown"
+    outcome: Cancellation = Call(CANCEL, {"first": result_id, "last": f"{result_id}g"}, lambda row: row[0]).run(database)
+    return outcome
+
+
 def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     """Gives `pipeline` a handler for each task of `backend`: those in each app's module `tasks`, and any imported before."""
-    found = MAIN.backends[backend]
-    if not isinstance(found, Backend):
-        raise ImproperlyConfigured(f'the BACKEND of TASKS[{backend!r}] must be "tailcar.django.tasks.Backend"')
+    found = _backend(backend)
     if not isinstance(pipeline._driver, Django) or pipeline._driver._using != found._database:
         raise ImproperlyConfigured(f"tasks need a Pipeline(Django({found._database!r}))")
+    if found._hook is not None:
+        _add_hook(pipeline, found._hook, backend)
     autodiscover_modules("tasks")
     for path, task in sorted(_by_path(backend).items()):
         job_type, chosen = found._job_type(task), found._options(task)
@@ -139,6 +163,23 @@ class _Options:
     max_age: timedelta | None = None
     timeout: timedelta | None = None
     every: str | None = None
+
+
+def _backend(alias: str) -> Backend:
+    if not isinstance(found := MAIN.backends[alias], Backend):
+        raise ImproperlyConfigured(f'the BACKEND of TASKS[{alias!r}] must be "tailcar.django.tasks.Backend"')
+    return found
+
+
+def _add_hook(pipeline: Pipeline[Any], path: str, backend: str) -> None:
+    try:
+        if not isinstance(path, str):
+            raise TypeError('it must be a dotted path, such as "shop.reporting.reported"')
+        # Several backends may name the same.
+        if (hook := import_string(path)) is not pipeline._hook:
+            pipeline.around(hook)
+    except (ImportError, TypeError, ValueError) as error:
+        raise ImproperlyConfigured(f"the hook {path!r} of TASKS[{backend!r}] cannot be used: {error}") from error
 
 
 def _by_path(backend: str) -> dict[str, Task[..., Any]]:
