@@ -32,6 +32,13 @@ from shop.tasks import task
 def report():
     Order.objects.create(email=f"first {os.environ.get('DATABASE_URL', '')[:7]} {getattr(sys, 'patched', None)}")
 """
+LOGS_IN_A_THREAD = """
+import logging.handlers, queue
+from django.db.models.signals import post_save
+logging.getLogger().addHandler(logging.handlers.QueueHandler(records := queue.Queue()))
+logging.handlers.QueueListener(records, logging.StreamHandler()).start()
+post_save.connect(lambda **_: logging.warning("order saved"), weak=False)
+"""
 REPORT = "select tailcar_outbox.tailcar_enqueue_job('shop.views.report', '{}', destination => 'default')"
 EMAILS = "select array(select email from shop_order order by id)"
 # As GeoDjango's backend does, it extends that for PostgreSQL. The real one needs GDAL.
@@ -73,7 +80,7 @@ def manage(tmp_path, outbox):
 
 
 def test_tasks_are_listed_and_run_inside_a_test_case(manage):
-    assert "Ran 13 tests" in manage("test", "shop")
+    assert "Ran 15 tests" in manage("test", "shop")
 
 
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):
@@ -156,6 +163,19 @@ def test_command_runs_tasks_with_the_login_and_the_setup_of_manage_py(manage, ou
     assert outbox.value(EMAILS) == ["first postgis True"] and processes in (None, len(worker.children(recursive=True)))
     worker.terminate()
     assert (worker.wait(60), outbox.value(IS_LOCAL)) == (0, arguments == "run")
+
+
+@pytest.mark.parametrize(("flags", "is_logged"), [([], True), (["--preload"], False)], ids=["default", "forced"])
+def test_service_whose_import_starts_a_thread_is_preloaded_only_on_request(manage, outbox, start, tmp_path, flags, is_logged):
+    manage("migrate")
+    append(tmp_path / "shop/views.py", IN_VIEWS + LOGS_IN_A_THREAD)
+    outbox.db.execute(REPORT)
+
+    worker = start(sys.executable, "manage.py", "tailcar", "worker", "--processes=1", *flags, cwd=tmp_path)
+
+    until(lambda: outbox.value(EMAILS) and (not is_logged or "order saved" in (tmp_path / "log").read_text()))
+    said = re.findall("each process imports the service itself.*lack: (.*?)[.] ", (tmp_path / "log").read_text())
+    assert (said, len(worker.children(recursive=True))) == ((["Thread-1 (_monitor)"], 1) if is_logged else ([], 2))
 
 
 def test_other_commands_need_no_url_and_keep_their_output_and_exit_code(manage, outbox, tmp_path):

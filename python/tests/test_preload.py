@@ -39,6 +39,22 @@ LEAVES = """
 import psycopg, threading
 threading.Thread(target=threading.Event().wait, name="poller", daemon=True).start()
 own = psycopg.connect(os.environ["DATABASE_URL"])
+import ctypes
+libc, native = ctypes.CDLL(None), ctypes.c_ulong()
+libc.pthread_create(ctypes.byref(native), None, libc.pause, None)
+libc.pthread_setname_np(native, b"native")
+"""
+HARMLESS = """
+import http.client, redis, sentry_sdk, socket
+from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
+spans = BatchSpanProcessor(ConsoleSpanExporter())
+sentry_sdk.init("http://key@127.0.0.1:1/1", default_integrations=False, shutdown_timeout=0)
+sentry_sdk.capture_message("imported"), sentry_sdk.flush()
+server = socket.create_server(("127.0.0.1", 0))
+web = http.client.HTTPConnection(*server.getsockname())
+web.connect()
+cache = redis.ConnectionPool(host="127.0.0.1", port=server.getsockname()[1], redis_connect_func=lambda _: None)
+cache.release(cache.get_connection())
 """
 ENDLESS_THREAD = "import threading; threading.Thread(target=threading.Event().wait).start()"
 KEEPS_FILES = """
@@ -89,7 +105,14 @@ def test_threads_and_other_connections_of_the_import_get_one_warning_each(site, 
     site.start(module=LEAVES, processes=2)
 
     assert site.succeeded(site.add()) == (1, 1)
-    assert [site.log().count(words) for words in ("lack: poller.", f"share: 127.0.0.1:{outbox.db.info.port}.")] == [1, 1]
+    assert [site.log().count(words) for words in ("lack: native, poller.", f"share: 127.0.0.1:{outbox.db.info.port}.")] == [1, 1]
+
+
+def test_threads_and_connections_that_do_no_harm_get_no_warning(site):
+    site.start(module=HARMLESS)
+
+    assert site.succeeded(site.add()) == (1, 1)
+    assert "the import has left" not in site.log()
 
 
 def test_process_and_queue_of_multiprocessing_that_the_import_has_made_serve_each_process(site):

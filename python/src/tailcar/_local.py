@@ -10,10 +10,12 @@ from queue import SimpleQueue
 from typing import Any, TextIO
 
 from . import _app, _batch, _output
+from ._command import HANDOVER
 from ._consumer import Consumer
 from ._deadline import Deadline
 from ._errors import Error
 from ._login import Login
+from ._preload.leftovers import Leftovers
 
 # Short, since a job that a killed run had claimed waits for its lease.
 LEASE_MARGIN_SECONDS = 1.0
@@ -45,13 +47,16 @@ def _limit_exit(code: int) -> None:
 
 
 def _describe(app: str) -> object:
+    # This import shows what a fork server would be left with, and so whether the worker should have one.
+    leftovers = Leftovers() if json.loads(os.environ.get(HANDOVER, "{}")).get("preloads_by_default") else None
     try:
-        return _app.load_for_command(app)[0]._describe()
+        description = _app.load_for_command(app)[0]._describe()
     except ModuleNotFoundError as error:
         # For an import inside the module, the traceback says where.
         if not f"{app.partition(':')[0]}.".startswith(f"{error.name}."):
             raise
         raise Error(f"{error}: name it as an import in the current folder would") from None
+    return description | {"fork_hazard": leftovers.reason_not_to_fork()} if leftovers else description
 
 
 def _consume(app: str, responses: TextIO) -> None:

@@ -81,13 +81,16 @@ class Command(BaseCommand):
             # The first process of a container ignores a signal for which it has no handler.
             signal.signal(signal.SIGTERM, lambda *_: sys.exit())
         url = self._url(waits=True, application_name=DEVELOPMENT_WORKER if flags.reload else "")
-        self._run_pipeline(program, arguments + ["--preload"] * flags.preload, url)
+        by_default = flags.preload is None and sys.platform == "linux"
+        arguments += ["--preload"] * bool(flags.preload or by_default)
+        self._run_pipeline(program, arguments, url, preloads_by_default=by_default)
 
-    def _run_pipeline(self, program: str, arguments: list[str], url: str) -> None:
+    def _run_pipeline(self, program: str, arguments: list[str], url: str, *, preloads_by_default: bool = False) -> None:
         if len(_positionals(arguments)) == 1:
             after_name = arguments.index(_positionals(arguments)[0]) + 1
             arguments = [*arguments[:after_name], DEFAULT_PIPELINE, *arguments[after_name:]]
-        self._run([program, *arguments], handover.variables(url, replays=self._is_whole_script()))
+        variables = handover.variables(url, replays=self._is_whole_script(), preloads_by_default=preloads_by_default)
+        self._run([program, *arguments], variables)
 
     def _run(self, command: list[str], variables: dict[str, str]) -> None:
         sys.stdout.flush()
@@ -126,7 +129,7 @@ def _worker_flags() -> ArgumentParser:
     flags = ArgumentParser(usage=SUPPRESS, description=about, add_help=False, allow_abbrev=False)
     flags.add_argument("--reload", action="store_true", help="Restart at each edit, for development")
     flags.add_argument("--reloaded", action="store_true", help=SUPPRESS)
-    flags.add_argument("--preload", action="store_true", default=sys.platform == "linux", help=SUPPRESS)
+    flags.add_argument("--preload", action="store_true", default=None, help=SUPPRESS)
     flags.add_argument("--no-preload", action="store_false", dest="preload", help="Import the service in each process")
     return flags
 

@@ -15,7 +15,7 @@ from .._command import HANDOVER
 _replaying = threading.Event()
 
 
-def variables(url: str, *, replays: bool) -> dict[str, str]:
+def variables(url: str, *, replays: bool, preloads_by_default: bool) -> dict[str, str]:
     main = sys.modules["__main__"]
     script = {"module": main.__spec__ and main.__spec__.name, "file": getattr(main, "__file__", None), "argv": sys.argv}
     handover = {
@@ -23,6 +23,7 @@ def variables(url: str, *, replays: bool) -> dict[str, str]:
         "python": sys.executable,
         "path": list(map(str, sys.path)),
         "script": script if replays and script["file"] else None,
+        "preloads_by_default": preloads_by_default,
         "own_url": os.environ.get("DATABASE_URL"),
     }
     return {"DATABASE_URL": url, HANDOVER: json.dumps(handover)}

@@ -6,30 +6,44 @@ import os
 import socket
 import stat
 import sys
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
+from .threads import lost_by_fork
+
 log = logging.getLogger("tailcar")
 
-REMEDY = "Unless their library handles forks, create them at their first use, or turn preloading off (manage.py: --no-preload)"
+REMEDY = "Unless their library handles forks, create them at their first use, or turn preloading off"
 
 
 class Leftovers:
     def __init__(self) -> None:
+        """Create it before the service is imported."""
         self._own_connections = _connections()
 
     def close_or_warn(self) -> None:
+        for hazard in self._close():
+            log.warning("the import has left %s. %s", hazard, REMEDY)
+
+    def reason_not_to_fork(self) -> str | None:
+        if not (hazards := self._close()):
+            return None
+        return (
+            f"each process imports the service itself, which takes more memory, since the import leaves {'; and '.join(hazards)}. "
+            "Create them at their first use, or pass --preload if their library handles forks"
+        )
+
+    def _close(self) -> list[str]:
+        """Closes what will open again at its next use, and describes the rest."""
         # By what is imported, since a service may use an ORM that is not its pipeline's driver.
-        for module, close in (("asgiref.sync", _end_orm_thread), ("django.db", _close_django), ("sqlalchemy", _close_sqlalchemy)):
+        for module, close in CLOSERS.items():
             if module in sys.modules:
                 close()
         gc.collect()
-        if threads := sorted(thread.name for thread in threading.enumerate() if thread is not threading.current_thread()):
-            log.warning("the import has left threads, which forked processes lack: %s. %s", ", ".join(threads), REMEDY)
-        if peers := sorted(peer for inode, peer in _connections().items() if inode not in self._own_connections):
-            log.warning("the import has left connections, which forked processes share: %s. %s", ", ".join(peers), REMEDY)
+        peers = sorted(peer for inode, peer in _connections().items() if inode not in self._own_connections)
+        found = {"threads, which forked processes lack": lost_by_fork(), "connections, which forked processes share": peers}
+        return [f"{what}: {', '.join(names)}" for what, names in found.items() if names]
 
 
 def instances(of: type) -> list[Any]:
@@ -77,6 +91,26 @@ def _close_sqlalchemy() -> None:
     for engine in instances(Engine):
         if not _is_in_memory(engine.url):
             engine.dispose(close=not engine.dialect.is_async)
+
+
+def _close_http() -> None:
+    """This covers the pools of urllib3, and so those of requests and boto3."""
+    for connection in instances(sys.modules["http.client"].HTTPConnection):
+        connection.close()
+
+
+def _close_redis() -> None:
+    for pool in instances(sys.modules["redis"].ConnectionPool):
+        pool.disconnect(inuse_connections=False)
+
+
+CLOSERS = {
+    "asgiref.sync": _end_orm_thread,
+    "django.db": _close_django,
+    "sqlalchemy": _close_sqlalchemy,
+    "http.client": _close_http,
+    "redis.connection": _close_redis,
+}
 
 
 def _is_in_memory(url: Any) -> bool:

@@ -1,0 +1,69 @@
+"""Finds the threads that a forked process would miss, whether Python or a native library has started them.
+
+A trial fork shows which libraries take care of that themselves. OpenBLAS ends its threads before a fork, and OpenTelemetry
+starts its own again afterwards.
+"""
+
+import json
+import os
+import select
+import signal
+import sys
+import threading
+from contextlib import suppress
+from pathlib import Path
+from traceback import walk_stack
+
+TRIAL_SECONDS = 5.0
+# A trial cannot show that these are harmless: they start again at their next use, or only tidy up.
+HARMLESS_MODULES = {"sentry_sdk._batcher", "sentry_sdk.monitor", "sentry_sdk.sessions", "sentry_sdk.worker", "tqdm._monitor"}
+HARMLESS_NAMES = {"jemalloc_bg_thd"}
+
+
+def lost_by_fork() -> list[str]:
+    if not _names():
+        return []
+    restarted = _names_in_fork()
+    return sorted(_names() - restarted)
+
+
+def _names_in_fork() -> set[str]:
+    reading, writing = os.pipe()
+    if not (child := os.fork()):
+        try:
+            os.write(writing, json.dumps(list(_names())).encode())
+        finally:
+            os._exit(0)
+    os.close(writing)
+    with open(reading, "rb", buffering=0) as pipe:
+        # The fork may hang on a lock that one of the lost threads was holding.
+        waiting = select.poll()
+        waiting.register(pipe, select.POLLIN)
+        names = pipe.read(1 << 16) if waiting.poll(1000 * TRIAL_SECONDS) else None
+    # The service may ignore SIGCHLD, and then the kernel has reaped the child.
+    with suppress(ProcessLookupError, ChildProcessError):
+        os.kill(child, signal.SIGKILL)
+        os.waitpid(child, 0)
+    return set(json.loads(names or "[]"))
+
+
+def _names() -> set[str]:
+    """The names of all other threads, except for the harmless ones."""
+    of_python = {thread.native_id: thread for thread in threading.enumerate()}
+    names = set()
+    for task in Path("/proc/self/task").iterdir():
+        if int(task.name) == threading.get_native_id():
+            continue
+        if thread := of_python.get(int(task.name)):
+            names |= set() if _is_harmless(thread) else {thread.name}
+        else:
+            # It may have ended by now.
+            with suppress(OSError):
+                names.add((task / "comm").read_text(errors="replace").strip())
+    return names - HARMLESS_NAMES
+
+
+def _is_harmless(thread: threading.Thread) -> bool:
+    """Goes by the code that it runs, since some of these threads have no name."""
+    innermost = sys._current_frames().get(thread.ident or 0)
+    return innermost is not None and any(frame.f_globals.get("__name__") in HARMLESS_MODULES for frame, _ in walk_stack(innermost))
