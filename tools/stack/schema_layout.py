@@ -16,11 +16,14 @@ FOLDERS = {
     "consumer": """backoff claim_age_ms claim_jobs claim_new claim_token claimed_ms complete complete_or_fail
         complete_unless_locked complete_unlocked flush_commit give_back keep_failure lock_job pause read_message resend
         wait_in_outbox""",
-    "worker": "end_claims exchange expedite heartbeat hide pass_over_locked receive renew was_locked",
-    "groups": """admit apply_limit choose let_in line_up long_groups look may_bar merge next_look park park_if_barred
-        park_jobs parked pause_group restore_turns serve_groups timed_turns turn_of turn_state unlocked_jobs wake""",
-    "rates": """admitted counted_at counts destination_room hold_back is_let_in lapse lead_room rate_room refund start_look
-        unstarted_since""",
+    "worker": "end_claims exchange expedite first_due heartbeat hide pass_over_locked receive renew was_locked",
+    "groups": """admit apply_limit choose let_in line_up long_groups look look_at_groups may_bar merge next_look park
+        park_if_barred park_jobs parked pause_group queue_looks restore_turns serve_groups take_notes timed_turns turn_of
+        turn_state turns unlocked_jobs wake""",
+    "rates": """add_counts admitted counted_at counts destination_room expire_counts hold_back is_let_in lapse lead_room
+        rate_room rated_turns refund start_look unstarted_since""",
+    "bookmarks": """blank_bookmark bookmark_destination bookmark_group bookmark_of catch_up group_bookmark_of keep_bookmarks
+        new_notes places unseen wasted_reads""",
     "retention": "delete_events remove_jobs trim_events",
     "operations": """carry_workflow cause copy_job delete_jobs end_smoke job_version measure_backlogs oldest_snapshot
         start_smoke was_deleted""",

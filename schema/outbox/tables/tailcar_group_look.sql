@@ -6,7 +6,10 @@ CREATE TABLE tailcar_group_look (
     destination text COLLATE "C" NOT NULL,
     group_name text COLLATE "C" NOT NULL,
     look_at timestamp with time zone NOT NULL,
-    CONSTRAINT tailcar_group_look_pkey PRIMARY KEY (destination, group_name)
+    -- It lets a look-up skip the rows that died before the group's bookmark. Only tailcar_admit writes here, and keeps
+    -- one row for a group.
+    version bigint NOT NULL DEFAULT nextval('tailcar_group_bookmark_bookmark_id_seq'::regclass),
+    CONSTRAINT tailcar_group_look_pkey PRIMARY KEY (destination, group_name, version)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 
 CREATE INDEX tailcar_group_look_due ON tailcar_group_look USING btree (destination, look_at)

@@ -23,10 +23,19 @@ CREATE TABLE tailcar_turn (
     -- It is admitted under a rate, but a claim has found its job locked. It needs a new turn, so no other job waits for
     -- its start.
     has_lapsed boolean NOT NULL DEFAULT false,
+    -- The transaction that last gave it a state or a time. A statement that does so must set this, or a bookmark would
+    -- hide the turn.
+    changed_by xid8 NOT NULL DEFAULT pg_current_xact_id(),
+    -- When it was last admitted.
+    let_in_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
     CONSTRAINT tailcar_turn_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 
+CREATE INDEX tailcar_turn_changed ON tailcar_turn USING btree (destination, group_name, changed_by) WHERE changed_by > '0'::xid8;
+
 CREATE INDEX tailcar_turn_in_group ON tailcar_turn USING btree (destination, state, group_name, place);
+
+CREATE INDEX tailcar_turn_let_in ON tailcar_turn USING btree (destination, let_in_at) WHERE counted_at IS NOT NULL;
 
 CREATE INDEX tailcar_turn_to_wake ON tailcar_turn USING btree (destination, wake_at, place) WHERE wake_at IS NOT NULL;
 

@@ -33,6 +33,7 @@ mod groups {
         mod batches;
         mod cost;
         mod hosts;
+        mod snapshots;
     }
 }
 

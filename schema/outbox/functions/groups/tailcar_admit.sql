@@ -18,19 +18,22 @@ CREATE FUNCTION tailcar_admit(
  SET enable_bitmapscan TO 'off'
  SET enable_sort TO 'off'
  SET jit TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
  SET lock_timeout TO '5s'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
     -- The lane is not enough: workers have none, and a relay may outlive its lease.
     is_alone constant boolean := pg_try_advisory_xact_lock(hashtext('tailcar_admit'), hashtext(queue));
     moment   constant timestamptz := clock_timestamp();
     rule     tailcar_limit;
-    noted    tailcar_group_look[];
-    ended    tailcar_group_note[];
-    newest   bigint;
+    wasted   bigint;
+    stored   tailcar_bookmark;
+    mark     tailcar_bookmark;
+    until    timestamptz;
     woken    integer;
+    notes    record;
     free     record;
+    served   text[] := '{}';
     wakes    timestamptz;
     next     timestamptz;
 begin
@@ -50,57 +53,64 @@ begin
         wait := '0';
         return;
     end if;
+
+    wasted := tailcar_wasted_reads();
+    stored := tailcar_bookmark_of(queue);
+    mark := stored;
+    -- After a quiet minute, reading from the start shows whether the dead rows are still there.
+    if stored.taken_at not between moment - interval '1 minute' and moment then
+        mark := tailcar_blank_bookmark(queue);
+        mark.bookmark_id := stored.bookmark_id;
+    end if;
+    -- Dead rows lie in the future too, such as the expiry of each job that has run. So a bookmark also limits the view ahead.
+    until := case when mark.bookmark_id is null then 'infinity' else moment + interval '1 second' end;
+
     if has_rate then
         -- What is admitted would be sent only after all of these.
         may_send := cardinality(tailcar_hold_back(array(
             select event_id
               from (select event_id, send_round, created_at, next_attempt_at
                       from outbox_event
-                     where destination = queue and status = 'NEW' and next_attempt_at <= now()
+                     where destination = queue and status = 'NEW' and next_attempt_at between mark.events_from and now()
                      order by next_attempt_at, sequence
                      limit 1000) as due
              where not tailcar_is_let_in(send_round, created_at, next_attempt_at)))) < 1000;
     end if;
-    woken := tailcar_wake(queue, null, 1000, moment);
+    woken := tailcar_wake(queue, null, 1000, mark.wakes_from, moment);
 
-    with taken as (
-        delete from tailcar_group_note
-         where ctid = any(array(select ctid from tailcar_group_note where destination = queue order by note_id limit 10000))
-        returning *
-    )
-    select array(select (queue, group_name, least(min(noted_at), moment))::tailcar_group_look from taken group by group_name),
-           array(select row(taken.*)::tailcar_group_note from taken where is_unused is not null),
-           (select max(note_id) from taken)
-      into noted, ended, newest;
-    if cardinality(ended) > 0 then
-        perform tailcar_refund(queue, ended);
+    notes := tailcar_take_notes(mark, moment);
+    mark.notes_seen := notes.seen;
+    mark.taken_by := pg_current_xact_id_if_assigned();
+    if cardinality(notes.ended) > 0 then
+        perform tailcar_refund(queue, notes.ended);
     end if;
-    delete from tailcar_admission
-     where ctid = any(array(
-           select ctid
-             from tailcar_admission
-            where destination = queue and jobs > 0
-              and admitted_at > '-infinity' and admitted_at <= moment - greatest(rule.period, rule.group_period, '0')
-            order by admitted_at
-            limit 10000));
+    mark.counts_from := tailcar_expire_counts(rule, mark.counts_from, moment);
 
     if exists (select from lane where destination = queue and paused_until > now()) then
-        perform tailcar_serve_groups(rule, noted, 0, false, moment);
+        perform tailcar_queue_looks(mark, '{}', '{}', notes.noted, moment);
     else
-        next := case when newest is null then tailcar_next_look(queue) else moment end;
+        next := case when notes.noted = '{}' then tailcar_next_look(queue, mark.looks_from, until) else moment end;
         if next <= moment then
-            free := tailcar_destination_room(rule, cardinality(ended), moment);
-            admitted := tailcar_serve_groups(rule, noted, free.room, free.is_scarce, moment);
-            next := coalesce(free.look_at, tailcar_next_look(queue));
+            free := tailcar_destination_room(rule, cardinality(notes.ended), moment, mark);
+            select * into admitted, served from tailcar_serve_groups(rule, mark, notes.noted, free.room, free.is_scarce, moment);
+            next := coalesce(free.look_at, tailcar_next_look(queue, mark.looks_from, until));
         end if;
     end if;
-    select wake_at into wakes from tailcar_turn where destination = queue and wake_at is not null order by wake_at limit 1;
+    select wake_at into wakes
+      from tailcar_turn
+     where destination = queue and wake_at between least(mark.wakes_from, notes.wake_at) and until
+     order by wake_at
+     limit 1;
+    mark.wakes_from := least(wakes, moment);
+
     -- A job that is still to be woken, although none was, is locked.
-    next := least(next, case when woken = 0 and wakes <= moment then moment + interval '100 ms' else wakes end);
-    wait := case when not may_send then '0'
-                 when exists (select from tailcar_group_note where destination = queue and note_id > coalesce(newest, 0)) then '0'
+    next := least(next, case when woken = 0 and wakes <= moment then moment + interval '100 ms' else wakes end,
+                  nullif(until, 'infinity'));
+    perform tailcar_keep_bookmarks(rule, stored, mark, served, notes.noted, tailcar_wasted_reads() - wasted, moment);
+    wait := case when not may_send or notes.seen is null then '0'
+                 when exists (select from tailcar_new_notes(mark)) then '0'
                  else next - clock_timestamp()
             end;
-    is_used := rule.is_limited is true or newest is not null or admitted > 0;
+    is_used := rule.is_limited is true or notes.noted <> '{}' or admitted > 0;
 end
 $function$;

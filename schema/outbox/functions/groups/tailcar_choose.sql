@@ -1,10 +1,11 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Wakes and merges the jobs of a group, and returns those to admit. Also when the group needs its next look: again if a
--- job is locked, and at the latest when another one is due.
+-- For a group with parked jobs whose time has come: wakes them, looks again, and returns the jobs to admit. Also when
+-- the group needs its next look: again if a job is locked, and at the latest when another one is due.
 CREATE FUNCTION tailcar_choose(
     rule tailcar_limit,
     name text,
+    due timestamp with time zone,
     most integer,
     moment timestamp with time zone,
     again timestamp with time zone,
@@ -15,29 +16,19 @@ CREATE FUNCTION tailcar_choose(
  LANGUAGE plpgsql
 AS $function$
 declare
-    due  timestamptz := (select due_at from tailcar_timed_turns(rule.destination, name) limit 1);
-    seen record;
+    is_full constant boolean := tailcar_wake(rule.destination, name, most, due, moment) = most;
+    seen    record;
 begin
-    look_at := due;
-    if due <= moment then
-        -- If fewer are woken, any that are left are locked.
-        look_at := case when tailcar_wake(rule.destination, name, most, moment) = most then moment else again end;
-        due := (select due_at from tailcar_timed_turns(rule.destination, name) limit 1);
-        if due is null or due > moment then
-            look_at := due;
-        elsif look_at = moment and name <> '' and (rule.in_order or rule.quiet is not null) then
+    select * into seen from tailcar_look_at_groups(rule.destination, array[name], rule, most, moment, true);
+    look_at := seen.due_at;
+    if seen.due_at <= moment then
+        -- If fewer were woken, any that are left are locked.
+        look_at := case when is_full then moment else again end;
+        if is_full and name <> '' and (rule.in_order or rule.quiet is not null) then
             -- Any of the others may be the first in order, or the latest.
             return;
-        end if;
-    end if;
-
-    seen := tailcar_look(rule.destination, name, rule, most, moment);
-    if seen.job_ids[1] is not null and name <> '' then
-        if rule.quiet is not null and not tailcar_merge(seen.job_ids[1], moment) then
-            look_at := again;
-            return;
-        elsif rule.in_order and due <= moment then
-            perform from tailcar_timed_turns(rule.destination, name)
+        elsif rule.in_order and name <> '' then
+            perform from tailcar_timed_turns(rule.destination, name, seen.due_at)
               where due_at <= moment and place < (select place from tailcar_turn where job_id = seen.job_ids[1])
               limit 1;
             if found then

@@ -6,7 +6,8 @@ CREATE FUNCTION tailcar_let_in(rule tailcar_limit, job_ids text[], moment timest
  LANGUAGE plpgsql
 AS $function$
 declare
-    let_in text[];
+    let_in  text[];
+    changes tailcar_admission[];
 begin
     with admitted as (
         update job
@@ -20,7 +21,8 @@ begin
         returning job_id, tailcar_event_id(job_type, job_id, redrive_generation) as event_id
     ), turned as (
         update tailcar_turn
-           set state = 'admitted', wake_at = null, admitted_at = coalesce(admitted_at, moment),
+           set state = 'admitted', wake_at = null, changed_by = default,
+               admitted_at = coalesce(admitted_at, moment), let_in_at = moment,
                counted_at = tailcar_counted_at(rule.period, clock_timestamp()),
                group_counted_at = case when group_name <> '' then tailcar_counted_at(rule.group_period, clock_timestamp()) end
          where job_id = any(array(select job_id from admitted))
@@ -35,16 +37,17 @@ begin
                created_at      = now(),
                last_error      = null
          where event_id = any(array(select event_id from admitted)) and dead_reason is null
-    ), counted as (
-        insert into tailcar_admission as known (destination, group_name, admitted_at, jobs)
-        select rule.destination, counts.group_name, counts.admitted_at, count(*)
-          from turned
-         cross join tailcar_counts(group_name, counted_at, group_counted_at) as counts
-         where coalesce(rule.rate, rule.group_rate) is not null
-         group by counts.group_name, counts.admitted_at
-            on conflict (destination, group_name, admitted_at) do update set jobs = known.jobs + excluded.jobs
     )
-    select array(select job_id from admitted) into let_in;
+    select array(select job_id from admitted),
+           array(select (rule.destination, counts.group_name, counts.admitted_at, count(*), null)::tailcar_admission
+                   from turned
+                  cross join tailcar_counts(group_name, counted_at, group_counted_at) as counts
+                  where coalesce(rule.rate, rule.group_rate) is not null
+                  group by counts.group_name, counts.admitted_at)
+      into let_in, changes;
+    if changes <> '{}' then
+        perform tailcar_add_counts(rule.destination, changes);
+    end if;
     return let_in;
 end
 $function$;

@@ -14,6 +14,7 @@ declare
     standing constant text := tailcar_turn_state(new.status, new.dead_reason, new.dismissed_at, new.ready_at, new.enqueued_at,
                                                  clock_timestamp());
     its_event constant text := tailcar_event_id(new.job_type, new.job_id, new.redrive_generation);
+    wakes         timestamptz;
     counted       timestamptz;
     group_counted timestamptz;
     unused        boolean;
@@ -28,16 +29,16 @@ begin
         if old.group_name is not null and old.ready_at is null then
             select counted_at, group_counted_at into counted, group_counted from tailcar_turn where job_id = old.job_id;
         end if;
+        wakes := case when standing = 'waiting' then new.enqueued_at + new.max_age
+                      when new.ready_at is not null then greatest(new.ready_at, new.enqueued_at)
+                 end;
         insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at)
         values (new.job_id, new.destination, new.group_name, new.job_type,
                 coalesce((select sequence from outbox_event where event_id = its_event),
                          nextval(pg_get_serial_sequence('outbox_event', 'sequence'))),
-                standing, new.enqueued_at,
-                case when standing = 'waiting' then new.enqueued_at + new.max_age
-                     when new.ready_at is not null then greatest(new.ready_at, new.enqueued_at)
-                end)
+                standing, new.enqueued_at, wakes)
             on conflict (job_id) do update
-           set (state, enqueued_at, wake_at) = (excluded.state, excluded.enqueued_at, excluded.wake_at),
+           set (state, enqueued_at, wake_at, changed_by) = (excluded.state, excluded.enqueued_at, excluded.wake_at, default),
                (counted_at, group_counted_at, has_lapsed) = (null, null, false),
                admitted_at = case when new.status <> 'PENDING' then known.admitted_at end;
     end if;
@@ -48,9 +49,9 @@ begin
                       or (new.status, new.attempt_count + 1, new.blocked_count, new.deferred_count)
                          is not distinct from ('RETRY', old.attempt_count, old.blocked_count, old.deferred_count);
         end if;
-        insert into tailcar_group_note (destination, group_name, counted_at, group_counted_at, is_unused)
+        insert into tailcar_group_note (destination, group_name, counted_at, group_counted_at, is_unused, wake_at)
         values (coalesce(new.destination, old.destination), coalesce(new.group_name, old.group_name),
-                counted, group_counted, unused);
+                counted, group_counted, unused, wakes);
     end if;
 
     if tg_op = 'UPDATE' and new.ready_at is not null then

@@ -20,10 +20,12 @@ begin
     -- The oldest go last, so that the group stays ready while many are merged.
     older := array(select earlier.job_id
                      from tailcar_turn as turn
-                    cross join unnest(array['retrying', 'waiting']) as merging
+                    cross join tailcar_catch_up(turn.destination, turn.group_name) as live
+                    cross join lateral (values ('retrying', live.held), ('waiting', live.waiting)) as merging (state, places)
                     cross join lateral (select job_id
                                           from tailcar_turn
-                                         where (destination, state, group_name) = (turn.destination, merging, turn.group_name)
+                                         where (destination, state, group_name) = (turn.destination, merging.state, turn.group_name)
+                                           and place >= lower(coalesce(merging.places, '{[0,)}'))
                                            and place < turn.place
                                            and job_type = turn.job_type
                                          order by place desc

@@ -1,12 +1,20 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- When the first queued group of a destination is due for its look.
-CREATE FUNCTION tailcar_next_look(queue text)
+CREATE FUNCTION tailcar_next_look(
+    queue text,
+    since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone,
+    until timestamp with time zone DEFAULT 'infinity'::timestamp with time zone
+)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  STABLE
 AS $function$
 begin
-    return (select look_at from tailcar_group_look where destination = queue and look_at > '-infinity' order by look_at limit 1);
+    return (select look_at
+              from tailcar_group_look
+             where destination = queue and look_at > '-infinity' and look_at between since and until
+             order by look_at
+             limit 1);
 end
 $function$;

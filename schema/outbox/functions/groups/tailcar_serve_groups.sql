@@ -1,16 +1,19 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Admits up to room jobs of the groups that are noted or due for a look, the same number of each, and returns how many.
--- A group with more goes to the back, and one that was not reached is queued. Scarce room is only for groups whose
--- admitted jobs have all started.
+-- Admits up to room jobs of the groups that are noted or due for a look, the same number of each, and returns how many
+-- and the groups that it has served. A group with more goes to the back, and one that was not reached is queued. Scarce
+-- room is only for groups whose admitted jobs have all started.
 CREATE FUNCTION tailcar_serve_groups(
     rule tailcar_limit,
+    mark tailcar_bookmark,
     noted tailcar_group_look[],
     room integer,
     is_scarce boolean,
-    moment timestamp with time zone
+    moment timestamp with time zone,
+    OUT admitted integer,
+    OUT names text[]
 )
- RETURNS integer
+ RETURNS record
  LANGUAGE plpgsql
 AS $function$
 #variable_conflict use_variable
@@ -19,9 +22,9 @@ declare
     again   constant timestamptz := moment + interval '100 ms';
     -- Some have nothing to admit, so a small room takes more groups than it could serve.
     most    constant integer := case when room > 0 then greatest(room, 100) else 0 end;
-    names   text[];
     share   integer;
     name    text;
+    batch   text[];
     seen    record;
     since   timestamptz;
     times   timestamptz[] := '{}';
@@ -33,7 +36,8 @@ begin
     names := array(select group_name
                      from ((select group_name, look_at, true as is_queued
                               from tailcar_group_look
-                             where destination = rule.destination and look_at > '-infinity' and look_at <= moment
+                             where destination = rule.destination and look_at > '-infinity'
+                               and look_at between mark.looks_from and moment
                              order by look_at
                              limit most)
                            union all
@@ -42,19 +46,37 @@ begin
                     order by coalesce(min(look_at) filter (where is_queued), min(look_at)), group_name
                     limit most);
     share := greatest(room / nullif(cardinality(names), 0), 1);
-    foreach name in array names loop
-        exit when room <= 0 or clock_timestamp() > moment + interval '1 second';
-        seen := tailcar_choose(rule, name, least(share, room), moment, again);
-        if is_scarce and seen.job_ids[1] is not null then
-            since := tailcar_unstarted_since(rule.destination, name);
-            if since is not null then
-                times := times || tailcar_start_look(since, moment);
-                continue;
+    <<serving>>
+    while room > 0 and cardinality(times) < cardinality(names) loop
+        share := least(share, room);
+        -- The room is enough for all of these, even if each takes its whole share.
+        batch := names[cardinality(times) + 1 : cardinality(times) + least(room / share, 100)];
+        for seen in select *
+                      from tailcar_look_at_groups(rule.destination, batch, rule, share, moment, mark.bookmark_id is not null)
+        loop
+            exit serving when clock_timestamp() > moment + interval '1 second' and times <> '{}';
+            if seen.due_at <= moment then
+                select * into seen.job_ids, seen.look_at from tailcar_choose(rule, seen.name, seen.due_at, share, moment, again);
+            else
+                seen.look_at := least(seen.look_at, seen.due_at);
             end if;
-        end if;
-        times := times || seen.look_at;
-        chosen := chosen || seen.job_ids;
-        room := room - coalesce(cardinality(seen.job_ids), 0);
+            if seen.job_ids is not null and rule.quiet is not null and seen.name <> '' then
+                if not tailcar_merge(seen.job_ids[1], moment) then
+                    times := times || again;
+                    continue;
+                end if;
+            end if;
+            if seen.job_ids is not null and is_scarce then
+                since := tailcar_unstarted_since(rule.destination, seen.name);
+                if since is not null then
+                    times := times || tailcar_start_look(since, moment);
+                    continue;
+                end if;
+            end if;
+            times := times || seen.look_at;
+            chosen := chosen || seen.job_ids;
+            room := room - coalesce(cardinality(seen.job_ids), 0);
+        end loop;
     end loop;
     names := names[:cardinality(times)];
 
@@ -77,15 +99,7 @@ begin
         end loop;
     end if;
 
-    delete from tailcar_group_look
-     where ctid = any(array(select (select ctid from tailcar_group_look where destination = rule.destination
-         and group_name = served)
-                              from unnest(names) as served));
-    insert into tailcar_group_look as known (destination, group_name, look_at)
-    select rule.destination, served, next from unnest(names, times) as looks (served, next) where next is not null
-     union all
-    select * from unnest(noted) where group_name not in (select unnest(names))
-        on conflict (destination, group_name) do update set look_at = excluded.look_at where known.look_at > moment;
-    return cardinality(let_in);
+    perform tailcar_queue_looks(mark, names, times, noted, moment);
+    admitted := cardinality(let_in);
 end
 $function$;

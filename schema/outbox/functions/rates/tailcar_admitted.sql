@@ -1,13 +1,16 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- How many jobs of a destination are admitted under a rate, and have not ended.
-CREATE FUNCTION tailcar_admitted(queue text)
+CREATE FUNCTION tailcar_admitted(queue text, mark tailcar_group_bookmark DEFAULT NULL::tailcar_group_bookmark)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE
 AS $function$
 begin
-    return coalesce((select jobs from tailcar_admission where (destination, group_name, admitted_at) = (queue, '', '-infinity')),
-        0);
+    return coalesce((select jobs
+                       from tailcar_admission
+                      where destination = queue and group_name = '' and version >= coalesce(mark.bookmark_id, 0)
+                        and admitted_at = '-infinity'),
+                    0);
 end
 $function$;

@@ -2,20 +2,20 @@
 
 -- How many jobs to admit under a rate, beside those whose events are still due. So one backlog does not take a quota
 -- long before workers can run it. A relay sends every event, so this does not hold it back.
-CREATE FUNCTION tailcar_lead_room(queue text, ended integer)
+CREATE FUNCTION tailcar_lead_room(queue text, admitted integer, ended integer, since timestamp with time zone)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE
 AS $function$
 declare
-    admitted constant integer := tailcar_admitted(queue);
-    untaken  integer;
-    lead     integer;
+    untaken integer;
+    lead    integer;
 begin
     select count(*) filter (where tailcar_is_let_in(send_round, created_at, next_attempt_at)) into untaken
       from (select send_round, created_at, next_attempt_at
               from outbox_event
-             where destination = queue and status = 'NEW' and next_attempt_at <= now() and event_type <> 'tailcar-event'
+             where destination = queue and status = 'NEW' and next_attempt_at between since and now()
+               and event_type <> 'tailcar-event'
              order by next_attempt_at, sequence
              limit least(admitted, 1000)) as due;
     -- As many as the consumers have in hand, or have just had.

@@ -7,6 +7,8 @@ CREATE FUNCTION tailcar_rate_room(
     rate integer,
     period interval,
     moment timestamp with time zone,
+    mark tailcar_group_bookmark DEFAULT NULL::tailcar_group_bookmark,
+    unstarted_from timestamp with time zone DEFAULT '-infinity'::timestamp with time zone,
     OUT room integer,
     OUT look_at timestamp with time zone
 )
@@ -20,16 +22,15 @@ declare
     unstarted integer;
     oldest    timestamptz;
 begin
-    select rate - coalesce(sum(jobs), 0), min(admitted_at) + period into room, look_at
+    select rate - coalesce(sum(jobs) filter (where admitted_at > moment - period), 0),
+           min(admitted_at) filter (where admitted_at > moment - period) + period,
+           sum(jobs) filter (where admitted_at = '-infinity')
+      into room, look_at, admitted
       from tailcar_admission
-     where destination = queue and group_name = name and admitted_at > moment - period;
-    if room <= 0 then
-        return;
-    end if;
+     where destination = queue and group_name = name and version >= coalesce(mark.bookmark_id, 0);
     -- No more than the rate may be admitted and not started. Otherwise the messages of many periods would gather while the
     -- consumer is away, and then start together.
-    select jobs into admitted from tailcar_admission where (destination, group_name, admitted_at) = (queue, name, '-infinity');
-    if not found or admitted + room <= rate then
+    if room <= 0 or admitted is null or admitted + room <= rate then
         return;
     end if;
     -- Once it is clear that the consumers have work, the jobs that were not read count as not started.
@@ -37,12 +38,10 @@ begin
       into unstarted, oldest
       from (select jobs_read, since
               from (select job_id, has_lapsed, row_number() over (rows unbounded preceding) as jobs_read
-                      from (select job_id, has_lapsed from tailcar_turn where destination = queue and state = 'admitted'
-                          and name = ''
+                      from (select job_id, has_lapsed from tailcar_rated_turns(queue, unstarted_from) where name = ''
                              union all
-                            select job_id, has_lapsed
-                              from tailcar_turn
-                             where destination = queue and state = 'admitted' and name <> '' and group_name = name) as turns
+                            select job_id, has_lapsed from tailcar_turns(queue, name, 'admitted', mark.admitted) where name <> ''
+                           ) as turns
                    ) as turn
              cross join lateral (select next_attempt_at as since
                                    from job

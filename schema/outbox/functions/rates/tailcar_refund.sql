@@ -6,21 +6,12 @@ CREATE FUNCTION tailcar_refund(queue text, ended tailcar_group_note[])
  RETURNS void
  LANGUAGE plpgsql
 AS $function$
-declare
-    less record;
 begin
-    for less in select counts.group_name, counts.admitted_at, count(*) as jobs
-                  from unnest(ended)
-                 cross join tailcar_counts(group_name, counted_at, group_counted_at) as counts
-                 where is_unused or counts.admitted_at = '-infinity'
-                 group by counts.group_name, counts.admitted_at
-    loop
-        update tailcar_admission
-           set jobs = jobs - less.jobs
-         where (destination, group_name, admitted_at) = (queue, less.group_name, less.admitted_at) and jobs > less.jobs;
-        if not found then
-            delete from tailcar_admission where (destination, group_name, admitted_at) = (queue, less.group_name, less.admitted_at);
-        end if;
-    end loop;
+    perform tailcar_add_counts(queue, array(
+        select (queue, counts.group_name, counts.admitted_at, -count(*), null)::tailcar_admission
+          from unnest(ended)
+         cross join tailcar_counts(group_name, counted_at, group_counted_at) as counts
+         where is_unused or counts.admitted_at = '-infinity'
+         group by counts.group_name, counts.admitted_at));
 end
 $function$;

@@ -6,12 +6,15 @@ CREATE FUNCTION tailcar_unstarted_since(queue text, name text)
  LANGUAGE plpgsql
  STABLE
 AS $function$
+declare
+    places constant int8multirange := coalesce((tailcar_catch_up(queue, name)).admitted, '{[0,)}');
 begin
     -- The last ones start last, so while there is one, this reads little.
     return (select since
               from (select job_id
                       from tailcar_turn
-                     where destination = queue and state = 'admitted' and group_name = name and not has_lapsed
+                     where destination = queue and state = 'admitted' and group_name = name and place >= lower(places)
+                       and not has_lapsed
                      order by place desc) as turn
              cross join lateral (select next_attempt_at as since
                                    from job

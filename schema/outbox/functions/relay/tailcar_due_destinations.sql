@@ -11,16 +11,21 @@ CREATE FUNCTION tailcar_due_destinations(queues text[], recent interval)
  SET enable_bitmapscan TO 'off'
  SET enable_sort TO 'off'
  SET jit TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
  SET lock_timeout TO '5s'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
     -- With "order by", since the index that serves it is then the only choice, whatever the statistics.
     return (
         select array_agg(queue)
           from unnest(queues) as queue
-         where (select true from tailcar_group_note where destination = queue collate "C" order by note_id limit 1)
-            or (select true from tailcar_turn where destination = queue collate "C" and wake_at <= now() order by wake_at limit 1)
+         cross join tailcar_bookmark_of(queue) as mark
+         where exists (select from tailcar_new_notes(mark))
+            or (select true
+                  from tailcar_turn
+                 where destination = queue collate "C" and wake_at between mark.wakes_from and now()
+                 order by wake_at
+                 limit 1)
             or (select applied_until < 'infinity' from tailcar_limit where destination = queue collate "C")
             or (select paused_until > now() from lane where destination = queue collate "C") is not true
                and ((select true
@@ -31,7 +36,8 @@ begin
                       limit 1)
                     or (select true
                           from tailcar_group_look
-                         where destination = queue collate "C" and look_at > '-infinity' and look_at <= now()
+                         where destination = queue collate "C" and look_at > '-infinity'
+                           and look_at between mark.looks_from and now()
                          order by look_at
                          limit 1)));
 end

@@ -17,21 +17,24 @@ declare
     horizon  constant timestamptz := now() + within;
     queue    text collate "C";
     rule     tailcar_limit;
+    mark     tailcar_bookmark;
     can_take boolean;
     is_open  boolean;
 begin
     foreach queue in array queues loop
         select * into rule from tailcar_limit where destination = queue;
         rule.destination := queue;
+        mark := tailcar_bookmark_of(queue);
         can_take := (select retry_at > horizon from lane where destination = queue) is not true;
         is_open := can_take and (select paused_until > horizon from lane where destination = queue) is not true;
 
         -- Admission keeps its books during a pause too, but no job waits for that.
         if can_take and (rule.applied_until < 'infinity'
-                         or (select true from tailcar_group_note where destination = queue order by note_id limit 1)
+                         or exists (select from tailcar_new_notes(mark))
                          or (select true
                                from tailcar_turn
-                              where destination = queue and wake_at <= case when is_open then horizon else now() end
+                              where destination = queue
+                                and wake_at between mark.wakes_from and case when is_open then horizon else now() end
                               order by wake_at
                               limit 1))
            or is_open and (select true
@@ -40,8 +43,8 @@ begin
                             order by next_attempt_at, sequence
                             limit 1)
            -- Groups stay due while their destination's rate is spent.
-           or is_open and tailcar_next_look(queue) <= horizon
-                      and ((tailcar_destination_room(rule, 0, now())).look_at > horizon) is not true
+           or is_open and tailcar_next_look(queue, mark.looks_from, horizon) is not null
+                      and ((tailcar_destination_room(rule, 0, now(), mark)).look_at > horizon) is not true
            or tailcar_has_job_in_flight(queue, queue = any(for_workers), is_open, horizon)
         then
             return true;

@@ -75,6 +75,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('operator', '{select}', '{tailcar_throughput, tailcar_start_failure, tailcar_job_type}', null),
     ('reconciler', '{select, insert, update}', '{tailcar_limit}', null),
     ('collector', '{select, insert, update}', '{tailcar_limit}', null),
+    ('relay', '{select}', '{tailcar_bookmark}', null),
     ('relay', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),
     ('monitor', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),
     ('api', '{select}', '{tailcar_turn, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission}', null),

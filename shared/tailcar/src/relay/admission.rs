@@ -1,6 +1,6 @@
 //! Admits the jobs that are parked in their groups, as the limits of their destination allow.
 //!
-//! An admitted job's event is due, and is then sent like any other. The rules are in `tailcar_look`.
+//! An admitted job's event is due, and is then sent like any other. The rules are in `tailcar_look_at_groups`.
 
 use std::time::{Duration, Instant};
 

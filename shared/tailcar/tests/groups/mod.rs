@@ -1,5 +1,6 @@
 //! Jobs in groups, and the limits of destinations. Time is moved by hand, except for whole pipelines in `long/hosts.rs`.
 
+mod bookmarks;
 mod changes;
 mod enqueuing;
 mod model;

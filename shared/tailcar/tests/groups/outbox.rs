@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sqlx::{AssertSqlSafe, PgPool};
+use sqlx::{AssertSqlSafe, PgPool, Postgres, Transaction};
 use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_suspect};
 use tailcar::consumer::{Answer, finish, give_back};
 use tailcar::database::limits::{self, Declaration};
@@ -18,8 +18,16 @@ use tailcar::{DeadReason, JobId, JobRequest, JobType, Limit, Payload};
 
 pub const SYNC: &str = "sync";
 pub const HOUR: Duration = Duration::from_hours(1);
-pub const TABLES: [&str; 6] =
-    ["job", "outbox_event", "tailcar_turn", "tailcar_group_note", "tailcar_group_look", "tailcar_admission"];
+pub const TABLES: [&str; 8] = [
+    "job",
+    "outbox_event",
+    "tailcar_turn",
+    "tailcar_group_note",
+    "tailcar_group_look",
+    "tailcar_admission",
+    "tailcar_bookmark",
+    "tailcar_group_bookmark",
+];
 pub const NONE: [&str; 0] = [];
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -98,6 +106,22 @@ impl Outbox {
         let function = self.text("select pg_get_functiondef('tailcar_serve_groups'::regproc)").await;
         assert!(function.contains("moment + interval '1 second'"));
         self.execute(&function.replace("moment + interval '1 second'", "'infinity'")).await;
+    }
+
+    /// From now on this condition decides whether an admission takes bookmarks. It may use `wasted`, the count of dead rows.
+    pub async fn take_bookmarks_if(&self, condition: &str) {
+        let function = self.text("select pg_get_functiondef('tailcar_keep_bookmarks'::regproc)").await;
+        let (head, rest) = function.split_once("is_worth constant boolean := ").unwrap();
+        let (_, tail) = rest.split_once(';').unwrap();
+        self.execute(&format!("{head}is_worth constant boolean := {condition};{tail}")).await;
+    }
+
+    /// While the result lives, PostgreSQL keeps every dead row, as it does during a backup.
+    pub async fn hold_snapshot(&self) -> Transaction<'static, Postgres> {
+        self.db
+            .begin_with("begin isolation level repeatable read; select from pg_class limit 1")
+            .await
+            .unwrap()
     }
 
     /// From now on its relay is one that lingers.
@@ -223,7 +247,8 @@ impl Outbox {
             earlier("outbox_event", "next_attempt_at created_at published_at"),
             earlier("lane", "paused_until"),
             earlier("tailcar_turn", "enqueued_at wake_at admitted_at counted_at group_counted_at"),
-            earlier("tailcar_group_note", "noted_at counted_at group_counted_at"),
+            earlier("tailcar_group_note", "noted_at counted_at group_counted_at wake_at"),
+            "delete from tailcar_bookmark; delete from tailcar_group_bookmark;".to_owned(),
             earlier("tailcar_group_look", "look_at"),
             // One by one, the new time of a row could be the old one of another.
             format!(

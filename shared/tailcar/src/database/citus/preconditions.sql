@@ -9,7 +9,7 @@ declare
                            'operator_action', 'tailcar_runner', 'tailcar_schedule', 'tailcar_throughput',
                            'tailcar_start_failure', 'tailcar_job_type', 'tailcar_turn', 'tailcar_limit', 'tailcar_group_note',
                            'tailcar_group_look', 'tailcar_admission', 'tailcar_retention', 'tailcar_worker',
-                           'tailcar_type_throughput', 'tailcar_backlog'));
+                           'tailcar_type_throughput', 'tailcar_backlog', 'tailcar_bookmark', 'tailcar_group_bookmark'));
 begin
     if managed is not null then
         raise exception 'the outbox needs plain tables, but Citus manages %; drop any foreign key between them and a reference '

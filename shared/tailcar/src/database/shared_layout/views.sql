@@ -41,7 +41,7 @@ select format('create function tailcar_outbox.%I(%s) returns %s language sql %s 
                    'tailcar_parked', 'tailcar_with_groups', 'tailcar_enqueue_in_group', 'tailcar_admit', 'tailcar_hold_back',
                    'tailcar_pause_group', 'tailcar_forget_groups', 'tailcar_turn_of', 'tailcar_long_groups', 'tailcar_restore_turns',
                    'tailcar_trim_events', 'tailcar_remove_jobs', 'tailcar_oldest_snapshot', 'tailcar_due_destinations',
-                   'tailcar_complete_or_fail', 'tailcar_complete_unlocked', 'tailcar_exchange',
+                   'tailcar_complete_or_fail', 'tailcar_complete_unlocked', 'tailcar_exchange', 'tailcar_first_due',
                    'tailcar_park_if_barred', 'tailcar_has_open_writers', 'tailcar_expects_work', 'tailcar_heartbeat',
                    'tailcar_end_claims', 'tailcar_was_locked', 'tailcar_pass_over_locked', 'tailcar_expedite',
                    'tailcar_claimed_ms', 'tailcar_measure_backlogs', 'tailcar_delete_jobs', 'tailcar_copy_job',

@@ -24,7 +24,7 @@ mod long {
 
     #[testkit::test(OwnSchema)]
     async fn no_limit_is_passed_and_all_jobs_end_whatever_the_interleaving(db: PgPool) {
-        let (db, first) = (testkit::pools::crowd(&db, 8).await, setting("MODEL_SEED", 0));
+        let (db, first) = (testkit::pools::crowd(&db, 9).await, setting("MODEL_SEED", 0));
         let mut reached = BTreeSet::new();
         for seed in first..first + setting("MODEL_CASES", CASES) {
             println!("MODEL_SEED={seed}");

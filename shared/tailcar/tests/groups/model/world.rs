@@ -34,6 +34,7 @@ pub struct World {
     unmarked: Vec<EventKey>,
     queue: Vec<JobRef>,
     claims: Vec<Claim>,
+    _snapshot: Option<Transaction<'static, Postgres>>,
 }
 
 fn rules(random: &mut Rng, kind: u64) -> Rules {
@@ -60,6 +61,10 @@ impl World {
         if is_watched {
             outbox.watch().await;
         }
+        // Half of the cases run beside a backup, with bookmarks of all ages.
+        let has_snapshot = seed / 8 % 2 == 1;
+        outbox.take_bookmarks_if(if has_snapshot { "wasted % 3 = 0" } else { "false" }).await;
+        let snapshot = if has_snapshot { Some(outbox.hold_snapshot().await) } else { None };
         outbox.admit().await;
         let (jobs, writers, unmarked, queue, claims) = Default::default();
         Self {
@@ -72,6 +77,7 @@ impl World {
             unmarked,
             queue,
             claims,
+            _snapshot: snapshot,
         }
     }
 

@@ -1,0 +1,28 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Replaces the bookmark of a destination. The caller has already moved it past the notes, wakes and counts that it has
+-- dealt with.
+CREATE FUNCTION tailcar_bookmark_destination(rule tailcar_limit, mark tailcar_bookmark, moment timestamp with time zone)
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+begin
+    if coalesce(rule.rate, rule.group_rate) is not null then
+        mark.events_from := least(now(), (select next_attempt_at
+                                            from outbox_event
+                                           where destination = mark.destination and status = 'NEW'
+                                             and next_attempt_at between mark.events_from and now()
+                                           order by next_attempt_at, sequence
+                                           limit 1));
+    end if;
+    mark.unstarted_from := least(moment, (select let_in_at
+                                            from tailcar_rated_turns(mark.destination, mark.unstarted_from) as turn
+                                           where not has_lapsed and (select status <> 'CLAIMED' from job where job_id = turn.job_id)
+                                           limit 1));
+    insert into tailcar_bookmark (destination, notes_seen, wakes_from, looks_from, counts_from, events_from, unstarted_from)
+    values (mark.destination, mark.notes_seen, mark.wakes_from,
+            least(moment, tailcar_next_look(mark.destination, mark.looks_from, moment)),
+            mark.counts_from, mark.events_from, mark.unstarted_from);
+    delete from tailcar_bookmark where (destination, bookmark_id) = (mark.destination, mark.bookmark_id);
+end
+$function$;

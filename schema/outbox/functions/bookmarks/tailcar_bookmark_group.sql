@@ -1,0 +1,31 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Replaces the bookmark of a group.
+CREATE FUNCTION tailcar_bookmark_group(queue text, name text)
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+declare
+    former constant bigint := coalesce((select bookmark_id from tailcar_group_bookmark_of(queue, name)), 0);
+begin
+    -- It is one statement, so that all ranges are those of the snapshot that it stores.
+    insert into tailcar_group_bookmark (destination, group_name, turns_seen, waiting, admitted, pausing, held, timed_from)
+    select queue, name, pg_current_snapshot(),
+           tailcar_places(queue, name, 'waiting', mark.waiting),
+           tailcar_places(queue, name, 'admitted', mark.admitted),
+           pauses,
+           pauses + tailcar_places(queue, name, 'retrying', mark.held) + tailcar_places(queue, name, 'dead', mark.held),
+           coalesce((select due_at from tailcar_timed_turns(queue, name, mark.timed_from) limit 1), 'infinity')
+      from tailcar_catch_up(queue, name) as mark
+     cross join tailcar_places(queue, name, 'pausing', mark.pausing) as pauses;
+    delete from tailcar_group_bookmark where (destination, group_name, bookmark_id) = (queue, name, former);
+
+    -- A group has few of these rows, so they move past the new bookmark.
+    update tailcar_group_look
+       set version = default
+     where destination = queue and group_name = name and version >= former;
+    update tailcar_admission
+       set version = default
+     where destination = queue and group_name = name and version >= former;
+end
+$function$;

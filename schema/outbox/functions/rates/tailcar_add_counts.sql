@@ -1,0 +1,25 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Adds jobs to rows of tailcar_admission, or takes them away. Each row may be named once, and one that is left without
+-- jobs goes.
+CREATE FUNCTION tailcar_add_counts(queue text, changes tailcar_admission[])
+ RETURNS void
+ LANGUAGE plpgsql
+AS $function$
+begin
+    with counted as materialized (
+        select change.group_name, change.admitted_at, change.jobs + coalesce(known.jobs, 0) as jobs, known.ctid as row_id
+          from unnest(changes) as change
+          left join lateral (select ctid, jobs
+                               from tailcar_admission
+                              where destination = queue and group_name = change.group_name and admitted_at = change.admitted_at
+                                and version >= coalesce((select bookmark_id
+                                                           from tailcar_group_bookmark_of(queue, change.group_name)), 0)
+                              limit 1) as known on true
+    ), replaced as (
+        delete from tailcar_admission where ctid = any(array(select row_id from counted))
+    )
+    insert into tailcar_admission (destination, group_name, admitted_at, jobs)
+    select queue, group_name, admitted_at, jobs from counted where jobs > 0;
+end
+$function$;

@@ -1,0 +1,23 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Deletes the next rows of tailcar_admission whose period is over, and returns the time from which to go on.
+CREATE FUNCTION tailcar_expire_counts(rule tailcar_limit, since timestamp with time zone, moment timestamp with time zone)
+ RETURNS timestamp with time zone
+ LANGUAGE plpgsql
+AS $function$
+declare
+    most    constant integer := 10000;
+    until   constant timestamptz := moment - greatest(rule.period, rule.group_period, '0');
+    expired integer;
+begin
+    delete from tailcar_admission
+     where ctid = any(array(
+           select ctid
+             from tailcar_admission
+            where destination = rule.destination and jobs > 0 and admitted_at > '-infinity' and admitted_at between since and until
+            order by admitted_at
+            limit most));
+    get diagnostics expired = row_count;
+    return case when expired < most then greatest(since, until) else since end;
+end
+$function$;

@@ -1,0 +1,10 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- The turns that the rate of a destination has admitted since that time, the earliest first.
+CREATE FUNCTION tailcar_rated_turns(queue text, since timestamp with time zone)
+ RETURNS SETOF tailcar_turn
+ LANGUAGE sql
+ STABLE
+AS $function$
+    select * from tailcar_turn where destination = queue and counted_at is not null and let_in_at >= since order by let_in_at
+$function$;
