@@ -48,7 +48,7 @@ pub struct Event {
 }
 
 /// How far one relay has read a lane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
     pub(crate) next_attempt_at: DateTime<Utc>,
     pub(crate) sequence: i64,

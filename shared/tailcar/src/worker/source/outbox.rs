@@ -1,7 +1,7 @@
 //! The outbox as a worker's queue, with neither a relay nor SQS between them.
 //!
 //! It is read after a cursor, since an old snapshot keeps every event that has gone in the index. A writer may commit
-//! behind the cursor, so it is also read from the start, as often as that is cheap.
+//! behind the cursor. So an exchange that has caught up reads the last seconds again, and the poller finds older events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::{sleep, timeout};
 
 use super::exchange::{Content, Exchange};
+use super::poller::RECENT;
 use super::reorder::Reorder;
 use super::{Done, Exchanged, Received, Room, Source};
 use crate::Error;
@@ -22,7 +23,6 @@ use crate::fault::FaultPoint;
 use crate::process::Failed;
 use crate::relay::admission::Gate;
 use crate::relay::outbox::{Cursor, EventKey};
-use crate::relay::rhythm::Rhythm;
 use crate::worker::context::Context;
 
 /// The most jobs that one exchange takes. With more, the first would wait noticeably for the last.
@@ -40,7 +40,6 @@ pub(in crate::worker) struct Outbox {
     destination: &'static str,
     reorder: Reorder,
     gate: Gate,
-    rhythm: Rhythm,
     cursor: Option<Cursor>,
     /// Actions are kept by receipt, since only the last one for a message counts.
     unsettled: BTreeMap<String, MessageAction>,
@@ -55,7 +54,6 @@ impl Outbox {
             destination,
             reorder: Reorder::new(destination, worker.leases.length),
             gate: Gate::default(),
-            rhythm: Rhythm::new(),
             cursor: None,
             unsettled: BTreeMap::new(),
             exchanged_at: Instant::now(),
@@ -96,12 +94,8 @@ impl Outbox {
             self.cursor = None;
         }
         asked.may_claim = !self.gate.has_rate();
-        asked.after = self.cursor.filter(|_| !self.rhythm.is_rescan_due());
-        let began = Instant::now();
+        asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
-        if asked.most > 0 && asked.after.is_none() {
-            self.rhythm.rescanned(began, began.elapsed());
-        }
         self.cursor = answer.cursor.or(self.cursor);
         if wanted > 0 {
             self.reorder.has_backlog = answer.events.len() == wanted;
@@ -112,6 +106,15 @@ impl Outbox {
         self.gate.sift(db, &mut answer.events, |(key, _)| &key.event_id).await?;
         let received = (room != Room::Closed).then(|| answer.events.into_iter().map(received).collect());
         Ok(Exchanged { completions: answer.completions, received })
+    }
+
+    /// Where the next exchange begins to read. Within a backlog it goes straight on, since many events may have the same time.
+    fn next_position(&mut self) -> Option<Cursor> {
+        let first_due = self.worker.poller.take_first_due(self.destination);
+        let cursor = self.cursor.as_mut()?;
+        *cursor = first_due.map_or(*cursor, |first| first.min(*cursor));
+        let overlap = Cursor { next_attempt_at: cursor.next_attempt_at - RECENT, sequence: 0 };
+        Some(if self.reorder.has_backlog { *cursor } else { overlap })
     }
 
     /// Leaves the next look to the poller, after an exchange that has taken all that was due.

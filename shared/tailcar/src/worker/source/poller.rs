@@ -1,42 +1,78 @@
-//! Asks in one statement which of a worker's idle destinations have work.
+//! Asks in one statement which of a worker's idle destinations have work, and finds the events behind their cursors.
 //!
-//! The poller only wakes destinations. After an error it wakes them all, and each reports its own trouble.
+//! The poller only wakes destinations and moves their cursors back. After an error it does so for all, and each reports
+//! its own trouble.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sqlx::PgConnection;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
 use crate::job::hint;
 use crate::job::values::interval;
-use crate::relay::rhythm::{PASS_MAX, Rhythm};
+use crate::relay::outbox::Cursor;
+use crate::relay::rhythm::Rhythm;
 
 /// The first pause after an enqueue in this process, whose commit is still to come. Each further one is twice as long.
 const HINTED: Duration = Duration::from_millis(1);
 /// The first pause after a job.
 const ACTIVE: Duration = Duration::from_millis(10);
 const IDLE: Duration = Duration::from_millis(300);
+/// An event is due from the start of its writer's transaction. Every look finds those of transactions that took no
+/// longer than this, and a rescan finds the others.
+pub(super) const RECENT: Duration = Duration::from_secs(3);
+
+/// Destinations that have work. A rescan adds where their due events begin.
+type Found = Vec<(String, Option<Cursor>)>;
 
 #[derive(Default)]
 pub(in crate::worker) struct Poller {
     idle: watch::Sender<BTreeSet<&'static str>>,
     activity: Notify,
+    /// Every destination, with the first due event that a rescan has found since the destination last asked.
+    first_due: Mutex<BTreeMap<&'static str, Option<Cursor>>>,
 }
 
 impl Poller {
+    /// Beside an old snapshot a rescan passes every event since then, so the quick looks have a loop of their own.
     pub async fn run(&self, db: &BoundedPool) -> Infallible {
-        let (mut hints, mut rhythm) = (hint::subscribe(), Rhythm::new());
-        let (mut pause, mut look_at) = (IDLE, Instant::now());
+        tokio::select! {
+            never = self.look_steadily(db) => never,
+            never = self.look_after_activity(db) => never,
+        }
+    }
+
+    /// Looks at a fixed pace, and rescans as often as that is cheap.
+    async fn look_steadily(&self, db: &BoundedPool) -> Infallible {
+        let mut rhythm = Rhythm::new();
         loop {
+            if rhythm.is_rescan_due() {
+                let (began, all) = (Instant::now(), names(self.first_due().keys()));
+                self.look(db, &all).await;
+                rhythm.rescanned(began.into_std(), began.elapsed());
+            } else {
+                self.look(db, &[]).await;
+            }
+            sleep(IDLE).await;
+        }
+    }
+
+    /// Looks soon after a job or an enqueue, and then less and less often, until the steady pace is enough.
+    async fn look_after_activity(&self, db: &BoundedPool) -> Infallible {
+        let mut hints = hint::subscribe();
+        let (mut pause, mut look_at) = (IDLE, Instant::now() + IDLE);
+        loop {
+            let was_resting = pause == IDLE;
             tokio::select! {
-                () = sleep_until(look_at) => {
-                    let has_woken = self.look(db, &mut rhythm).await;
+                () = sleep_until(look_at), if !was_resting => {
+                    let has_woken = self.look(db, &[]).await;
                     pause = (pause * 2).clamp(if has_woken { ACTIVE } else { HINTED }, IDLE);
                     look_at = Instant::now() + pause;
                 }
@@ -47,8 +83,15 @@ impl Poller {
                     }
                 }
             }
-            look_at = look_at.min(Instant::now() + pause);
+            let latest = Instant::now() + pause;
+            look_at = if was_resting { latest } else { look_at.min(latest) };
         }
+    }
+
+    /// Returns where the due events of `destination` began at the last rescan, unless it has been told that already.
+    /// The first call enters the destination for rescans.
+    pub(super) fn take_first_due(&self, destination: &'static str) -> Option<Cursor> {
+        self.first_due().entry(destination).or_default().take()
     }
 
     pub(super) fn watch(&self, destination: &'static str, was_active: bool) {
@@ -67,6 +110,10 @@ impl Poller {
         drop(self.idle.subscribe().wait_for(|idle| !idle.contains(destination)).await);
     }
 
+    fn first_due(&self) -> MutexGuard<'_, BTreeMap<&'static str, Option<Cursor>>> {
+        self.first_due.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Changes a destination's own entry, which need not wake any other.
     fn change_quietly(&self, change: impl FnOnce(&mut BTreeSet<&'static str>) -> bool) {
         self.idle.send_if_modified(|idle| {
@@ -75,37 +122,46 @@ impl Poller {
         });
     }
 
-    /// Returns whether any destination was woken.
-    async fn look(&self, db: &BoundedPool, rhythm: &mut Rhythm) -> bool {
-        let asked: Vec<String> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
-        if asked.is_empty() {
+    /// Looks at the idle destinations, and reads those of `rescanned` from the start. Returns whether any has work.
+    async fn look(&self, db: &BoundedPool, rescanned: &[String]) -> bool {
+        let idle = names(self.idle.borrow().iter());
+        if idle.is_empty() && rescanned.is_empty() {
             return false;
         }
-        let due = db.run(async |db| ask(db, &asked, rhythm).await).await.unwrap_or(asked);
+        let found = db.run(async |db| ask(db, &idle, rescanned).await).await.unwrap_or_else(|_| {
+            let rewound = rescanned.iter().map(|name| (name.clone(), Some(Cursor::START)));
+            idle.iter().map(|name| (name.clone(), None)).chain(rewound).collect()
+        });
+        for (name, first) in &found {
+            if let Some(known) = self.first_due().get_mut(name.as_str()) {
+                *known = first.or(*known);
+            }
+        }
         self.idle.send_if_modified(|idle| {
-            idle.retain(|name| due.iter().all(|due| due != name));
-            !due.is_empty()
+            idle.retain(|name| found.iter().all(|(due, _)| due != name));
+            !found.is_empty()
         })
     }
 }
 
-async fn ask(
-    db: &mut PgConnection,
-    destinations: &[String],
-    rhythm: &mut Rhythm,
-) -> Result<Vec<String>, Error> {
-    let (began, rescans) = (Instant::now(), rhythm.is_rescan_due());
-    let due = sqlx::query_scalar!(
+fn names<'a>(destinations: impl Iterator<Item = &'a &'static str>) -> Vec<String> {
+    destinations.map(|name| (*name).to_owned()).collect()
+}
+
+async fn ask(db: &mut PgConnection, idle: &[String], rescanned: &[String]) -> Result<Found, Error> {
+    let rows = sqlx::query!(
         r#"
         -- poller::ask
-        select tailcar_outbox.tailcar_due_destinations($1, $2)
+        select queue as "destination!", due_at, place from tailcar_outbox.tailcar_first_due($3)
+         union all
+        select unnest(tailcar_outbox.tailcar_due_destinations($1, $2)), null, null
         "#,
-        destinations,
-        (!rescans).then(|| interval(PASS_MAX)),
+        idle,
+        interval(RECENT),
+        rescanned,
     );
-    let due = due.fetch_one(db).fault_point("poller::ask").await?;
-    if rescans {
-        rhythm.rescanned(began.into_std(), began.elapsed());
-    }
-    Ok(due.unwrap_or_default())
+    let rows = rows.fetch_all(db).fault_point("poller::ask").await?;
+    // A cursor stands just before the event that is read next.
+    let before = |(next_attempt_at, place): (_, i64)| Cursor { next_attempt_at, sequence: place - 1 };
+    Ok(rows.into_iter().map(|row| (row.destination, row.due_at.zip(row.place).map(before))).collect())
 }

@@ -93,6 +93,9 @@ async fn exchange_whose_response_is_lost_repeats_no_call_and_loses_no_job(db: Pg
 async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never_ends(db: PgPool) {
     let mut late = db.begin().await.unwrap();
     Call {}.key("late").enqueue(&mut late).await.unwrap();
+    // The transaction began too long ago for any exchange to look back that far.
+    let earlier = "update outbox_event set next_attempt_at = now() - interval '1 hour'";
+    sqlx::query(earlier).execute(&mut *late).await.unwrap();
     add(&db, Call {}, 5).await;
     let another = async |tx: &mut sqlx::PgConnection, _: Job<Call>| Call {}.enqueue(tx).await.map(drop);
     let worker = Running::spawn(
