@@ -37,6 +37,16 @@ def compress(export_id):
         is_first(f"progress {db.execute('select percent, url from export where id = %s', [export_id]).fetchone()}")
 
 
+def count_pages(_):
+    return 3
+
+
+def render(_, page):
+    """The worker is told to shut down during the second page."""
+    if is_first(f"page {page}") and page == 1:
+        assert tailcar.stop_signal().wait(60)
+
+
 def upload(export_id):
     if export_id == 1:
         raise tailcar.Permanent("REFUSED")

@@ -5,14 +5,20 @@ from collections import Counter
 from types import SimpleNamespace
 
 import manual
+import pytest
 from subject import until
 
 
-def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path):
-    db, [(_, tables)] = outbox.db, manual.blocks("recipes.md", "sql")
-    db.execute(tables)
+@pytest.fixture
+def recipes(outbox, tmp_path):
+    [(_, tables)] = manual.blocks("recipes.md", "sql")
+    outbox.db.execute(tables)
     (tmp_path / "recipes.py").write_text("\n".join(code for _, code in manual.blocks("recipes.md")))
-    recipes = SimpleNamespace(**runpy.run_path(tmp_path / "recipes.py"))
+    return SimpleNamespace(**runpy.run_path(tmp_path / "recipes.py"))
+
+
+def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path, recipes):
+    db = outbox.db
     for number in range(20):
         recipes.document_changed(db, number % 2)
         recipes.newsletter.enqueue(db, recipes.About(number))
@@ -32,3 +38,18 @@ def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path):
     assert calls[calls.index("password-mail") :].count("newsletter") > 10
     exports = db.execute("select parts_left, url, has_failed from export order by id").fetchall()
     assert exports == [(0, "/exports/1.zip", True), (0, "/exports/2.zip", None)]
+
+
+def test_long_job_resumes_after_a_deploy_and_repeats_no_page(outbox, start, tmp_path, recipes):
+    outbox.db.execute("insert into export (id) values (1)")
+    job_id = recipes.render.enqueue(outbox.db, recipes.About(1)).id
+    pages = "select array(select job_id from effect order by id)"
+    old = start("tailcar", "worker", "recipes", "--processes=1", cwd=tmp_path)
+    until(lambda: "page 1" in outbox.value(pages))
+
+    old.terminate()
+    assert (old.wait(60), outbox.value("select pages_done from export")) == (0, 2)
+    start("tailcar", "worker", "recipes", "--processes=1", "--threads=2", cwd=tmp_path)
+
+    until(lambda: outbox.job(job_id).status == "SUCCEEDED")
+    assert (outbox.value(pages), outbox.job(job_id).attempt_count) == (["page 0", "page 1", "page 2"], 1)

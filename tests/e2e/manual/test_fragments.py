@@ -18,6 +18,7 @@ QUOTED = {
     "type Prepared": "examples/orders/src/receipt.rs",
     "Recorder::new": "examples/orders/src/lib.rs",
     "objects::write": "shared/tailcar/src/artifact/mod.rs",
+    "pages_done": "shared/tailcar/tests/worker/resuming.rs",
 }
 """A block with these words is an excerpt of that file, which the workspace compiles."""
 

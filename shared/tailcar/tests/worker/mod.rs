@@ -6,6 +6,7 @@ mod hook;
 mod log;
 mod migrating;
 mod refusals;
+mod resuming;
 mod routes;
 mod sharing;
 mod stopping;
