@@ -193,6 +193,7 @@ chaos: ## Run many real components while random ones are killed, then check for 
 	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
 	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
 	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no --numprocesses=0 && \
+	JOBS=2000 THREADS=16 python3 -m tools.stack.python test -k chaos_among_workers --capture=no --numprocesses=0 && \
 	JOBS=2000 PRELOAD=1 python3 -m tools.stack.python test -k "worker and not spawned and not preloaded"
 
 .PHONY: compat
