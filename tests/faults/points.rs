@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 36] = [
+const NOT_PASSED: [(&str, &str); 37] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -67,9 +67,10 @@ const NOT_PASSED: [(&str, &str); 36] = [
     ("start_failure::record.", "the last statement of a process that could not start"),
     ("sqs::queue_depth.", "the monitor only reads"),
     (
-        "model::",
+        "model::rows::",
         "no model is configured there; each statement is one transaction, and the pipeline's own tests end between them",
     ),
+    ("model::c", "the calls at a chat server and through Converse, and no model is configured there"),
     (
         "explain::choice::",
         "no model is configured there; the pipeline's own test of order kills these jobs before they commit",

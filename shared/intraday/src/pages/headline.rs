@@ -26,7 +26,8 @@ impl From<NewsItem> for Headline {
 impl Headline {
     /// The site that it links to. An aggregator links to itself, and ends the title with the publisher.
     fn publisher(&self) -> Option<String> {
-        let link = Url::parse(self.link.as_ref()?).ok().filter(|_| split_publisher(&self.title).1.is_none())?;
+        let link =
+            Url::parse(self.link.as_ref()?).ok().filter(|_| split_publisher(&self.title).1.is_none())?;
         Some(link.host_str()?.trim_start_matches("www.").to_owned())
     }
 

@@ -12,7 +12,8 @@ use crate::explain::notify::WEBHOOK;
 pub(super) async fn warnings(db: &PgPool, config: &Config, zone: Tz) -> Result<Markup, sqlx::Error> {
     let mut warnings = Vec::new();
     if let Some(model) = &config.model {
-        let what = html! { strong { "Causes may be missing. " } "The last call of the model " q { (model.id) } };
+        let what =
+            html! { strong { "Causes may be missing. " } "The last call of the model " q { (model.id) } };
         warnings.push(warning(db, &model.id, &what, zone).await?);
     }
     if config.notifications.webhook.is_some() {

@@ -67,8 +67,14 @@ mod tests {
     fn headline_stays_text_and_mentions_nobody() {
         for url in ["https://hooks.slack.com/services/A", "https://ntfy.sh/moves?tpl=yes&m={{.text}}"] {
             let body: Value = serde_json::from_str(&sent_to(url)).unwrap();
-            assert_eq!(body["text"], "&lt;!channel&gt; @·here *A&amp;B* [x](http:·//e.org) https://e.org/a_b");
-            assert_eq!(body["content"], r"\<!channel\> @·here \*A&B\* \[x\](http:·//e.org) <https://e.org/a_b>");
+            assert_eq!(
+                body["text"],
+                "&lt;!channel&gt; @·here *A&amp;B* [x](http:·//e.org) https://e.org/a_b"
+            );
+            assert_eq!(
+                body["content"],
+                r"\<!channel\> @·here \*A&B\* \[x\](http:·//e.org) <https://e.org/a_b>"
+            );
         }
     }
 
@@ -77,6 +83,9 @@ mod tests {
         let rest = "!channel> @·here *A&B* [x](http:·//e.org) https://e.org/a_b";
         let google = sent_to("https://chat.googleapis.com/v1/spaces/A/messages?key=K&token=T");
         assert_eq!(google, format!(r#"{{"text":"<·{rest}"}}"#));
-        assert_eq!(["https://ntfy.sh/moves", "https://ntfy.e.org/moves"].map(sent_to), [(); 2].map(|()| format!("<{rest}")));
+        assert_eq!(
+            ["https://ntfy.sh/moves", "https://ntfy.e.org/moves"].map(sent_to),
+            [(); 2].map(|()| format!("<{rest}"))
+        );
     }
 }

@@ -251,8 +251,12 @@ mod tests {
             let url = format!("{}/{path}", server.url()).parse().unwrap();
             record(&db, &webhook.post_to(url, &message, &NOTIFY.identity().job_id(), 0).await).await;
 
-            let stored = sqlx::query_scalar::<_, String>("select failure from model_failure").fetch_optional(&db);
-            assert_eq!(stored.await.unwrap().map(|failure| failure.contains("status 404")), has_failed.then_some(true));
+            let stored =
+                sqlx::query_scalar::<_, String>("select failure from model_failure").fetch_optional(&db);
+            assert_eq!(
+                stored.await.unwrap().map(|failure| failure.contains("status 404")),
+                has_failed.then_some(true)
+            );
         }
     }
 }

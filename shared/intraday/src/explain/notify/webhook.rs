@@ -42,9 +42,16 @@ impl Webhook {
         self.post_to(address(&self.url).await.map_err(Failure::transient)?, message, id, deferrals).await
     }
 
-    pub(super) async fn post_to(&self, url: Url, message: &Message, id: &JobId, deferrals: u32) -> Result<(), Failure> {
+    pub(super) async fn post_to(
+        &self,
+        url: Url,
+        message: &Message,
+        id: &JobId,
+        deferrals: u32,
+    ) -> Result<(), Failure> {
         let (content_type, body) = format::body(&url, message);
-        let request = self.client.post(url).header(CONTENT_TYPE, content_type).header("idempotency-key", id.as_str());
+        let request =
+            self.client.post(url).header(CONTENT_TYPE, content_type).header("idempotency-key", id.as_str());
         match request.body(body).send().fault_point("webhook::post").await {
             Ok(response) => check(&response, deferrals),
             Err(error) => Err(Failure::transient(format!(
