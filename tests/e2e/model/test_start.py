@@ -39,11 +39,13 @@ def start(variables: Variables) -> str:
     return printed
 
 
-def test_start_names_the_model(variables: Variables) -> None:
+def test_start_names_the_model_and_warns_of_its_context(variables: Variables) -> None:
     printed = start(variables)
     assert f"The model smollm2 at {variables['TAILCAR_MODEL_URL']}/v1 chooses the causes." in printed
     assert "The pages are at" in printed
-    assert "trial call" not in printed
+    # The server has a context of 2,048 tokens, which is too small for the longest prompt.
+    assert "trial call failed" in printed
+    assert "context" in printed
 
 
 @pytest.mark.parametrize(

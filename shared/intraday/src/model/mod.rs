@@ -125,7 +125,12 @@ impl Model {
         let error = match self.client.ask(prompt).await {
             Ok(answer) => {
                 let text = answer.whole();
-                rows::keep(&self.db, &digest, text.unwrap_or_default()).await?;
+                if answer.is_prompt_cut {
+                    // The same prompt is worth another call once the server has a larger context.
+                    rows::release(&self.db, &digest).await?;
+                } else {
+                    rows::keep(&self.db, &digest, text.unwrap_or_default()).await?;
+                }
                 info!(answer.input_tokens, answer.output_tokens, "asked the model");
                 let checked = text.and_then(check);
                 let failure = checked.as_ref().err().map(Unusable::to_string);

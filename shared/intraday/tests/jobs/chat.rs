@@ -173,10 +173,10 @@ async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
 }
 
 #[testkit::test(Shared)]
-async fn throttled_call_is_repeated_when_the_server_allows_it_and_uses_no_budget(db: PgPool) {
+async fn throttled_call_is_repeated_when_the_server_allows_it_and_does_not_count(db: PgPool) {
     const OWN: &str = "Apple raises its guidance";
     let chat = ChatServer::start(|number, _| (number == 0).then_some((429, "Slow down"))).await;
-    let entries = format!("{KEY}\nreads_news = false\ncalls_per_move = 1\ntexts_per_day = 1");
+    let entries = format!("{KEY}\nreads_news = false\ncalls_per_move = 1");
     let mut pipeline = chat.pipeline(&db, "/v1", &entries);
     pipeline.publish("first", HEADLINE, at(19)).await;
     pipeline.publish("own", OWN, at(20)).await;
