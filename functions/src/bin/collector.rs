@@ -28,7 +28,7 @@ pub async fn main() -> Result<(), Failed> {
             "this source is read over http, so anyone on the network path can change it; use https"
         );
     }
-    for warning in config.calendar_warnings() {
+    for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
     let s3 = aws::s3(&aws);

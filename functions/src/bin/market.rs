@@ -52,6 +52,7 @@ async fn run() -> Result<(), Failed> {
     }
     let key = environment("TAILCAR_MODEL_KEY").and(Key::named("env:TAILCAR_MODEL_KEY"));
     set_model(&mut config, environment("TAILCAR_MODEL"), environment("TAILCAR_MODEL_URL"), key)?;
+    config.warnings().for_each(|warning| tracing::warn!("{warning}"));
     config.model.iter().for_each(show_model);
     let db =
         PgPoolOptions::new().connect(&environment("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;

@@ -103,6 +103,7 @@ fn dataset(name: String, mut table: Section) -> Dataset {
             shape: Shape::read("instruments", &mut table.table("instruments_format")),
             warnings: Vec::new(),
         }),
+        names_from: None,
         thresholds: thresholds(table.table("thresholds")),
         triggers: TriggerSettings::read(table.table("triggers")),
         bars: sources("bars"),

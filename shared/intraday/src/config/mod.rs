@@ -6,6 +6,7 @@ pub mod calendar;
 mod check;
 mod event_kind;
 mod extended;
+mod ignored;
 mod model;
 mod pace;
 mod phrase;
@@ -91,6 +92,8 @@ pub struct Dataset {
     pub benchmark: Option<String>,
     /// A file with more instruments; [`location::load`] adds them.
     pub listing: Option<Listing>,
+    /// Where a built-in watch list finds the names that local headlines use, if its bars have only English ones.
+    pub names_from: Option<InputSource>,
     /// The smallest moves that get an explanation.
     pub thresholds: Thresholds,
     pub triggers: TriggerSettings,
@@ -145,14 +148,26 @@ pub struct InputSource {
     /// For news: the provider never changes an item's guid, so another guid under one link is another item.
     pub stable_guids: bool,
     pub pace: Pace,
+    /// One for each of its entries that has no effect.
+    pub warnings: Vec<String>,
 }
 
 impl InputSource {
     /// How many symbols a request may name; `None` if the source brings what it has, whatever the symbols.
     pub fn batch_size(&self) -> Option<usize> {
         match &self.location {
+            Location::Http(request) if request.url.contains("{name}") => Some(1),
             Location::Http(request) if request.url.contains("{symbol}") => Some(request.symbols_per_request),
             _ => None,
+        }
+    }
+
+    /// The company that all news in a document is about, if the entry `symbol` says so. The response to a request for one
+    /// symbol is a `document` of that name.
+    pub(crate) fn subject<'s>(&'s self, document: &'s str) -> Option<&'s str> {
+        match self.shape.symbols.fixed.as_deref()? {
+            "{symbol}" => (self.batch_size() == Some(1)).then_some(document),
+            symbol => Some(symbol),
         }
     }
 
@@ -212,11 +227,13 @@ impl Config {
             .filter(|source| matches!(&source.location, Location::Http(request) if request.is_plain_http()))
     }
 
-    /// One for each dataset whose exchange calendar has run out, or is about to.
-    pub fn calendar_warnings(&self) -> impl Iterator<Item = String> {
-        self.datasets.iter().filter_map(|dataset| {
-            let warning = dataset.session.calendar_warning(Utc::now().date_naive())?;
-            Some(format!("{}: {warning}", dataset.name))
+    /// What is valid but probably not meant: an exchange calendar that runs out, and entries that a source ignores.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.datasets.iter().flat_map(|dataset| {
+            let of_sources =
+                dataset.bars.iter().chain(&dataset.news).flat_map(|source| source.warnings.clone());
+            let all = dataset.session.calendar_warning(Utc::now().date_naive()).into_iter().chain(of_sources);
+            all.map(|warning| format!("{}: {warning}", dataset.name))
         })
     }
 

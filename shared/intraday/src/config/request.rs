@@ -4,7 +4,7 @@ use serde_json_path::JsonPath;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// With `{symbol}`, `{from}`, `{to}`, `{month}`, `{page}`, `{extended}` and `{key}`.
+    /// With `{symbol}`, `{name}`, `{from}`, `{to}`, `{month}`, `{page}`, `{extended}` and `{key}`.
     pub url: String,
     /// Replaces `url` for ranges and backfills.
     pub history_url: Option<String>,

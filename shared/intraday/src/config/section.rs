@@ -31,6 +31,11 @@ impl<'f> Section<'f> {
         self.table.contains_key(key)
     }
 
+    /// The entries that have not been read yet.
+    pub(super) fn keys(&self) -> Vec<String> {
+        self.table.keys().cloned().collect()
+    }
+
     /// Reads the entry `key` with `read`. `expected` describes a valid value.
     pub(super) fn optional<T>(
         &mut self,
@@ -101,8 +106,7 @@ impl<'f> Section<'f> {
 
     /// Every entry as a table, by its name.
     pub(super) fn named_tables(mut self) -> Vec<(String, Self)> {
-        let names: Vec<String> = self.table.keys().cloned().collect();
-        names.into_iter().map(|name| (name.clone(), self.table(&name))).collect()
+        self.keys().into_iter().map(|name| (name.clone(), self.table(&name))).collect()
     }
 
     /// Reads each element with `read`. A missing list is empty.

@@ -7,6 +7,7 @@ use toml::{Table, Value};
 use url::Url;
 
 use super::check::{TEXT, parsed, s3_address, seconds, text, unique};
+use super::ignored;
 use super::request::{Key, filled};
 use super::section::Section;
 use super::shape::{PATH, Shape, time_format};
@@ -22,10 +23,11 @@ const BYTES_DEFAULT: u32 = 16 * 1024 * 1024;
 const MINUTES_MAX: u32 = 31 * 24 * 60;
 
 /// Each holds a table for bars, for news or for both, in the syntax of the configuration.
-const PRESETS: [(&str, &str); 6] = [
+const PRESETS: [(&str, &str); 7] = [
     ("alpaca", include_str!("presets/alpaca.toml")),
     ("alphavantage", include_str!("presets/alphavantage.toml")),
     ("binance", include_str!("presets/binance.toml")),
+    ("google_korea", include_str!("presets/google_korea.toml")),
     ("newsapi", include_str!("presets/newsapi.toml")),
     ("polygon", include_str!("presets/polygon.toml")),
     ("yahoo", include_str!("presets/yahoo.toml")),
@@ -34,6 +36,8 @@ const PRESETS: [(&str, &str); 6] = [
 pub(super) fn source(kind: &str, mut table: Section, names: &mut HashSet<String>) -> InputSource {
     let name = table.required("name", TEXT, text);
     unique(&table, "name", &name, names);
+    // A preset's entries need not all fit the way in which it is used.
+    let written = table.keys();
     let presets = PRESETS.iter().filter(|(_, text)| preset(text, kind).is_some()).map(|(name, _)| *name);
     let expected = format!("a preset for {kind}: {}", presets.collect::<Vec<_>>().join(", "));
     let find = |value: &Value| PRESETS.iter().find(|(name, _)| value.as_str() == Some(name)).copied();
@@ -46,7 +50,7 @@ pub(super) fn source(kind: &str, mut table: Section, names: &mut HashSet<String>
         }
         table.complete(preset);
     }
-    InputSource {
+    let source = InputSource {
         name,
         location: location(&mut table),
         shape: Shape::read(kind, &mut table),
@@ -55,7 +59,10 @@ pub(super) fn source(kind: &str, mut table: Section, names: &mut HashSet<String>
         pace: Pace::read(kind, &mut table),
         guid_is_identity: kind == "news" && table.flag("guid_is_identity"),
         stable_guids: kind == "news" && table.flag("stable_guids"),
-    }
+        warnings: Vec::new(),
+    };
+    let warnings = written.iter().filter_map(|entry| ignored::warning(kind, &source, entry)).collect();
+    InputSource { warnings, ..source }
 }
 
 fn preset(text: &str, kind: &str) -> Option<Table> {
@@ -81,14 +88,19 @@ fn request(table: &mut Section, url: &str) -> Request {
     let is_key = |name: &str| name.split('.').next() == Some("key") && key.is_some();
     let one = |is_known: bool| is_known.then(|| "1".to_owned());
     let history_url = table.optional("history_url", TEXT, text);
-    if history_url.as_ref().is_some_and(|history| history.contains("{symbol}") != url.contains("{symbol}")) {
-        table.error("history_url", "must have {symbol} exactly if url has it");
+    for placeholder in ["{symbol}", "{name}"] {
+        if history_url
+            .as_ref()
+            .is_some_and(|history| history.contains(placeholder) != url.contains(placeholder))
+        {
+            table.error("history_url", format_args!("must have {placeholder} exactly if url has it"));
+        }
     }
     for (entry, url) in
         [("url", url)].into_iter().chain(history_url.as_deref().map(|url| ("history_url", url)))
     {
         match filled(url, |name| {
-            one(is_key(name) || ["symbol", "from", "to", "month", "page", "extended"].contains(&name))
+            one(is_key(name) || ["symbol", "name", "from", "to", "month", "page", "extended"].contains(&name))
         }) {
             Err(error) => table.error(entry, error),
             Ok(url) if Url::parse(&url).is_ok_and(|url| ["http", "https"].contains(&url.scheme())) => {}

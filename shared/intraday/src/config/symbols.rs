@@ -8,13 +8,15 @@ use super::section::Section;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Symbols {
-    /// The symbol of rows that have none.
+    /// The symbol of bars that have none, or the one that all news is about.
     pub fixed: Option<String>,
     /// The source's spellings, by the dataset's symbol in upper case.
     spellings: BTreeMap<String, String>,
     /// The dataset's symbols, by the source's spelling in upper case.
     meanings: BTreeMap<String, String>,
     uppercase: bool,
+    /// The source knows 005930.KS as 005930.
+    drops_exchange: bool,
 }
 
 impl Symbols {
@@ -34,11 +36,16 @@ impl Symbols {
         symbols
     }
 
+    pub(crate) fn without_exchange() -> Self {
+        Self { drops_exchange: true, ..Self::default() }
+    }
+
     /// What the source calls the dataset's `symbol`.
     pub fn spelling<'s>(&'s self, symbol: &'s str) -> Cow<'s, str> {
         let upper = symbol.to_ascii_uppercase();
         match self.spellings.get(&upper) {
             Some(spelling) => spelling.into(),
+            None if self.drops_exchange => symbol.rsplit_once('.').map_or(symbol, |(code, _)| code).into(),
             // Mixed case is meant: BACpB is a preferred share.
             None if self.uppercase && !symbol.contains(char::is_uppercase) => upper.into(),
             None => symbol.into(),

@@ -2,6 +2,7 @@
 //!
 //! It may be killed at any time. The next start collects what is missing and finishes the open jobs.
 
+mod exchanges;
 pub(crate) mod missed_news;
 mod names;
 mod objects;
@@ -25,8 +26,8 @@ pub use self::names::how_to_name;
 use self::objects::Folder;
 pub use self::watchlist::{configuration, set_extended_hours, set_model};
 use crate::collect::Collector;
-use crate::config::calendar::WINDOW;
 use crate::config::Config;
+use crate::config::calendar::WINDOW;
 use crate::explain::{self, notify};
 use crate::input::sources::Fetcher;
 use crate::job_types::{self, NEWS, PRICE};

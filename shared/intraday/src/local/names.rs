@@ -21,6 +21,9 @@ const LOOK_UP_TIME: Duration = Duration::from_secs(20);
 static HABITS: LazyLock<Habits> =
     LazyLock::new(|| toml::from_str(include_str!("names.toml")).expect("the bundled names are valid"));
 
+/// The official name of each symbol.
+type Names = BTreeMap<String, String>;
+
 #[derive(Deserialize)]
 struct Habits {
     trades: Vec<String>,
@@ -35,17 +38,29 @@ pub(super) async fn find(
     span: Range<DateTime<Utc>>,
     folder: &Path,
 ) -> io::Result<()> {
-    let file = folder.join("names.json");
-    // It is only a cache, which a kill may have cut short.
-    let mut official: BTreeMap<String, String> =
-        serde_json::from_slice(&fs::read(&file).unwrap_or_default()).unwrap_or_default();
-    official.extend(fetch(dataset, fetcher, span).await);
-    for instrument in dataset.instruments.iter_mut().filter(|instrument| instrument.names.is_empty()) {
-        instrument.names =
-            official.get(&instrument.symbol).map(|name| in_headlines(name)).unwrap_or_default();
-    }
+    let nameless = dataset.instruments.iter().filter(|instrument| instrument.names.is_empty());
+    let asked = Dataset { instruments: nameless.cloned().collect(), ..dataset.clone() };
+    let with_bars: Vec<_> = asked.bars.iter().filter(|source| may_send_names(source)).cloned().collect();
     fs::create_dir_all(folder)?;
-    fs::write(file, serde_json::to_vec(&official)?)
+    let mut found = Vec::new();
+    // The local name comes first, since that is the one which `{name}` searches for.
+    for (file, sources) in [("local-names.json", asked.names_from.as_slice()), ("names.json", &with_bars)] {
+        found.push(with_kept(&folder.join(file), fetch(&asked, sources, fetcher, span.clone()).await)?);
+    }
+    for instrument in dataset.instruments.iter_mut().filter(|instrument| instrument.names.is_empty()) {
+        let official = found.iter().filter_map(|names| names.get(&instrument.symbol));
+        instrument.names = official.flat_map(|name| in_headlines(name)).collect();
+    }
+    Ok(())
+}
+
+/// Adds `fetched` to the names in `file`, and returns them all.
+fn with_kept(file: &Path, fetched: Names) -> io::Result<Names> {
+    // It is only a cache, which a kill may have cut short.
+    let mut names: Names = serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default();
+    names.extend(fetched);
+    fs::write(file, serde_json::to_vec(&names)?)?;
+    Ok(names)
 }
 
 /// Advice for an instrument of `dataset` that is left without a name.
@@ -62,15 +77,17 @@ fn may_send_names(source: &InputSource) -> bool {
     source.batch_size() == Some(1)
 }
 
-/// By symbol, the official names that sources send with their bars, as Yahoo does.
-async fn fetch(dataset: &Dataset, fetcher: &Fetcher, span: Range<DateTime<Utc>>) -> BTreeMap<String, String> {
-    let nameless = dataset.instruments.iter().filter(|instrument| instrument.names.is_empty());
-    let asked = Dataset { instruments: nameless.cloned().collect(), ..dataset.clone() };
-    let sources: Vec<_> = asked.bars.iter().filter(|source| may_send_names(source)).cloned().collect();
+/// The names that `sources` send when they are asked for the bars of `dataset`, as Yahoo does.
+async fn fetch(
+    dataset: &Dataset,
+    sources: &[InputSource],
+    fetcher: &Fetcher,
+    span: Range<DateTime<Utc>>,
+) -> Names {
     let files = WantedFiles { kind: FileKind::Bars, since: span.start };
-    let fetched =
-        fetcher.fetch_all(&sources, Wanted { files, until: span.end, dataset: &asked }, LOOK_UP_TIME).await;
-    let paths = ["$..longName", "$..shortName"].map(|path| JsonPath::parse(path).expect("a valid path"));
+    let fetched = fetcher.fetch_all(sources, Wanted { files, until: span.end, dataset }, LOOK_UP_TIME).await;
+    let paths = ["$..longName", "$..shortName", "$.stockName"]
+        .map(|path| JsonPath::parse(path).expect("a valid path"));
     let mut names = BTreeMap::new();
     for (source, fetched) in sources.iter().zip(fetched) {
         for document in fetched.documents {
@@ -108,6 +125,36 @@ mod tests {
         let advice = [include_str!("watchlist.toml"), include_str!("alpaca.toml")]
             .map(|text| how_to_name(&crate::config::Config::load(text).unwrap().datasets[0]));
         assert_eq!(advice.map(|advice| advice.contains("start again")), [true, false]);
+    }
+
+    #[tokio::test]
+    async fn korean_name_comes_first_and_outlasts_a_failure_of_its_source() {
+        let router = axum::Router::new()
+            .route("/local/005930", axum::routing::get(async || r#"{"stockName": "한빛전자"}"#))
+            .route(
+                "/bars/005930.KS",
+                axum::routing::get(async || r#"{"meta": {"longName": "Hanbit Co., Ltd."}}"#),
+            );
+        let (server, folder) =
+            (testkit::http::Server::start(router).await, crate::fixture::Folder::with(&[]));
+        let s3 = aws_sdk_s3::Config::builder().behavior_version_latest().endpoint_url(server.url()).build();
+        let fetcher = Fetcher::new(aws_sdk_s3::Client::from_conf(s3)).unwrap();
+
+        for local in ["local", "gone"] {
+            let mut dataset =
+                crate::local::configuration(None, &["005930.KS".to_owned()]).unwrap().datasets.remove(0);
+            for (source, path) in dataset.names_from.iter_mut().chain(&mut dataset.bars).zip([local, "bars"])
+            {
+                let crate::config::Location::Http(request) = &mut source.location else {
+                    panic!("{source:?}")
+                };
+                request.url = format!("{}/{path}/{{symbol}}", server.url());
+            }
+
+            find(&mut dataset, &fetcher, Utc::now()..Utc::now(), &folder.path()).await.unwrap();
+
+            assert_eq!(dataset.instruments[0].names[..2], ["한빛전자", "Hanbit"]);
+        }
     }
 
     #[test]

@@ -1,8 +1,11 @@
 //! Turns a few tickers into a configuration.
 
+use std::collections::BTreeMap;
+
 use tailcar::Failed;
 use tracing::warn;
 
+use super::exchanges::{self, Exchange};
 use crate::config::{Config, Instrument, Key, ModelServer, ModelSettings, ignoring_case};
 use crate::input::error::quoted;
 use crate::input::location::BUNDLED;
@@ -10,19 +13,38 @@ use crate::input::location::BUNDLED;
 /// No variable sets `max_tokens`, and a reasoning model at a chat server may think for longer than the default.
 const SERVER_MAX_TOKENS: i32 = 4_000;
 
-/// `config` with `symbols` in place of its instruments. Without one, US shares from Yahoo with the shipped triggers.
+/// `config` with `symbols` in place of its instruments. Without one, each symbol is in its exchange's dataset.
 pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Config, Failed> {
-    let mut config = match config {
-        Some(config) if symbols.is_empty() => return Ok(config),
+    match config {
+        Some(config) if symbols.is_empty() => Ok(config),
         Some(config) if config.datasets.len() > 1 => {
-            return Err("SYMBOLS needs a configuration with one dataset".into());
+            Err("SYMBOLS needs a configuration with one dataset".into())
         }
-        Some(config) => config,
-        None if symbols.is_empty() => {
-            return Err("name some symbols or a configuration: make market SYMBOLS=\"AAPL NVDA\"".into());
-        }
-        None => Config::load(include_str!("watchlist.toml"))?,
-    };
+        Some(config) => with_symbols(config, symbols),
+        None => by_exchange(symbols),
+    }
+}
+
+fn by_exchange(symbols: &[String]) -> Result<Config, Failed> {
+    let mut listed = BTreeMap::<_, Vec<String>>::new();
+    for symbol in symbols {
+        let exchange = Exchange::of(symbol).unwrap_or_else(|| {
+            warn!("{}", exchanges::unknown(symbol));
+            Exchange::NewYork
+        });
+        listed.entry(exchange).or_default().push(symbol.clone());
+    }
+    let mut configs =
+        listed.iter().map(|(exchange, symbols)| with_symbols(exchange.configuration()?, symbols));
+    let mut config =
+        configs.next().ok_or("name some symbols or a configuration: make market SYMBOLS=\"AAPL NVDA\"")??;
+    for other in configs {
+        config.datasets.extend(other?.datasets);
+    }
+    Ok(config)
+}
+
+fn with_symbols(mut config: Config, symbols: &[String]) -> Result<Config, Failed> {
     let (dataset, shipped) = (&mut config.datasets[0], Config::load(BUNDLED)?.datasets.remove(0));
     let instrument = |symbol: &String| {
         if symbol.is_empty() || symbol.contains(|c: char| c.is_whitespace() || c.is_control()) {
@@ -34,6 +56,8 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
         Ok(known.cloned().unwrap_or(Instrument { symbol, names: Vec::new(), is_listed: false }))
     };
     let mut instruments = symbols.iter().map(instrument).collect::<Result<Vec<_>, _>>()?;
+    let benchmark = dataset.instruments.iter().find(|one| Some(&one.symbol) == dataset.benchmark.as_ref());
+    instruments.extend(benchmark.cloned());
     instruments.sort_by(|a, b| ignoring_case(&a.symbol, &b.symbol));
     instruments.dedup_by(|a, b| a.symbol.eq_ignore_ascii_case(&b.symbol));
     dataset.instruments = instruments;
@@ -110,10 +134,35 @@ mod tests {
     }
 
     #[test]
-    fn watch_list_for_alpaca_has_the_rules_of_the_default_one() {
-        let [alpaca, default] = [include_str!("alpaca.toml"), include_str!("watchlist.toml")]
-            .map(|text| Config::load(text).unwrap().datasets.remove(0));
-        assert_eq!((alpaca.thresholds, alpaca.triggers), (default.thresholds, default.triggers));
+    fn each_share_has_the_session_and_the_market_of_its_exchange() {
+        let mut config = configuration(None, &symbols("005930.ks,AAPL,247540.KQ,7203.T")).unwrap();
+        set_extended_hours(&mut config, "1").unwrap();
+
+        let described = config.datasets.iter().map(|dataset| {
+            let symbols: Vec<_> = dataset.instruments.iter().map(|one| one.symbol.as_str()).collect();
+            let (market, is_extended) =
+                (dataset.benchmark.as_ref().unwrap(), dataset.session.has_extended_hours());
+            format!("{} {} {} against {market} {is_extended}", dataset.name, dataset.zone, symbols.join(","))
+        });
+
+        let expected = [
+            "kosdaq Asia/Seoul 247540.KQ,^KQ11 against ^KQ11 false",
+            "kospi Asia/Seoul 005930.KS,^KS11 against ^KS11 false",
+            "watchlist America/New_York 7203.T,AAPL,SPY against SPY true",
+        ];
+        assert_eq!(described.collect::<Vec<_>>(), expected);
+        assert_eq!(config.datasets[0].instruments[1].names, ["코스닥"]);
+        assert!(set_extended_hours(&mut config, "on").unwrap_err().to_string().contains("1 or 0"));
+    }
+
+    #[test]
+    fn other_watch_lists_have_the_rules_of_the_default_one() {
+        let [default, others @ ..] =
+            [include_str!("watchlist.toml"), include_str!("alpaca.toml"), include_str!("korea.toml")]
+                .map(|text| Config::load(text).unwrap().datasets.remove(0));
+        for other in others {
+            assert_eq!((other.thresholds, &other.triggers), (default.thresholds, &default.triggers));
+        }
     }
 
     #[test]

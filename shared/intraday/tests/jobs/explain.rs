@@ -261,3 +261,16 @@ async fn card_without_a_cause_has_three_other_headlines(db: PgPool) {
     let folded = page.split_once("<details><summary><small>Other headlines").unwrap().1;
     assert_eq!(["a buy, part", " · wire.example · wire"].map(|text| folded.matches(text).count()), [3, 3]);
 }
+
+#[testkit::test(Shared)]
+async fn filing_in_a_companys_own_feed_is_a_cause(db: PgPool) {
+    let title = "8-K - Current report: Bankruptcy or Receivership";
+    let pipeline = Pipeline::new(db);
+    pipeline.publish_tagged("filing", title, at(20), &["AAPL"]).await;
+    pipeline.collect(0, &[("AAPL", "100")]).await;
+    pipeline.collect(30, &[("AAPL", "98")]).await;
+
+    pipeline.settle().await;
+
+    assert_eq!(crate::choice::causes(&pipeline).await, [title]);
+}

@@ -47,6 +47,7 @@ async fn fetch_with(fetcher: &Fetcher, bucket: &str, prefix: &str) -> Fetched {
         guid_is_identity: false,
         stable_guids: false,
         pace: Pace::default(),
+        warnings: Vec::new(),
     };
     let config = Config::load(BUNDLED).unwrap();
     let files = WantedFiles { kind: FileKind::Bars, since: chrono::DateTime::UNIX_EPOCH };

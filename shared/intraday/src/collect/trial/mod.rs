@@ -39,7 +39,7 @@ async fn try_sources() -> Result<bool, Failed> {
     let config = location::load().await?;
     let fetcher = Fetcher::new(aws::s3(&aws::load().await))?;
     let (now, mut is_good) = (Utc::now(), true);
-    config.calendar_warnings().for_each(|warning| println!("! {warning}"));
+    config.warnings().for_each(|warning| println!("! {warning}"));
     for dataset in &config.datasets {
         let hour = last_hour(dataset, now);
         println!("{}, from {} to {}", dataset.name, instant::text(hour.start), instant::text(hour.end));

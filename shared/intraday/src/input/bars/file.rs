@@ -325,7 +325,9 @@ fn owned(texts: &[&str]) -> Vec<String> {
 /// (`ibkr_AAPL_2025.csv`), otherwise the first part (`MU_1min.csv`). Underscores separate parts. So do hyphens
 /// before a digit (`AAPL-2025.csv`), but not others: `BRK-B` is not `B`.
 fn symbol_of_file(file: &str, dataset: &Dataset, symbols: &Symbols) -> Result<String, String> {
-    if let Some(symbol) = symbols.fixed.as_deref().or_else(|| dataset.symbol(file)) {
+    if let Some(symbol) =
+        symbols.fixed.as_deref().filter(|fixed| *fixed != "{symbol}").or_else(|| dataset.symbol(file))
+    {
         return Ok(symbol.to_owned());
     }
     let name = file.rsplit(['/', '\\']).next().unwrap_or(file);

@@ -6,6 +6,7 @@
 
 pub mod document;
 mod entry;
+mod filing;
 mod identity;
 mod json;
 mod link;
@@ -71,6 +72,7 @@ pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Tz) -> Pa
     FeedReader {
         base,
         guid_is_identity: source.guid_is_identity,
+        subject: source.subject(&origin.file),
         ..FeedReader::new(origin, &source.shape, zone)
     }
     .read(bytes)
@@ -117,6 +119,8 @@ struct FeedReader<'f> {
     shape: &'f Shape,
     times: TimeReader<'f>,
     guid_is_identity: bool,
+    /// The symbol that every item is about.
+    subject: Option<&'f str>,
     /// What links are relative to.
     base: Option<Url>,
     /// The items so far, by identity, as places in the feed.
@@ -140,6 +144,7 @@ impl<'f> FeedReader<'f> {
             shape,
             times: TimeReader::new(shape, zone),
             guid_is_identity: false,
+            subject: None,
             base: None,
             seen: HashMap::new(),
             bad_date: None,
@@ -244,6 +249,8 @@ impl<'f> FeedReader<'f> {
                 title_and_text(title.as_deref().unwrap_or(headline), text.as_deref().unwrap_or(body))?
             }
         };
+        let summary = entry.summary.as_deref().filter(|_| self.subject.is_some());
+        let title = summary.and_then(|summary| filing::headline(&title, summary)).unwrap_or(title);
         let link = link.or_else(|| link::completed(entry, self.base.as_ref()));
         if link.is_none() && self.bad_link.is_none() {
             self.bad_link = entry.link.as_deref().map(quoted);
@@ -260,12 +267,14 @@ impl<'f> FeedReader<'f> {
             text,
             link,
             published_at,
-            symbols: entry
-                .symbols
-                .iter()
-                .map(|symbol| self.shape.symbols.meaning(symbol).to_owned())
-                .collect(),
+            symbols: self.symbols(entry),
         })
+    }
+
+    fn symbols(&self, entry: &FeedEntry) -> Vec<String> {
+        let tags = entry.symbols.iter().map(|symbol| self.shape.symbols.meaning(symbol));
+        let others = tags.filter(|tag| self.subject.is_none_or(|subject| !subject.eq_ignore_ascii_case(tag)));
+        self.subject.into_iter().chain(others).map(str::to_owned).collect()
     }
 
     fn date(&mut self, entry: &FeedEntry) -> Option<DateTime<Utc>> {

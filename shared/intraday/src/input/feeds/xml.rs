@@ -165,6 +165,8 @@ struct OpenPart {
     name: String,
     text: String,
     format: Format,
+    /// That of its item while no element within the part is open.
+    depth: usize,
 }
 
 /// How the characters of a part are read.
@@ -205,18 +207,24 @@ impl OpenItem {
     fn start(&mut self, tag: &BytesStart) {
         self.depth += 1;
         self.holds_items |= tag.name().as_ref() == self.name;
-        if self.depth > 2 {
+        if self.part.is_some() {
             self.markup(&format!("<{}>", tag.name().as_ref()));
             return;
         }
         let name = tag.name();
         let prefix = &self.name[..self.name.find(':').map_or(0, |at| at + 1)];
         let name = name.as_ref().strip_prefix(prefix).unwrap_or(name.as_ref());
+        let depth = self.depth;
+        // Tickers may be nested, as in <sa:stock><sa:symbol>. A nested title or link belongs to something else.
         if has_tickers(name, tag) {
             self.entry.tag(&attribute(tag, "term").unwrap_or_default());
-            self.part =
-                Some(OpenPart { name: CATEGORY.to_owned(), text: String::new(), format: Format::Html });
-        } else if self.entry.part(name).is_some() {
+            self.part = Some(OpenPart {
+                name: CATEGORY.to_owned(),
+                text: String::new(),
+                format: Format::Html,
+                depth,
+            });
+        } else if depth == 2 && self.entry.part(name).is_some() {
             let address = if name == "link" { address(tag) } else { None };
             if name == "link" && self.entry.link.is_none() && (address.is_some() || !self.is_atom) {
                 self.entry.bases.extend(attribute(tag, BASE));
@@ -226,7 +234,8 @@ impl OpenItem {
                     attribute(tag, "isPermaLink").is_none_or(|value| !value.eq_ignore_ascii_case("false"));
             }
             let format = self.format(name, attribute(tag, "type").as_deref());
-            self.part = Some(OpenPart { name: name.to_owned(), text: address.unwrap_or_default(), format });
+            self.part =
+                Some(OpenPart { name: name.to_owned(), text: address.unwrap_or_default(), format, depth });
         }
     }
 
@@ -242,7 +251,7 @@ impl OpenItem {
     }
 
     fn end(&mut self, name: &str) {
-        if self.depth > 2 {
+        if self.part.as_ref().is_some_and(|part| self.depth > part.depth) {
             self.markup(&format!("</{name}>"));
         } else if let Some(category) = self.part.take_if(|part| part.name == CATEGORY) {
             self.entry.tag(&category.text);
@@ -277,7 +286,7 @@ impl OpenItem {
         match part.format {
             Format::EscapedText => self.html(&text.replace('<', "&lt;")),
             // Between tags, a line break is a space.
-            _ if self.depth > 2 => self.html(&escaped(&text.replace('\n', " "))),
+            _ if self.depth > part.depth => self.html(&escaped(&text.replace('\n', " "))),
             Format::Html => self.html(text),
             Format::Text => self.html(&escaped(text)),
         }

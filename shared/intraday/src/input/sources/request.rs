@@ -21,6 +21,8 @@ pub(super) struct Question {
     /// bars that have none.
     pub name: String,
     symbols: String,
+    /// What headlines call its first company, or else that one's symbol.
+    company: String,
     from: String,
     to: String,
     month: String,
@@ -51,7 +53,9 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
         Some(form) => at.with_timezone(&zone).format(form).to_string(),
     };
     let spelled: Vec<_> = symbols.iter().map(|symbol| source.shape.symbols.spelling(symbol)).collect();
+    let company = ask.instruments.first().map(|at| &dataset.instruments[*at]);
     Question {
+        company: company.map(|one| one.names.first().unwrap_or(&one.symbol).clone()).unwrap_or_default(),
         name: if let [symbol] = symbols[..] { symbol.to_owned() } else { last_part(request) },
         symbols: spelled.join(","),
         month: ask.from.with_timezone(&dataset.zone).format("%Y-%m").to_string(),
@@ -84,6 +88,7 @@ pub(super) fn address(
     filled(&if first { without_page(&request.url) } else { request.url.clone() }, |name| {
         let value = match name {
             "symbol" => &question.symbols,
+            "name" => &question.company,
             "from" => &question.from,
             "to" => &question.to,
             "month" => &question.month,

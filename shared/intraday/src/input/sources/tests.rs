@@ -30,6 +30,7 @@ fn source(location: Location) -> InputSource {
         guid_is_identity: false,
         stable_guids: false,
         pace: Pace::default(),
+        warnings: Vec::new(),
     }
 }
 

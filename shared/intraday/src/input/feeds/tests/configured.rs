@@ -194,3 +194,27 @@ fn date_under_an_unknown_name_is_reported_with_the_entry_that_reads_it() {
         assert_eq!(cured.items[0].published_at, "2024-04-04T14:30:00Z".parse().ok(), "{:?}", cured.errors);
     }
 }
+
+#[test]
+fn own_feed_tags_its_items_and_gives_a_filing_its_subjects_under_the_same_id() {
+    let feed = b"<feed><entry><id>1</id><title>8-K - Current report</title><summary type='html'>Filed: 2024-04-04\
+        &lt;br&gt;Item 1.03: Bankruptcy or Receivership&lt;br&gt;Item 9.01: Exhibits</summary></entry></feed>";
+    let plain = read_with("", feed).items.remove(0);
+    assert_eq!((plain.title.as_str(), plain.symbols.len()), ("8-K - Current report", 0));
+
+    for (entries, symbol) in
+        [("symbol = 'ACME'", "ACME"), ("url = 'https://e.org/{symbol}'\nsymbol = '{symbol}'", "a")]
+    {
+        let own = read_with(entries, feed).items.remove(0);
+        assert_eq!(own.title, "8-K - Current report: Bankruptcy or Receivership");
+        assert_eq!((own.symbols, &own.item_id), (vec![symbol.to_owned()], &plain.item_id));
+    }
+}
+
+#[test]
+fn ticker_is_found_in_a_nested_element_and_a_title_is_not() {
+    let feed = b"<rss><channel><item><s:stock><title>No</title><s:symbol>ACME</s:symbol><s:name>Acme</s:name></s:stock>\
+        <s:stock><s:symbol>KELD</s:symbol></s:stock><title>Yes</title></item></channel></rss>";
+    let item = read_with("", feed).items.remove(0);
+    assert_eq!((item.title.as_str(), item.symbols.join(" ").as_str()), ("Yes", "ACME KELD"));
+}

@@ -118,3 +118,16 @@ fn hours_without_a_trade_are_no_failure_of_a_preset() {
         assert!(!found.incomplete && found.rejected.is_empty(), "{preset}: {found:?}");
     }
 }
+
+#[test]
+fn search_asks_for_each_company_by_its_first_name_or_else_its_symbol() {
+    let mut dataset = dataset("news", "preset = 'google_korea'");
+    assert_eq!(dataset.news[0].batch_size(), Some(1));
+    for (names, expected) in
+        [(&["한 & Co", "Han"][..], "?q=%ED%95%9C+%26+Co+when:1d&"), (&[], "?q=aapl+when")]
+    {
+        dataset.instruments[0].names = names.iter().map(ToString::to_string).collect();
+        let address = &addresses(&dataset, &dataset.news[0])[0];
+        assert!(address.contains(expected), "{address}");
+    }
+}
