@@ -30,7 +30,9 @@ class DjangoConnection(Connection):
     def __init__(self, database: BaseDatabaseWrapper) -> None:
         super().__init__(link(database.connection))
         self.database = database
-        record_settings(database)
+        if is_obsolete(database):
+            # `Sessions` has skipped this session, but a job's transaction needs its settings.
+            record_settings(database)
         self.tenant = Tenant(database)
         self._is_withheld = False
         self._fence = Fence(self.link)

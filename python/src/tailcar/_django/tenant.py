@@ -43,9 +43,6 @@ class Tenant:
 
 
 def record_settings(database: Any) -> None:
-    """Only the first call for a session counts."""
-    if database.connection in _initial:
-        return
     with database.connection.cursor() as cursor:
         cursor.execute(READ)
         role, path = cursor.fetchone()
