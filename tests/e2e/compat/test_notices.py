@@ -39,7 +39,8 @@ class ModelAndWebhook(BaseHTTPRequestHandler):
             first, *lines = request["messages"][-1]["content"].splitlines()
             prompt = json.loads(first)
             self.server.asked.append(prompt.get("move", prompt)["of"]["symbol"])
-            title = next(line for line in lines if line.startswith("1 ")).split(" ", 2)[2] if lines else prompt["headlines"][0]["title"]
+            listed = [line.split(" ", 2)[2] for line in lines if line.startswith("1 ")]
+            title = listed[0] if lines else prompt["headlines"][0]["title"]
             # Each version gets only the fields that its schema asks for.
             fields = request["response_format"]["json_schema"]["schema"]["required"]
             choice = {"first_words": title, "cause": 1}
