@@ -2,6 +2,8 @@
 
 Each queue's own command works off a backlog with the same number of processes, and its handler inserts one row. The rate is read
 from the rows' times, without the first and the last tenth: there some processes are starting, or have no job left.
+
+For the entrants that are waiting, one process runs 200 jobs at a time. Each calls a server, which inserts its row after a second.
 """
 
 import asyncio
@@ -9,10 +11,12 @@ import logging
 import os
 import re
 import shutil
+import socketserver
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -34,6 +38,8 @@ SPAN = """select extract(epoch from times[2] - times[1])::float8
             from (select percentile_disc(array[0.1, 0.9]) within group (order by written_at) as times from effect) as found"""
 # Each of Django's tasks connects anew, and so takes much longer.
 TASKS = JOBS // 4
+SLOTS = 200
+CONNECTIONS = "select count(*) from pg_stat_activity where backend_type = 'client backend' and application_name <> 'bench'"
 # Which of Tailcar's figures is divided by whose, and the goal for that ratio.
 GOALS = [
     ("megabytes", "Tailcar, a large Django", "Celery, a large Django", "at most 1.1"),
@@ -41,8 +47,14 @@ GOALS = [
     ("rate", "Tailcar, transaction", "Celery", "at least 0.7"),
     ("rate", "Tailcar, Django", "Celery, Django", "at least 1.0"),
     ("rate", "Tailcar, external", "Procrastinate, 8 jobs in each process", "at least 1.5"),
+    *(
+        (figure, f"Tailcar, waiting, {kind}", peer, goal)
+        for figure, goal in (("rate", "at least 0.95"), ("megabytes", "at most 1.25"))
+        for kind in ("plain", "async")
+        for peer in ("Celery, waiting, plain", "Procrastinate, waiting, async")
+    ),
 ]
-HEADINGS = ("jobs a second", "workers' ms", "parent's ms", "database's ms", "PSS in MB")
+HEADINGS = ("jobs a second", "workers' ms", "parent's ms", "database's ms", "PSS in MB", "connections")
 
 
 class Entrant(NamedTuple):
@@ -59,6 +71,7 @@ class Result(NamedTuple):
     parent_ms: float
     database_ms: float
     megabytes: float
+    connections: float
 
 
 @dataclass
@@ -68,7 +81,7 @@ class Work:
 
 @cache
 def connection() -> psycopg.Connection[Any]:
-    return psycopg.connect(URL, autocommit=True)
+    return psycopg.connect(URL, autocommit=True, application_name="bench" if __name__ == "__main__" else "")
 
 
 def write(number: int) -> None:
@@ -128,10 +141,38 @@ def in_django(queue: str, flags: str, models: int = 0) -> Entrant:
     return Entrant(partial(subprocess.check_call, enqueue), [f"{variables} MODELS={models} {worker} {flags}"], TASKS)
 
 
+def waiting(queue: str, kind: str, worker: str) -> Entrant:
+    variables = f"env PYTHONPATH=src:bench_service QUEUE={queue}"
+    enqueue = f"{variables} python -m waiting {kind} {JOBS}"
+    return Entrant(partial(subprocess.check_call, enqueue.split()), [f"{variables} {worker}"])
+
+
+@contextmanager
+def slow_server() -> Iterator[int]:
+    """Yields its port."""
+
+    class Server(socketserver.ThreadingTCPServer):
+        request_queue_size, daemon_threads = 2 * SLOTS, True
+
+    class Respond(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            number = int(self.rfile.readline())
+            time.sleep(1)
+            self.wfile.write(b"!")
+            db.execute(INSERT, [number])
+
+    options: dict[str, Any] = {"autocommit": True, "application_name": "bench", "options": "-c synchronous_commit=off"}
+    with psycopg.connect(URL, **options) as db, Server(("127.0.0.1", 0), Respond) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server.server_address[1]
+        server.shutdown()
+
+
 ALONE = "--without-mingle --without-gossip"
 TAILCAR = f"tailcar worker bench --processes={PROCESSES}"
 PROCRASTINATE = "python -m procrastinate --app=bench.procrastinate_app worker"
 CELERY = f"celery --app=bench.celery_app worker --concurrency={PROCESSES} {ALONE}"
+THREADED = f"tailcar worker waiting --processes=1 --threads={SLOTS}"
 ENTRANTS = {
     "Tailcar, external": Entrant(partial(fill_tailcar, at_least_once), [TAILCAR]),
     "Tailcar, transaction": Entrant(partial(fill_tailcar, once), [TAILCAR]),
@@ -142,6 +183,12 @@ ENTRANTS = {
     "Celery, Django": in_django("Celery", f"--concurrency={PROCESSES}"),
     "Tailcar, a large Django": in_django("Tailcar", "--processes=8", models=500),
     "Celery, a large Django": in_django("Celery", "--concurrency=8", models=500),
+    "Tailcar, waiting, plain": waiting("Tailcar", "plain", THREADED),
+    "Tailcar, waiting, async": waiting("Tailcar", "async", THREADED),
+    "Celery, waiting, plain": waiting("Celery", "plain", f"celery --app=waiting.celery_app worker -P threads -c {SLOTS} {ALONE}"),
+    "Procrastinate, waiting, async": waiting(
+        "Procrastinate", "async", f"python -m procrastinate --app=waiting.procrastinate_app worker --concurrency={SLOTS}"
+    ),
 }
 
 
@@ -172,7 +219,7 @@ def sample(first: psutil.Process) -> list[float]:
 
 
 def measure(fill: Callable[[], object], commands: list[str], jobs: int) -> Result:
-    db, samples = connection(), []
+    db, samples, connections = connection(), [], 0
     db.execute("truncate effect, tailcar_outbox.job, tailcar_outbox.outbox_event, procrastinate_jobs cascade")
     fill()
     db.execute("vacuum analyze")
@@ -182,6 +229,8 @@ def measure(fill: Callable[[], object], commands: list[str], jobs: int) -> Resul
             if any(worker.poll() is not None for worker in workers):
                 raise RuntimeError(f"{commands[0]} has ended")
             samples.append(last)
+            if last[0] >= jobs / 10:
+                connections = max(connections, *next(db.execute(CONNECTIONS)))
             time.sleep(0.25)
         memory = sum(each.memory_full_info().pss for worker in workers for each in (worker, *worker.children(recursive=True)))
     if db.execute("select count(*), count(distinct number) from effect").fetchone() != (jobs, jobs):
@@ -189,7 +238,7 @@ def measure(fill: Callable[[], object], commands: list[str], jobs: int) -> Resul
     [[seconds]] = db.execute(SPAN)
     first = next((each for each in samples if each[0] >= jobs / 10), samples[-1])
     sampled, *cpu = (after - before for before, after in zip(first, last, strict=True))
-    return Result._make([0.8 * jobs / seconds, *(1000 * each / sampled for each in cpu), memory / 1e6])
+    return Result._make([0.8 * jobs / seconds, *(1000 * each / sampled for each in cpu), memory / 1e6, connections])
 
 
 def main() -> None:
@@ -199,8 +248,12 @@ def main() -> None:
     connection().execute("create table effect (number integer not null, written_at timestamptz default clock_timestamp())")
     connection().execute(procrastinate_app.schema_manager.get_schema())
     chosen = [name for name in ENTRANTS if re.search(os.environ.get("ONLY", ""), name)]
-    with tempfile.TemporaryDirectory() as folder, running(f"redis-server --port 0 --unixsocket {folder}/socket --dir {folder}"):
-        os.environ["CELERY_BROKER_URL"] = f"redis+socket://{folder}/socket"
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        running(f"redis-server --port 0 --unixsocket {folder}/socket --dir {folder}"),
+        slow_server() as port,
+    ):
+        os.environ.update(CELERY_BROKER_URL=f"redis+socket://{folder}/socket", SERVER_PORT=str(port))
         # In turns, so that a busy minute of the machine reaches all of them.
         rounds = [{name: measure(*ENTRANTS[name]) for name in chosen} for _ in range(ROUNDS)]
     report({name: Result._make(map(statistics.median, zip(*(each[name] for each in rounds), strict=True))) for name in chosen})
