@@ -592,7 +592,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 6d8e3a64cf40db04
+      SchemaHash: dbe93e3a04487a15
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here
