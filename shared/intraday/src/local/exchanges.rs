@@ -18,15 +18,15 @@ impl Exchange {
     /// `None` if `symbol` has the form of none of them.
     pub(super) fn of(symbol: &str) -> Option<Self> {
         let symbol = symbol.to_uppercase();
-        let (root, class) =
-            symbol.trim_start_matches('^').split_once('-').unwrap_or((symbol.trim_start_matches('^'), ""));
-        if symbol.ends_with(".KS") || symbol == "^KS11" {
-            Some(Self::Kospi)
-        } else if symbol.ends_with(".KQ") || symbol == "^KQ11" {
-            Some(Self::Kosdaq)
-        } else {
+        let (ticker, exchange) = symbol.rsplit_once('.').unwrap_or((&symbol, ""));
+        let (root, class) = ticker.split_once('-').unwrap_or((ticker, ""));
+        let is_letters = root.trim_start_matches('^').bytes().all(|byte| byte.is_ascii_alphabetic());
+        match (ticker, exchange) {
+            (_, "KS") | ("^KS11", "") => Some(Self::Kospi),
+            (_, "KQ") | ("^KQ11", "") => Some(Self::Kosdaq),
             // A longer ending than that of BRK-B or BAC-PL is a currency, as in BTC-USD.
-            (root.bytes().all(|byte| byte.is_ascii_alphabetic()) && class.len() <= 2).then_some(Self::NewYork)
+            (_, "") if is_letters && class.len() <= 2 => Some(Self::NewYork),
+            _ => None,
         }
     }
 
