@@ -41,6 +41,31 @@ async fn job_that_commits_behind_the_bookmarks_is_next_in_its_order(db: PgPool) 
 }
 
 #[testkit::test(OwnSchema)]
+async fn old_bookmark_sees_a_job_hold_its_group_in_every_state(db: PgPool) {
+    let outbox = with_bookmarks(db, Limit::in_order()).await;
+    outbox.enqueue(jobs("a", 1..=3)).await;
+    assert_eq!(outbox.send().await, ["a1"]);
+    outbox.take_bookmarks_if("false").await;
+    outbox.succeed("a1").await;
+    assert_eq!(outbox.send().await, ["a2"]);
+
+    outbox.add(&["a4"]).await;
+    assert_eq!(outbox.send().await, NONE, "it is admitted");
+    outbox.fail("a2", HOUR).await;
+    assert_eq!(outbox.send().await, NONE, "it is retrying");
+    outbox.elapse(61).await;
+    assert_eq!(outbox.send().await, ["a2"]);
+    outbox.throttle("a2").await;
+    assert_eq!(outbox.send().await, NONE, "it is pausing");
+    outbox.elapse(90).await;
+    assert_eq!(outbox.send().await, ["a2"]);
+    outbox.kill("a2").await;
+    assert_eq!(outbox.send().await, NONE, "it is dead");
+
+    assert_eq!(outbox.text(BOOKMARKS).await, "3");
+}
+
+#[testkit::test(OwnSchema)]
 async fn job_that_expires_before_its_late_commit_ends_although_its_group_is_full(db: PgPool) {
     let outbox = with_bookmarks(db, Limit::concurrency(1)).await;
     let mut writer = outbox.db.begin().await.unwrap();

@@ -248,7 +248,12 @@ impl Outbox {
             earlier("lane", "paused_until"),
             earlier("tailcar_turn", "enqueued_at wake_at admitted_at counted_at group_counted_at"),
             earlier("tailcar_group_note", "noted_at counted_at group_counted_at wake_at"),
-            "delete from tailcar_bookmark; delete from tailcar_group_bookmark;".to_owned(),
+            earlier("tailcar_bookmark", "wakes_from looks_from counts_from events_from unstarted_from"),
+            earlier("tailcar_group_bookmark", "timed_from"),
+            // An edited bookmark counts again only with a new `taken_by`. The notes of the former one may be unread.
+            "update tailcar_bookmark set taken_by = default, notes_seen = null;
+             update tailcar_group_bookmark set taken_by = default;"
+                .to_owned(),
             earlier("tailcar_group_look", "look_at"),
             // One by one, the new time of a row could be the old one of another.
             format!(
