@@ -2,6 +2,7 @@
 //!
 //! First they are only replaced, as in a deployment, which must repeat no call. Then they are also killed and frozen, and
 //! their database crashes. It runs after the other sites, whose crashes of the same server would blur the first part.
+//! A backup runs beside both parts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,11 +14,12 @@ use system_tests::sandbox::Sandbox;
 use system_tests::servers::Servers;
 use system_tests::subject::in_some_group;
 use system_tests::workers::{Call, Credit, WITH_LEDGER, Workers};
+use tailcar::Payload;
 use tokio::time::{sleep, timeout};
 
 use crate::conductor::crash;
 use crate::journal::Journal;
-use crate::ledger;
+use crate::{backup, ledger};
 
 const WORKERS: usize = 3;
 const LEASE: Duration = Duration::from_secs(3);
@@ -52,12 +54,12 @@ pub async fn run(servers: &Servers, journal: &Journal, seed: u64, jobs: i64) -> 
     workers.environment = workers.environment.with(WITH_LEDGER, "true");
     let mut fleet = Fleet::start(workers, journal, seed).await?;
 
-    fleet.work(jobs / 2, &[Terminate; 9]).await?;
+    backup::beside(&world.db, Box::pin(fleet.work_before_a_late_commit(jobs / 2, &[Terminate; 9]))).await?;
     let repeated_by_deploys = fleet.repeated_calls();
     let mut faults = [[Kill, Freeze, Terminate]; 3].concat();
     fleet.random.shuffle(&mut faults);
     faults.insert(faults.len() / 2, Crash);
-    fleet.work(jobs / 2, &faults).await?;
+    backup::beside(&world.db, Box::pin(fleet.work(jobs / 2, &faults))).await?;
 
     let shares: Vec<i64> = (0..WORKERS).map(|number| fleet.workers.calls(number).values().sum()).collect();
     let (repeated, calls) =
@@ -108,6 +110,16 @@ impl<'a> Fleet<'a> {
             self.workers.until_left(jobs - passed * step, PATIENCE).await?;
             self.strike(number, *fault).await?;
         }
+        self.workers.until_left(0, PATIENCE).await
+    }
+
+    /// Like [`Self::work`], but one more job is enqueued first and committed last, behind every cursor and bookmark.
+    async fn work_before_a_late_commit(&mut self, jobs: i64, faults: &[Fault]) -> Result<()> {
+        let mut writer = self.workers.world.db.begin().await?;
+        Credit {}.group("late").enqueue(&mut writer).await?;
+        sqlx::query("set constraints all immediate").execute(&mut *writer).await?;
+        self.work(jobs, faults).await?;
+        writer.commit().await?;
         self.workers.until_left(0, PATIENCE).await
     }
 

@@ -10,6 +10,7 @@
 //! planned and differs from run to run. Then [`fleet`] strikes workers, and so does [`ordeal`], which waits too long for
 //! the short run.
 
+mod backup;
 mod conductor;
 mod fleet;
 mod journal;
