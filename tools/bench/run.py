@@ -9,7 +9,7 @@ from tools.stack import postgres, servers
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
-from . import chart, life, report, workers
+from . import backup, chart, life, report, workers
 
 PACKAGE = ["--manifest-path", "tools/bench/Cargo.toml", "--target-dir", "target/bench", "--release", "--locked"]
 PROGRAM = PROJECT / "target/bench/release/bench"
@@ -28,7 +28,7 @@ SETTINGS = {
 
 
 def run(words):
-    """Takes the measurements whose names contain one of `words`. Without words it takes all, and draws the chart."""
+    """Takes the measurements whose names contain one of `words`. Without words it takes all, and draws both charts."""
     with step("Compiling the queues") as compiling:
         run_logged(["cargo", "build", *PACKAGE], HOME / "logs/bench.log", compiling, cwd=PROJECT, env={**os.environ, **CARGO_COUNTS})
     postgres.SETTINGS.update(SETTINGS)
@@ -40,6 +40,10 @@ def run(words):
         life.write(values)
         report.write(values)
         workers.write(values)
+        backups = backup.runs(values)
+        backup.write(backups)
+        if len(backups) == len(backup.LINES):
+            (PROJECT / "docs/backup.svg").write_text(backup.draw(backups))
         if not words:
             (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
     return measured.returncode

@@ -1,9 +1,10 @@
 //! Measures Tailcar and other job queues in turn, on the PostgreSQL server of `DATABASE_URL`.
 //!
 //! Arguments select the measurements whose names contain one of them. A job that is missing or fails ends the run.
-//! Prints each value as a line of JSON; `make bench` makes tables of them. `JOBS`, `ROUNDS`, `HISTORY` and
-//! `LIFE_HISTORY` change the sizes.
+//! Prints each value as a line of JSON; `make bench` makes tables of them. `JOBS`, `ROUNDS`, `HISTORY`,
+//! `LIFE_HISTORY`, `RATE` and `SNAPSHOT_MINUTES` change the sizes.
 
+mod backup;
 mod cpu;
 mod entrant;
 mod history;
@@ -26,16 +27,20 @@ mod queues {
     pub mod tailcar;
 }
 
+use std::time::Duration;
+
 #[tokio::main]
 async fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let rounds = size("ROUNDS", 3);
     let mut groups = plan::groups(size("JOBS", 10_000), size("HISTORY", 10_000_000));
 
-    let (mut lives, mut stacks) = (plan::lives(size("LIFE_HISTORY", 1_000_000)), plan::idle_stacks());
+    let (mut lives, mut once) = (plan::lives(size("LIFE_HISTORY", 1_000_000)), plan::idle_stacks());
+    let snapshot = Duration::from_mins(size("SNAPSHOT_MINUTES", 5) as u64);
+    once.extend(plan::backups(backup::Load { jobs_a_second: size("RATE", 170), snapshot }));
 
     let is_of = |life: &life::Life, word: &str| life.name.to_lowercase().contains(&word.to_lowercase());
-    let others = || groups.iter().flatten().chain(&stacks);
+    let others = || groups.iter().flatten().chain(&once);
     let matches_nothing =
         |word: &&String| !others().any(|one| one.matches(word)) && !lives.iter().any(|one| is_of(one, word));
     if let Some(word) = words.iter().find(matches_nothing) {
@@ -45,7 +50,7 @@ async fn main() {
         std::process::exit(2);
     }
     lives.retain(|one| words.is_empty() || words.iter().any(|word| is_of(one, word)));
-    for group in groups.iter_mut().chain([&mut stacks]) {
+    for group in groups.iter_mut().chain([&mut once]) {
         group.retain(|one| words.is_empty() || words.iter().any(|word| one.matches(word)));
     }
 
@@ -54,8 +59,8 @@ async fn main() {
             lives.insert(0, life);
         }
     }
-    for mut stack in stacks {
-        stack.round().await;
+    for mut measurement in once {
+        measurement.round().await;
     }
     for mut group in groups.into_iter().filter(|group| !group.is_empty()) {
         for round in 0..=rounds {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use serde::Serialize;
 use serde_json::json;
 use sqlx::PgPool;
 
@@ -61,7 +62,7 @@ impl Meter {
         eprintln!("  {:<44} {rate:>6.0}/s {:>6.0} µs of database CPU", self.name, micros(database));
     }
 
-    pub fn note(&self, unit: &str, value: f64) {
+    pub fn note(&self, unit: &str, value: impl Serialize) {
         println!("{}", json!([self.name, unit, value]));
     }
 

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use crate::backup::{self, Load};
 use crate::entrant::Transaction::{self, Own, Shared};
 use crate::entrant::{Entrant, Network, Queue, SIDE_BY_SIDE, Transactional};
 use crate::idle;
@@ -50,6 +51,25 @@ pub fn idle_stacks() -> Vec<Measurement> {
         .into_iter()
         .flat_map(|count| [stack(count), idle_worker::<Tailcar>(count), idle_worker::<River>(count)])
         .collect()
+}
+
+/// Each is measured once, since it takes minutes.
+pub fn backups(load: Load) -> Vec<Measurement> {
+    const SETUP: Setup = Setup { concurrency: 32, ..Setup::PLAIN };
+    fn plain<Q: Standing>(load: Load) -> Measurement {
+        Measurement::new("backup", Plain, load.jobs(), async move |entrant: &Entrant<Q>| {
+            backup::run(entrant, SETUP, load, async |job, _| entrant.queue.announce(job).await).await;
+        })
+    }
+    let in_groups = async move |entrant: &Entrant<Tailcar<false>>| {
+        let send = async |job, number| entrant.queue.send_in_group(job, number % backup::GROUPS).await;
+        backup::run(entrant, Setup { group_concurrency: Some(2), ..SETUP }, load, send).await;
+    };
+    vec![
+        plain::<Tailcar<false>>(load),
+        Measurement::new("backup-groups", Plain, load.jobs(), in_groups),
+        plain::<River<false>>(load),
+    ]
 }
 
 fn idle_worker<Q: Standing>(destinations: usize) -> Measurement {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{RwLock, oneshot};
 use tokio::time::sleep;
 
+use crate::backup;
 use crate::entrant::{Entrant, Queue, Transaction};
 use crate::job::{COUNT_EFFECTS, DONE, Small, done};
 use crate::proxy::STATEMENTS;
@@ -30,10 +31,13 @@ pub struct Setup {
     pub is_tuned: bool,
     /// All but one get no jobs.
     pub destinations: usize,
+    /// Only Tailcar has groups.
+    pub group_concurrency: Option<u32>,
 }
 
 impl Setup {
-    pub const PLAIN: Self = Self { concurrency: 10, transaction: None, is_tuned: true, destinations: 1 };
+    pub const PLAIN: Self =
+        Self { concurrency: 10, transaction: None, is_tuned: true, destinations: 1, group_concurrency: None };
 
     pub fn other_destinations(self) -> impl Iterator<Item = &'static str> {
         (1..self.destinations).map(|number| &*format!("other-{number}").leak())
@@ -48,7 +52,8 @@ pub trait Standing: Queue {
     fn stand(self: Arc<Self>, setup: Setup, stop: oneshot::Receiver<()>) -> impl Future<Output = ()> + Send;
 }
 
-pub async fn handle(queue: &impl Standing) {
+pub async fn handle(queue: &impl Standing, job: &Small) {
+    backup::record_start(job);
     if LINKS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
         queue.announce(Small::new()).await;
     }
@@ -99,7 +104,7 @@ pub async fn idle<Q: Standing>(entrant: &Entrant<Q>, setup: Setup) {
 }
 
 /// Returns what stops it.
-async fn start<Q: Standing>(entrant: &Entrant<Q>, setup: Setup) -> impl AsyncFnOnce() {
+pub async fn start<Q: Standing>(entrant: &Entrant<Q>, setup: Setup) -> impl AsyncFnOnce() {
     let (stop, stopping) = oneshot::channel();
     let worker = tokio::spawn(entrant.queue.clone().stand(setup, stopping));
     sleep(REST).await;

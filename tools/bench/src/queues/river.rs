@@ -52,7 +52,7 @@ impl<const HAS_KEYS: bool> River<HAS_KEYS> {
                     context.job_complete_tx(&mut tx).await?;
                     tx.commit().await?;
                 } else {
-                    worker::handle(&*river).await;
+                    worker::handle(&*river, &job.args).await;
                 }
                 Ok::<_, BoxError>(WorkOutcome::Complete)
             }

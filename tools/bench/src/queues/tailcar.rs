@@ -12,7 +12,7 @@ use tailcar::lambda::time_left::TimeLeft;
 use tailcar::relay::outbox::{self, Bounds, Cursor};
 use tailcar::relay::{Relay, Settings};
 use tailcar::repair::janitor::{self, Retention};
-use tailcar::{ExternalHandler, Pipeline, Worker};
+use tailcar::{ExternalHandler, Limit, Pipeline, Worker};
 use tailcar::{Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, enqueue_all, external_fn};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -100,6 +100,10 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
         let write = "select outcome from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups($1::text::json))";
         let rows = Value::from_iter(jobs.into_iter().map(row));
         sqlx::query(write).bind(rows.to_string()).execute(&self.service).await.unwrap();
+    }
+
+    pub async fn send_in_group(&self, job: Small, group: usize) {
+        job.group(group.to_string()).enqueue(&mut self.service.acquire().await.unwrap()).await.unwrap();
     }
 
     /// Its relay always knows a queue that is down. Only some measurements have events for it.
@@ -192,8 +196,8 @@ impl<Q: Standing> ExternalHandler for NoRows<Q> {
         self.0
     }
 
-    async fn run(&self, _: &Job<Small>) -> Result<(), Failure> {
-        worker::handle(&*self.1).await;
+    async fn run(&self, job: &Job<Small>) -> Result<(), Failure> {
+        worker::handle(&*self.1, &job.payload).await;
         Ok(())
     }
 }
@@ -210,6 +214,8 @@ impl<const HAS_KEYS: bool> Standing for Tailcar<HAS_KEYS> {
                 Some(transaction) => Pipeline::new().handler(WriteRow(transaction, true)),
                 None => Pipeline::new().handler(NoRows(Small::TYPE, self.clone())),
             };
+            let limit = setup.group_concurrency.map(Limit::concurrency);
+            let first = limit.into_iter().fold(first, |all, limit| all.limit(Small::TYPE.destination, limit));
             setup
                 .other_destinations()
                 .fold(first, |all, name| all.handler(NoRows(JobType::new(name), self.clone())))
