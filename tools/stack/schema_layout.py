@@ -24,9 +24,10 @@ FOLDERS = {
         rate_room rated_turns refund start_look unstarted_since""",
     "bookmarks": """blank_bookmark bookmark_destination bookmark_group bookmark_of catch_up group_bookmark_of keep_bookmarks
         new_notes places unseen wasted_reads""",
+    "reasons": "admission_due_at crashes due_since last_ending locked_by measure_backlogs survey",
     "retention": "delete_events remove_jobs trim_events",
-    "operations": """carry_workflow cause copy_job delete_jobs end_smoke job_version measure_backlogs oldest_snapshot
-        start_smoke was_deleted""",
+    "operations": """carry_workflow cause copy_job delete_jobs end_smoke job_version oldest_snapshot start_smoke
+        was_deleted""",
     "common": "check_event check_job event_id event_ids message payload_text schema state",
 }
 """The outbox's functions, without their prefix. schema/README.md says what each folder is for."""

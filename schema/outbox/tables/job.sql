@@ -76,6 +76,9 @@ CREATE TABLE job (
     -- How long the attempt that succeeded ran: by the report of its host, or else from its claim on. Null if neither is
     -- known.
     ran_ms bigint,
+    -- How the attempt ended that left last_error: failed, snoozed, no_handler, or what interrupted it without using an
+    -- attempt: lock, connection, shutdown, deadline or other. Read it with tailcar_last_ending.
+    last_ending text,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT job_is_valid

@@ -23,5 +23,11 @@ CREATE TABLE tailcar_worker (
     started_at timestamp with time zone NOT NULL,
     seen_at timestamp with time zone NOT NULL,
     has_stopped boolean NOT NULL,
+    -- starting, running, stopping or in_trouble. Workers before 0.1.4 leave it null.
+    state text,
+    -- What the worker's health check says.
+    health text,
+    -- The destinations for which the worker has lately had no free slot.
+    full_destinations text[],
     CONSTRAINT tailcar_worker_pkey PRIMARY KEY (worker_id)
 ) WITH (fillfactor=30);

@@ -11,6 +11,11 @@ from .orders import tailcar
 MAIL_IS_DOWN = """
     create function refuse() returns trigger language plpgsql as $$ begin raise exception 'the mail server is down'; end $$;
     create trigger refuse before insert on outside_effect for each row execute function refuse()"""
+LOCK_IS_IN_THE_WAY = """
+    create function refuse() returns trigger language plpgsql
+        as $$ begin raise lock_not_available using message = 'a row is locked'; end $$;
+    create trigger refuse before insert on outside_effect for each row execute function refuse()"""
+HAS_WAITED = "update tailcar_outbox.job set enqueued_at = enqueued_at - interval '20 min'"
 FLOOD = """
     select count(tailcar_outbox.tailcar_enqueue_job('receipt')) from generate_series(1, 700);
     update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 min';
@@ -39,7 +44,7 @@ def test_stack_names_a_failing_type_and_a_growing_backlog_and_deletes_nothing_by
     stack.do("relay")
     stack.until("each job has failed", lambda: stack.count("select count(distinct job_id) from tailcar_outbox.job_failure") == 5)
     stack.until("the verdict says so", lambda: "failing" in problems(stack))
-    assert all(words in problems(stack)["failing"] for words in ("of the type receipt", "the mail server is down"))
+    assert all(words in problems(stack)["failing"] for words in ("receipt is failing", "the mail server is down"))
     stack.do("monitor")
     stack.until("the alarm's metric", lambda: failing_destinations(stack) == 1)
 
@@ -81,6 +86,31 @@ def test_stack_names_a_long_job_a_skipped_tick_and_the_holder_of_a_lock(stack):
 
     stack.rows(SKIPPED_TICK)
     assert "The schedule `0 * * * *` of receipt skipped its tick" in problems(stack)["skipped_tick"]
+
+
+def reason(stack, job_id):
+    return json.loads(tailcar(stack, "show", job_id).stdout)["reason"]["summary"]
+
+
+def test_stack_says_why_a_job_waits_at_each_step_of_its_way(stack):
+    orders.place(stack, 1)
+    [[job_id]] = stack.rows("select job_id from tailcar_outbox.job")
+    stack.rows(HAS_WAITED)
+    assert "is still in the outbox" in reason(stack, job_id)
+    assert "the relay's schedule" in problems(stack)["stalled"]
+
+    stack.rows(LOCK_IS_IN_THE_WAY)
+    interrupted = "select max(blocked_count) from tailcar_outbox.job"
+    stack.until("it was interrupted three times", lambda: stack.do("relay") and stack.count(interrupted) >= 3)
+    assert all(words in problems(stack)["interrupted"] for words in (job_id[:12], "a row is locked", "that holds the lock"))
+
+    stack.rows(f"drop function refuse cascade; {MAIL_IS_DOWN}")
+    stack.until("it has failed", lambda: stack.do("relay") and "has failed" in reason(stack, job_id))
+    assert job_id[:12] in problems(stack)["failing"]
+
+    tailcar(stack, "pause", "receipts", "--why=the mail server is down", "--yes")
+    stack.until("it waits for the pause", lambda: "receipts is paused" in reason(stack, job_id))
+    assert list(problems(stack)) == ["paused"]
 
 
 def failing_destinations(stack):

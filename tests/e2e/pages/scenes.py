@@ -58,6 +58,9 @@ BUSY = """
       from job
      where enqueued_at > now()"""
 
+MORE_DESTINATIONS = """
+    insert into lane (destination) select unnest('{accounts, exports, ledger, partner, push, search, uploads}'::text[])"""
+
 WORKERS = """
     insert into tailcar_worker
     select gen_random_uuid(), host, 7, '0.1.3', version, destinations::jsonb, false, '30 s', count(job_id),

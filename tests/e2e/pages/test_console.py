@@ -43,6 +43,15 @@ class Pages(ConsoleTest):
         expect(self.page.locator(".timeline li").last).to_contain_text("Next attempt")
         self.check("job-retrying")
 
+    def test_ten_destinations_fit_one_screen_with_those_in_trouble_first(self):
+        self.show("/pipeline", scenes.BUSY, scenes.OUTAGE, scenes.MORE_DESTINATIONS)
+        self.check("ten-destinations")
+        self.page.set_viewport_size({"width": 1280, "height": 900})
+        rows = self.page.locator(".destinations tbody tr")
+        expect(rows).to_have_count(10)
+        expect(rows.first).to_contain_text("mail")
+        expect(rows.last).to_be_in_viewport(ratio=1)
+
     def test_missing_worker_leads_to_the_workers(self):
         self.show("/pipeline", scenes.BUSY, scenes.WORKERS, scenes.KILLED)
         self.check("no-worker")
@@ -63,10 +72,10 @@ class Pages(ConsoleTest):
         links = self.page.get_by_role("row").filter(has_text="blocked").locator("a[href*='/jobs/']")
         with self.page.expect_navigation():
             links.first.click()
-        expect(self.page.locator("#turn")).to_contain_text("It waits for an earlier job that is dead")
+        expect(self.page.locator("#reason")).to_contain_text("That job is dead")
         self.check("job-parked")
         with self.page.expect_navigation():
-            self.page.locator("#turn a").click()
+            self.page.locator("#reason a").click()
         expect(self.page.get_by_text("B-1", exact=True)).to_be_visible()
 
     def test_hostile_keys_payloads_errors_and_messages_stay_text(self):
@@ -113,7 +122,7 @@ class Actions(ConsoleTest):
         site.invoke("relay")
         job_id = site.dead_job("ATTEMPTS_EXHAUSTED", "the feed responded with 503")
         alarm = translated()["Resources"]["DeadJobsAlarm"]["Properties"]["AlarmDescription"]["Fn::Sub"]
-        news = page.get_by_role("region", name="news")
+        news = page.locator("#destination-news")
 
         site.open(next(word for word in alarm.split() if word.startswith("http")))
         self.expect_heading("1 problem")
@@ -148,7 +157,8 @@ class Actions(ConsoleTest):
         site.invoke("reconciler")
         self.click("link", "Pipeline")
         self.expect_heading("Healthy")
-        expect(news.locator("figcaption").first).to_contain_text("5 succeeded")  # with the four that were enqueued beside it
+        chart = page.get_by_role("region", name="news")
+        expect(chart.locator("figcaption").first).to_contain_text("5 succeeded")  # with the four that were enqueued beside it
         self.click("link", "Audit log")
         expect(page.locator("td[data-heading=Action]")).to_have_text(["Redrive", "Redrive preview", "Resume news", "Pause news"])
         self.check("audit")
@@ -188,7 +198,7 @@ class Refresh(ConsoleTest):
 
     def test_page_shows_an_outage_by_itself(self):
         self.show("/pipeline", scenes.BUSY)
-        pause = self.page.get_by_role("region", name="mail").get_by_role("button")
+        pause = self.page.locator("#destination-mail").get_by_role("button")
         pause.focus()
         self.site.sql(scenes.OUTAGE)
         expect(self.page).to_have_title("2 problems · tailcar · Tailcar", timeout=60_000)

@@ -1,7 +1,8 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- Ends a claim whose job was not done. With the ending retry the attempt counts; with block, defer and skip it does
--- not; with bury the job is DEAD of reason. The outcome is waiting, in_outbox, dead or lost.
+-- not; with bury the job is DEAD of reason. With block and defer, reason may name the cause for last_ending. The
+-- outcome is waiting, in_outbox, dead or lost.
 CREATE FUNCTION tailcar_give_back(
     id text,
     holder uuid,
@@ -21,12 +22,17 @@ CREATE FUNCTION tailcar_give_back(
 AS $function$
 begin
     update job
-       set (status, dead_reason, finished_at, attempt_count, blocked_count) = (
+       set (status, dead_reason, finished_at, attempt_count, blocked_count, last_ending) = (
                select case when death is null then 'RETRY' else 'DEAD' end,
                       death,
                       case when death is not null then clock_timestamp() end,
                       attempt_count - (not counts and ending <> 'bury')::integer,
-                      case when counts then 0 else blocked_count + (ending = 'block')::integer end
+                      case when counts then 0 else blocked_count + (ending = 'block')::integer end,
+                      case when counts or ending = 'bury' then 'failed'
+                           when ending = 'defer' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'snoozed' end
+                           when reason in ('LOCK', 'CONNECTION', 'SHUTDOWN', 'DEADLINE') then lower(reason collate "C")
+                           else 'other'
+                      end
                  -- Every 20th blocked claim in a row counts, so that a job that is always blocked ends.
                  from (select ending = 'retry' or ending = 'block' and blocked_count + 1 >= 20) as attempt (counts),
                       lateral (select case when ending = 'bury' then reason

@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Writes a worker's row, also if somebody has removed it. The outcome is written or locked.
+-- For a worker of 0.1.3, which reports no state.
 CREATE FUNCTION tailcar_heartbeat(
     id uuid,
     host text,
@@ -18,19 +18,45 @@ CREATE FUNCTION tailcar_heartbeat(
     has_stopped boolean
 )
  RETURNS text
+ LANGUAGE sql
+    return tailcar_heartbeat(id, host, pid, version, service_version, destinations, is_beside_stack, lease, running, job_ids,
+                         suspect_id, suspect_wait, uptime, has_stopped, null, null, null);
+
+-- Writes a worker's row, also if somebody has removed it. The outcome is written or locked.
+CREATE FUNCTION tailcar_heartbeat(
+    id uuid,
+    host text,
+    pid bigint,
+    version text,
+    service_version text,
+    destinations jsonb,
+    is_beside_stack boolean,
+    lease interval,
+    running integer,
+    job_ids text[],
+    suspect_id text,
+    suspect_wait interval,
+    uptime interval,
+    has_stopped boolean,
+    state text,
+    health text,
+    full_destinations text[]
+)
+ RETURNS text
  LANGUAGE plpgsql
  SET lock_timeout TO '50ms'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
     insert into tailcar_worker (worker_id, host, pid, version, service_version, destinations, is_beside_stack, lease, running,
-                                job_ids, suspect_id, suspect_until, started_at, seen_at, has_stopped)
+                                job_ids, suspect_id, suspect_until, started_at, seen_at, has_stopped, state, health,
+                                full_destinations)
     values (id, host, pid, version, service_version, destinations, is_beside_stack, lease, running,
-            job_ids, suspect_id, now() + suspect_wait, now() - uptime, now(), has_stopped)
+            job_ids, suspect_id, now() + suspect_wait, now() - uptime, now(), has_stopped, state, health, full_destinations)
         on conflict (worker_id) do update
-       set (running, job_ids, suspect_id, suspect_until, seen_at, has_stopped)
+       set (running, job_ids, suspect_id, suspect_until, seen_at, has_stopped, state, health, full_destinations)
                = (excluded.running, excluded.job_ids, excluded.suspect_id, excluded.suspect_until, excluded.seen_at,
-                  excluded.has_stopped);
+                  excluded.has_stopped, excluded.state, excluded.health, excluded.full_destinations);
     -- The heartbeat has to stall whenever a claim does.
     perform tailcar_flush_commit();
     return 'written';

@@ -7,7 +7,7 @@ use serde::Serialize;
 use sqlx::PgExecutor;
 use utoipa::ToSchema;
 
-use super::format::{at_least, duration, number};
+use super::format::{at_least, distance, duration, number};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
@@ -42,7 +42,7 @@ pub struct Backlog {
     trend: Trend,
 }
 
-/// A part of a backlog, estimated from a sample.
+/// A part of a backlog. That of a group is estimated from a sample.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Part {
     pub name: String,
@@ -152,6 +152,17 @@ impl Backlog {
         let direction = if growth > 0 { "growing" } else { "shrinking" };
         let end = self.drains_in().map(|seconds| format!(", and done in about {}", duration(seconds)));
         Some(format!("{direction} by {} a minute{}", number(growth.unsigned_abs()), end.unwrap_or_default()))
+    }
+
+    /// Sentences about its size, pace and composition, with a space in front.
+    pub fn description(&self, now: DateTime<Utc>) -> String {
+        if self.is_outdated {
+            let age = distance(self.measured_at, now);
+            return format!(" The backlog had {} jobs when it was last measured, {age} ago.", self.size());
+        }
+        let pace = self.pace().map(|pace| format!(", {pace}")).unwrap_or_default();
+        let composition = self.composition().map(|text| format!(" {text}")).unwrap_or_default();
+        format!(" The backlog has {} jobs{pace}.{composition}", self.size())
     }
 
     /// `97 % of its jobs are of the type newsletter, and 95 % are in the group "acme".`

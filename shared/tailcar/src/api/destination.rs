@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use futures::future::try_join;
 use serde::Serialize;
 use sqlx::PgPool;
 use utoipa::ToSchema;
 
 use super::backlog::Backlog;
-use super::causes::{Cause, causes};
+use super::causes::Cause;
 use super::pipeline::now;
 use super::running::Claimed;
 use super::state::is_capped;
@@ -57,17 +56,9 @@ pub struct Destination {
     pub capped: Vec<&'static str>,
     /// The size of `unfinished` beyond the cap, and its trend. Null if it is small or was not measured.
     pub backlog: Option<Backlog>,
+    /// The age of the oldest integration event that was not sent yet.
     #[serde(skip)]
-    pub waits: Waits,
-}
-
-/// For how many seconds a destination's work has waited, by what it waits for. A job that runs does not wait.
-#[derive(Clone, Copy, Debug)]
-pub struct Waits {
-    /// Of jobs that have not started, of unsent integration events, and of jobs whose leases have ended.
-    pub queued: u64,
-    /// The age of the oldest job that waits for another attempt.
-    pub retrying: u64,
+    pub oldest_event_seconds: u64,
 }
 
 impl Destination {
@@ -85,6 +76,7 @@ impl Destination {
 /// The rows from which the destinations are summed up.
 pub struct Rows {
     pub read_at: DateTime<Utc>,
+    /// [`read`](Self::read) leaves them empty, since only the overview needs them.
     pub causes: Vec<Cause>,
     pub lanes: Vec<LaneHealth>,
     pub claimed: Vec<Claimed>,
@@ -99,33 +91,28 @@ pub struct Rows {
 
 impl Rows {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
-        let counts = async {
-            let mut tx = gauges::begin(db).await?;
-            let (unfinished, new_events) =
-                (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
-            let scheduled = gauges::scheduled(&mut *tx).await?;
-            let workers = Workers::read(&mut *tx).await?;
-            // Before the leases, or one that was renewed meanwhile would seem to have ended.
-            let read_at = now(&mut *tx).await?;
-            let claimed = Claimed::read(&mut *tx, &unfinished, &workers).await?;
-            gauges::end(tx).await?;
-            let busy: Vec<_> = unfinished.iter().map(|jobs| jobs.destination.as_str()).collect();
-            Ok(Self {
-                read_at,
-                causes: Vec::new(),
-                lanes: gauges::lanes(db).await?,
-                claimed,
-                workers,
-                minutes: throughput::since(db, read_at - RECENT).await?,
-                backlogs: Backlog::read(db, &busy).await?,
-                unfinished,
-                new_events,
-                scheduled,
-            })
-        };
-        // On a second connection: with thousands of dead jobs the causes take longer than all the rest.
-        let (causes, rows) = try_join(causes(db), counts).await?;
-        Ok(Self { causes, ..rows })
+        let mut tx = gauges::begin(db).await?;
+        let (unfinished, new_events) =
+            (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
+        let scheduled = gauges::scheduled(&mut *tx).await?;
+        let workers = Workers::read(&mut *tx).await?;
+        // Before the leases, or one that was renewed meanwhile would seem to have ended.
+        let read_at = now(&mut *tx).await?;
+        let claimed = Claimed::read(&mut *tx, &unfinished, &workers).await?;
+        gauges::end(tx).await?;
+        let busy: Vec<_> = unfinished.iter().map(|jobs| jobs.destination.as_str()).collect();
+        Ok(Self {
+            read_at,
+            causes: Vec::new(),
+            lanes: gauges::lanes(db).await?,
+            claimed,
+            workers,
+            minutes: throughput::since(db, read_at - RECENT).await?,
+            backlogs: Backlog::read(db, &busy).await?,
+            unfinished,
+            new_events,
+            scheduled,
+        })
     }
 
     pub fn destinations(&self) -> Vec<Destination> {
@@ -149,10 +136,8 @@ impl Rows {
         let oldest_event = events.map_or(Duration::ZERO, |events| events.oldest_for_others).as_secs();
         let lane = self.lanes.iter().find(|lane| lane.destination == name);
         let recent = || self.minutes.iter().filter(|minute| minute.start >= self.read_at - RECENT);
-        let since_leases: Vec<u64> = (self.claimed.iter())
-            .filter(|job| job.destination == name && job.lease_until <= self.read_at)
-            .map(|job| (self.read_at - job.lease_until).num_seconds().unsigned_abs())
-            .collect();
+        let lease_ended =
+            self.claimed.iter().filter(|job| job.destination == name && job.lease_until <= self.read_at);
         let (running, parked) = (count("CLAIMED"), jobs().map(|jobs| jobs.parked).sum());
         let unfinished = jobs().map(|jobs| jobs.count).sum();
         let destination = Destination {
@@ -160,7 +145,7 @@ impl Rows {
             unsent: events.map_or(0, |events| events.count),
             unfinished,
             running,
-            lease_ended: running.min(since_leases.len().try_into().unwrap_or(u64::MAX)),
+            lease_ended: running.min(lease_ended.count().try_into().unwrap_or(u64::MAX)),
             retrying: count("RETRY"),
             parked,
             oldest_seconds: ["PENDING", "CLAIMED", "RETRY"]
@@ -181,10 +166,7 @@ impl Rows {
             recently_failed: recent().map(|minute| minute.failed(name)).sum(),
             capped: Vec::new(),
             backlog: self.backlog(name, unfinished),
-            waits: Waits {
-                queued: since_leases.into_iter().fold(oldest("PENDING").max(oldest_event), u64::max),
-                retrying: oldest("RETRY"),
-            },
+            oldest_event_seconds: oldest_event,
         };
         Destination { capped: capped(&destination), ..destination }
     }

@@ -1,5 +1,7 @@
 //! Numbers, durations and names as people read them.
 
+use chrono::{DateTime, Utc};
+
 /// `1,234`
 pub fn number(value: u64) -> String {
     match value / 1_000 {
@@ -28,6 +30,17 @@ pub fn duration(seconds: u64) -> String {
         (days, 0, _) => format!("{days} d"),
         (days, hours, _) => format!("{days} d {hours} h"),
     }
+}
+
+/// `5 min`, for the time between `then` and `now` in either order.
+pub fn distance(then: DateTime<Utc>, now: DateTime<Utc>) -> String {
+    duration((now - then).num_seconds().unsigned_abs())
+}
+
+/// `: "no such user"`, to end a sentence with. Only the first line is quoted, since a traceback may follow.
+pub fn quoted(error: Option<&str>) -> String {
+    let line = error.and_then(|error| error.trim().lines().next());
+    line.map(|line| format!(": \"{}\"", line.trim_end())).unwrap_or_default()
 }
 
 pub fn milliseconds(count: u64) -> String {

@@ -17,6 +17,8 @@ pub const LISTED_MAX: i32 = 25;
 pub struct Blocked {
     pub destination: String,
     pub group: String,
+    /// The id of its first dead job.
+    pub holder: String,
 }
 
 pub struct Group {
@@ -50,20 +52,20 @@ pub async fn blocked(db: &PgPool) -> Result<Vec<Blocked>, Error> {
         Blocked,
         r#"
         -- pipeline::blocked_groups
-        select distinct rule.destination, dead.group_name as "group"
+        select distinct on (1, 2) rule.destination, dead.group_name as "group", dead.job_id as holder
           from tailcar_outbox.tailcar_limit as rule
-         cross join lateral (select group_name, place
+         cross join lateral (select job_id, group_name, place
                                from tailcar_outbox.tailcar_turn
                               where destination = rule.destination and state = 'dead' and group_name <> ''
                               order by group_name, place
                               limit (select $1::bigint)) as dead
-         where in_order
-           and dead.place < (select place
+         cross join lateral (select place
                                from tailcar_outbox.tailcar_turn
                               where destination = rule.destination and state = 'waiting' and group_name = dead.group_name
                               order by place
-                              limit 1)
-         order by 1, 2
+                              limit 1) as next
+         where in_order and dead.place < next.place
+         order by 1, 2, dead.place
         "#,
         COUNT_MAX,
     );

@@ -37,6 +37,8 @@ pub struct ListedJob {
     pub started_at: Option<DateTime<Utc>>,
     /// Its state is running, but nobody renews its lease. It waits for another consumer to take it over.
     pub lease_ended: bool,
+    /// Its state is retrying, but no attempt has failed: its handler has asked to be called again later.
+    pub snoozed: bool,
     /// The first 500 characters of its last error.
     pub error: Option<String>,
     pub dead_reason: Option<String>,
@@ -162,6 +164,7 @@ impl JobList {
                 at: row.at,
                 started_at: row.started_at,
                 lease_ended: row.lease_ended,
+                snoozed: row.snoozed,
                 error: row.error,
                 dead_reason: row.dead_reason,
                 dismissed: row.dismissed,

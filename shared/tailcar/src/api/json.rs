@@ -14,6 +14,7 @@ use super::filter::Filter;
 use super::jobs::JobList;
 use super::pipeline::Pipeline;
 use super::quarantine::Quarantine;
+use super::reason::Explanation;
 use super::state::Counts;
 use super::workers::Workers;
 use crate::job::JobId;
@@ -35,14 +36,18 @@ async fn pipeline_json(State(db): State<PgPool>) -> Result<Json<Pipeline>, Probl
     Ok(Json(Pipeline::read(&db).await?))
 }
 
-/// A job with its window, its failed attempts, its events and what people did with it
+/// A job with the reason why it has not finished, its window, its failed attempts, its events and what people did with it
 #[utoipa::path(get, path = "/v1/pipeline/jobs/{job_id}", params(("job_id" = String, Path)),
                responses((status = 200, body = Value), (status = 404)))]
 async fn job_json(
     State(db): State<PgPool>,
     Path(job_id): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
-    Ok(([(header::CONTENT_TYPE, "application/json")], inspected(&db, &job_id).await?))
+    let rows = inspected(&db, &job_id).await?;
+    let reason = serde_json::json!(Explanation::read(&db, &job_id).await?);
+    // The rows stay text, since a payload can have numbers and depths that a `Value` rounds or refuses.
+    let fields = rows.strip_suffix('}').unwrap_or(&rows);
+    Ok(([(header::CONTENT_TYPE, "application/json")], format!(r#"{fields}, "reason" : {reason}}}"#)))
 }
 
 /// The audit log, newest first

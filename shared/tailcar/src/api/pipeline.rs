@@ -4,20 +4,22 @@
 //! [`COUNT_MAX`](gauges::COUNT_MAX) for each destination, which then means "this many or more".
 
 use chrono::{DateTime, Utc};
+use futures::future::try_join;
 use serde::Serialize;
 use sqlx::{PgExecutor, PgPool};
 use utoipa::ToSchema;
 
-use super::causes::Cause;
+use super::causes::{Cause, causes};
 use super::destination::{Destination, Rows};
 use super::verdict::{self, Finding};
 use super::waiting::{self, Retrying};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::monitor::gauges;
+use crate::monitor::survey::Survey;
 
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Pipeline {
+pub(super) struct Pipeline {
     /// For how long the oldest unfinished job, or unsent integration event, has waited.
     pub oldest_seconds: u64,
     pub destinations: Vec<Destination>,
@@ -30,19 +32,25 @@ pub struct Pipeline {
     pub read_at: DateTime<Utc>,
     #[serde(skip)]
     pub retrying: Vec<Retrying>,
+    #[serde(skip)]
+    pub survey: Survey,
 }
 
 impl Pipeline {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
-        let mut rows = Box::pin(Rows::read(db)).await?;
+        // The causes get a second connection: with thousands of dead jobs they take longer than all the rest.
+        let (causes, mut rows) = Box::pin(try_join(causes(db), Rows::read(db))).await?;
+        rows.causes = causes;
         let destinations = rows.destinations();
-        let with_retries: Vec<_> = destinations
-            .iter()
-            .filter(|each| each.retrying > 0)
-            .map(|each| each.destination.as_str())
-            .collect();
+        let with = |jobs: fn(&Destination) -> u64| -> Vec<_> {
+            destinations.iter().filter(|each| jobs(each) > 0).map(|each| each.destination.as_str()).collect()
+        };
+        let (with_retries, with_jobs) = (with(|each| each.retrying), with(|each| each.unfinished));
+        let (retrying, survey) =
+            try_join(waiting::retrying(db, &with_retries), Survey::read(db, &with_jobs)).await?;
         let pipeline = Self {
-            retrying: waiting::retrying(db, &with_retries).await?,
+            retrying,
+            survey,
             oldest_seconds: destinations.iter().map(|each| each.oldest_seconds).max().unwrap_or(0),
             destinations,
             causes: std::mem::take(&mut rows.causes),

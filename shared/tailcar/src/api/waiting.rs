@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
 
-use super::verdict::LATE;
 use crate::Error;
 use crate::fault::FaultPoint;
-use crate::job::values::interval;
 use crate::monitor::gauges::COUNT_MAX;
 
 /// Retrying jobs of one type whose errors differ only in numbers, ids and mail addresses.
@@ -18,10 +16,8 @@ pub struct Retrying {
     pub destination: String,
     pub job_type: String,
     pub jobs: i64,
-    /// Of these: have been due for longer than [`LATE`].
-    pub old_jobs: i64,
-    /// When the oldest was first due.
-    pub oldest_at: DateTime<Utc>,
+    /// Whether their handlers have asked for the wait.
+    pub is_snoozed: bool,
     /// None if they all wait for their turn.
     pub next_attempt_at: Option<DateTime<Utc>>,
     /// One of their errors.
@@ -33,13 +29,7 @@ pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying
     if destinations.is_empty() {
         return Ok(Vec::new());
     }
-    let causes = sqlx::query_file_as!(
-        Retrying,
-        "src/api/retrying.sql",
-        destinations as &[&str],
-        COUNT_MAX,
-        interval(LATE)
-    );
+    let causes = sqlx::query_file_as!(Retrying, "src/api/retrying.sql", destinations as &[&str], COUNT_MAX);
     Ok(causes.fetch_all(db).fault_point("pipeline::retrying").await?)
 }
 

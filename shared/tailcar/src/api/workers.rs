@@ -29,6 +29,8 @@ pub struct Worker {
     pub host: String,
     pub pid: i64,
     pub state: WorkerState,
+    /// What its health check said when it was last seen. Null for a worker before 0.1.4.
+    pub health: Option<String>,
     /// The version of Tailcar.
     pub version: String,
     /// What `TAILCAR_SERVICE_VERSION` says.
@@ -48,15 +50,42 @@ pub struct Worker {
     /// A job that may have killed a worker, and the latest end of the others' wait for it.
     #[serde(skip)]
     pub suspect: Option<(String, DateTime<Utc>)>,
+    #[serde(skip)]
+    full_destinations: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum WorkerState {
+    Starting,
     Running,
+    /// It takes no more jobs, and lets those end that it has.
+    Stopping,
+    /// It lives, but cannot take jobs or record their outcomes. Its `health` says why.
+    InTrouble,
     /// It has not been seen for a lease, or for 30 s, and has not said that it stops.
     Silent,
     Stopped,
+}
+
+impl WorkerState {
+    /// The word in `tailcar_worker.state` and in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Stopping => "stopping",
+            Self::InTrouble => "in_trouble",
+            Self::Silent => "silent",
+            Self::Stopped => "stopped",
+        }
+    }
+
+    /// The state of a worker that writes its heartbeat. One before 0.1.4 reports none.
+    fn of_live(reported: Option<&str>) -> Self {
+        let states = [Self::Starting, Self::Stopping, Self::InTrouble];
+        states.into_iter().find(|state| Some(state.as_str()) == reported).unwrap_or(Self::Running)
+    }
 }
 
 impl Worker {
@@ -65,8 +94,18 @@ impl Worker {
         format!("{} (process {})", self.host, self.pid)
     }
 
+    /// Whether it writes its heartbeat. That does not mean that it [takes jobs](Self::takes_jobs).
     pub fn is_live(&self) -> bool {
+        !matches!(self.state, WorkerState::Silent | WorkerState::Stopped)
+    }
+
+    pub fn takes_jobs(&self) -> bool {
         self.state == WorkerState::Running
+    }
+
+    /// Whether it has lately had no free slot for a destination.
+    pub fn is_full(&self, destination: &str) -> bool {
+        self.full_destinations.iter().any(|name| name == destination)
     }
 
     pub fn runs(&self, destination: &str) -> bool {
@@ -88,7 +127,7 @@ impl Workers {
                    destinations as "destinations!: Json<BTreeMap<String, u64>>", is_beside_stack as "is_beside_stack!",
                    extract(epoch from lease)::bigint as "lease_seconds!", running as "running!", job_ids as "job_ids!",
                    suspect_id, suspect_until, started_at as "started_at!", seen_at as "seen_at!", has_stopped as "has_stopped!",
-                   is_live as "is_live!", (select count(*) from judged) as "all!"
+                   state, health, full_destinations, is_live as "is_live!", (select count(*) from judged) as "all!"
               from judged
              where is_live
                 or worker_id in (select worker_id from judged where not is_live order by seen_at desc limit $1)
@@ -106,10 +145,12 @@ impl Workers {
             host: row.host,
             pid: row.pid,
             state: match (row.is_live, row.has_stopped) {
-                (true, _) => WorkerState::Running,
+                (true, _) => WorkerState::of_live(row.state.as_deref()),
                 (false, false) => WorkerState::Silent,
                 (false, true) => WorkerState::Stopped,
             },
+            health: row.health,
+            full_destinations: row.full_destinations.unwrap_or_default(),
             version: row.version,
             service_version: row.service_version,
             destinations: row.destinations.0,

@@ -6,22 +6,16 @@
 use std::error::Error;
 use std::time::Duration;
 
-use sqlx::{PgConnection, PgPool};
+use sqlx::PgConnection;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use super::answer::MessageAction;
-use super::claim::Claim;
-use super::deadline::Deadline;
-use super::give_back::{self, ClaimEnd};
+use super::give_back::{ClaimEnd, End, Interruption};
 use super::host::Host;
-use super::unfinished::Logged;
+use super::unfinished::{Logged, NoHandler};
 use super::{Attempt, Unfinished, pause};
 use crate::Failure;
-use crate::database::bounded_pool::BoundedPool;
-use crate::database::patience::Patience;
-use crate::database::pool;
-use crate::database::watchdog::ANSWER_TIME;
 use crate::job::error::Obstacle;
 use crate::job::{Backoff, DeadReason};
 use crate::process::telemetry::Chain;
@@ -29,68 +23,8 @@ use crate::process::telemetry::Chain;
 /// The wait after a lock or a connection was in the way. Short, since that usually passes quickly.
 const BLOCKED: Backoff = Backoff { base: Duration::from_secs(2), cap: Duration::from_mins(1) };
 
-/// The end of an invocation is kept for telling the queue.
-const RESERVE: Duration = Duration::from_millis(400);
-
 /// A database that gives no connection in this time counts as unavailable.
 const CONNECT_TIME: Duration = Duration::from_secs(3);
-
-/// A statement that ends a claim.
-#[derive(Clone, Copy)]
-pub(crate) enum End<'a> {
-    Retry(Duration),
-    Release(Duration),
-    Defer(Duration),
-    PauseGroup(Duration),
-    Skip(Duration),
-    Bury(&'a DeadReason),
-}
-
-impl End<'_> {
-    /// Repeats the statement while the database is unavailable, until just before the invocation ends.
-    pub(super) async fn patiently(
-        self,
-        db: &PgPool,
-        deadline: Deadline,
-        claim: &Claim,
-        why: &str,
-    ) -> Result<ClaimEnd, crate::Error> {
-        let left = || deadline.until_end().saturating_sub(RESERVE);
-        let mut patience = Patience::lasting(left());
-        loop {
-            let ended = async {
-                let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
-                let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
-                let end = async |db: &mut PgConnection| self.run(db, claim, why).await;
-                BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), end).await
-            };
-            match ended.await {
-                Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}
-                ended => return ended,
-            }
-        }
-    }
-
-    async fn run(self, db: &mut PgConnection, claim: &Claim, why: &str) -> Result<ClaimEnd, crate::Error> {
-        match self {
-            Self::Retry(delay) => give_back::retry(db, claim, delay, why).await,
-            Self::Release(delay) => give_back::release(db, claim, delay, why).await,
-            Self::Defer(delay) => give_back::defer(db, claim, delay, why).await,
-            Self::PauseGroup(delay) => give_back::pause_group(db, claim, delay, why).await,
-            Self::Skip(delay) => give_back::skip(db, claim, delay, why).await,
-            Self::Bury(reason) => give_back::bury(db, claim, reason, why).await,
-        }
-    }
-
-    fn word(self) -> &'static str {
-        match self {
-            Self::Retry(_) => "retried",
-            Self::Release(_) | Self::Skip(_) => "released",
-            Self::Defer(_) | Self::PauseGroup(_) => "deferred",
-            Self::Bury(_) => "dead",
-        }
-    }
-}
 
 /// How a claim has ended.
 #[derive(Clone, Copy)]
@@ -141,14 +75,16 @@ impl Ending<'_> {
     pub(super) async fn after(&self, unfinished: Unfinished) -> Outcome {
         match unfinished {
             Unfinished::CutOff(why) if self.attempt.claim.is_only() => self.retry("prepare", &why).await,
-            Unfinished::CutOff(why) | Unfinished::Blocked(why) | Unfinished::Stopped(why) => {
-                self.release(&why).await
+            Unfinished::CutOff(why) => self.release(Interruption::Deadline, &why).await,
+            Unfinished::Blocked(why) => self.release(Interruption::Other, &why).await,
+            Unfinished::Stopped(why) => self.release(Interruption::Shutdown, &why).await,
+            Unfinished::BackendGone => {
+                self.release(Interruption::Connection, "its transaction has lost its server").await
             }
-            Unfinished::BackendGone => self.release("its transaction has lost its server").await,
             Unfinished::Skipped(why) => self.give_back(End::Skip(BLOCKED.base), why).await,
             Unfinished::Failed(stage, failure) => self.fail(stage, failure).await,
             Unfinished::Unconnected { obstacle, why, .. } if self.own_database_explains(obstacle).await => {
-                self.release(&why).await
+                self.release(Interruption::Connection, &why).await
             }
             Unfinished::Unconnected { stage, why, .. } => self.retry(stage, &why).await,
             Unfinished::Lost => self.lost(),
@@ -172,7 +108,9 @@ impl Ending<'_> {
         let pauses_group = failure.pauses_group();
         match failure {
             Failure::Transient(source) if crate::job::is_obstacle(&*source) => {
-                self.release(&with_causes(&*source)).await
+                let is_lock = Obstacle::of(&*source) == Some(Obstacle::Contention);
+                let cause = if is_lock { Interruption::Lock } else { Interruption::Connection };
+                self.release(cause, &with_causes(&*source)).await
             }
             Failure::Transient(source) if source.is::<Logged>() => {
                 self.record(self.count_attempt(stage), &source.to_string()).await
@@ -205,13 +143,14 @@ impl Ending<'_> {
             Failure::Later { after, source } => {
                 let grown =
                     || Backoff::DEFAULT.delay(self.attempt.claim.deferred_count() + 1, fastrand::f64());
-                self.defer(after.unwrap_or_else(grown), &with_causes(&*source)).await
+                let end = if source.is::<NoHandler>() { End::AwaitHandler } else { End::Defer };
+                self.defer(end(after.unwrap_or_else(grown)), &with_causes(&*source)).await
             }
             Failure::Busy { after, source } => {
                 let backoff = pause::backoff(after);
                 self.pause(backoff).await;
                 // Not until the pause ends, which may be an operator's: a resume would not free the job.
-                self.defer(backoff.base, &with_causes(&*source)).await
+                self.defer(End::Defer(backoff.base), &with_causes(&*source)).await
             }
         }
     }
@@ -228,19 +167,19 @@ impl Ending<'_> {
     }
 
     /// Gives back a job that could not be done because of something else.
-    async fn release(&self, why: &str) -> Outcome {
+    async fn release(&self, cause: Interruption, why: &str) -> Outcome {
         if self.attempt.claim.is_only() && self.attempt.has_prepared {
             return self.retry("prepare", why).await;
         }
         self.host.count("blocked");
         info!(why, "the job was given back");
         let delay = BLOCKED.delay(self.attempt.claim.blocked_count() + 1, fastrand::f64());
-        self.give_back(End::Release(delay), why).await
+        self.give_back(End::Release(delay, cause), why).await
     }
 
-    async fn defer(&self, delay: Duration, why: &str) -> Outcome {
-        info!(why, delay_s = delay.as_secs_f64(), "the job was snoozed");
-        self.give_back(End::Defer(delay), why).await
+    async fn defer(&self, end: End<'_>, why: &str) -> Outcome {
+        info!(why, delay_s = end.delay().as_secs_f64(), "the job was snoozed");
+        self.give_back(end, why).await
     }
 
     async fn pause(&self, backoff: Backoff) {
@@ -270,8 +209,8 @@ impl Ending<'_> {
 
     async fn record(&self, end: End<'_>, why: &str) -> Outcome {
         match self.host.give_back(&self.attempt.claim, end, why).await {
-            Ok(ClaimEnd::Waiting { wait }) => Outcome::GivenBack { word: end.word(), wait: Some(wait) },
-            Ok(ClaimEnd::InOutbox) => Outcome::GivenBack { word: end.word(), wait: None },
+            Ok(ClaimEnd::Waiting { wait }) => Outcome::GivenBack { word: end.metric(), wait: Some(wait) },
+            Ok(ClaimEnd::InOutbox) => Outcome::GivenBack { word: end.metric(), wait: None },
             Ok(ClaimEnd::Dead) => Outcome::Dead,
             Ok(ClaimEnd::Lost) => self.lost(),
             Err(error) => unknown(&Chain(&error).to_string()),

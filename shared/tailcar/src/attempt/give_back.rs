@@ -10,13 +10,22 @@
 
 use std::time::Duration;
 
-use sqlx::PgExecutor;
+use sqlx::{PgConnection, PgExecutor, PgPool};
+use tokio::time::timeout;
 
 use super::claim::Claim;
+use super::deadline::Deadline;
 use crate::Error;
+use crate::database::bounded_pool::BoundedPool;
+use crate::database::patience::Patience;
+use crate::database::pool;
+use crate::database::watchdog::ANSWER_TIME;
 use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{error_text, interval, milliseconds};
+
+/// The last moment of an invocation is kept for telling the queue what to do with the message.
+const RESERVE: Duration = Duration::from_millis(400);
 
 /// What happened when a job was given back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +64,7 @@ pub async fn release(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, Ending::Block).await
+    End::Release(delay, Interruption::Other).record(db, claim, why).await
 }
 
 /// Gives back a job whose handler said *later* or *busy*: RETRY after `delay`. Only the job's `max_age`
@@ -66,7 +75,7 @@ pub async fn defer(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, Ending::Defer).await
+    End::Defer(delay).record(db, claim, why).await
 }
 
 /// Like [`defer`], and no other job of its group starts until this one is due.
@@ -102,7 +111,7 @@ pub async fn skip(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, why, Ending::Skip).await
+    End::Skip(delay).record(db, claim, why).await
 }
 
 /// Gives back a job whose handler failed: RETRY, due after `delay`, or DEAD(`ATTEMPTS_EXHAUSTED`) if that was
@@ -113,7 +122,7 @@ pub async fn retry(
     delay: Duration,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, delay, last_error, Ending::Retry).await
+    End::Retry(delay).record(db, claim, last_error).await
 }
 
 /// Gives the job up: DEAD with `reason`, until an operator redrives it.
@@ -123,49 +132,119 @@ pub async fn bury(
     reason: &DeadReason,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    give_back(db, claim, Duration::ZERO, last_error, Ending::Bury(reason)).await
+    End::Bury(reason).record(db, claim, last_error).await
 }
 
+/// How a host asks for a claim to end. A duration is the wait until the job's next attempt.
 #[derive(Clone, Copy)]
-enum Ending<'a> {
-    Block,
-    Defer,
-    Skip,
-    Retry,
+pub(crate) enum End<'a> {
+    Retry(Duration),
+    Release(Duration, Interruption),
+    Defer(Duration),
+    /// Like `Defer`, but the job has no handler. Unlike a snooze, that wait makes it late.
+    AwaitHandler(Duration),
+    PauseGroup(Duration),
+    Skip(Duration),
     Bury(&'a DeadReason),
 }
 
-async fn give_back(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-    ending: Ending<'_>,
-) -> Result<ClaimEnd, Error> {
-    let (ending, reason) = match ending {
-        Ending::Block => ("block", None),
-        Ending::Defer => ("defer", None),
-        Ending::Skip => ("skip", None),
-        Ending::Retry => ("retry", None),
-        Ending::Bury(reason) => ("bury", Some(reason.as_str())),
-    };
-    let ended = sqlx::query!(
-        r#"
-        -- give_back::give_back
-        select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
-          from tailcar_outbox.tailcar_give_back($1, $2, $3, $4, $5, $6, $7, $8)
-        "#,
-        claim.job_id().as_str(),
-        claim.claimed_by(),
-        claim.attempt_count(),
-        claim.redrive_generation(),
-        ending,
-        interval(delay),
-        error_text(why),
-        reason,
-    )
-    .fetch_one(db)
-    .fault_point("give_back::give_back")
-    .await?;
-    Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
+/// What has ended an attempt through no fault of its job. The job's row keeps it, so that the console can give the right advice.
+#[derive(Clone, Copy)]
+pub(crate) enum Interruption {
+    Lock,
+    Connection,
+    Shutdown,
+    Deadline,
+    Other,
+}
+
+impl<'a> End<'a> {
+    /// The arguments `ending` and `reason` of `tailcar_give_back` and `tailcar_end_claims`.
+    pub(crate) fn in_sql(self) -> (&'static str, Option<&'a str>) {
+        match self {
+            Self::Retry(_) => ("retry", None),
+            Self::Release(_, Interruption::Lock) => ("block", Some("LOCK")),
+            Self::Release(_, Interruption::Connection) => ("block", Some("CONNECTION")),
+            Self::Release(_, Interruption::Shutdown) => ("block", Some("SHUTDOWN")),
+            Self::Release(_, Interruption::Deadline) => ("block", Some("DEADLINE")),
+            Self::Release(_, Interruption::Other) => ("block", None),
+            Self::Defer(_) => ("defer", None),
+            Self::AwaitHandler(_) => ("defer", Some("UNKNOWN_JOB_TYPE")),
+            Self::PauseGroup(_) => ("pause_group", None),
+            Self::Skip(_) => ("skip", None),
+            Self::Bury(reason) => ("bury", Some(reason.as_str())),
+        }
+    }
+
+    /// The label under which logs and metrics count it.
+    pub(crate) fn metric(self) -> &'static str {
+        match self {
+            Self::Retry(_) => "retried",
+            Self::Release(..) | Self::Skip(_) => "released",
+            Self::Defer(_) | Self::AwaitHandler(_) | Self::PauseGroup(_) => "deferred",
+            Self::Bury(_) => "dead",
+        }
+    }
+
+    pub(crate) fn delay(self) -> Duration {
+        match self {
+            Self::Retry(delay)
+            | Self::Release(delay, _)
+            | Self::Defer(delay)
+            | Self::AwaitHandler(delay)
+            | Self::PauseGroup(delay)
+            | Self::Skip(delay) => delay,
+            Self::Bury(_) => Duration::ZERO,
+        }
+    }
+
+    /// Records it, and repeats the statement while the database is unavailable, until just before the invocation ends.
+    pub(super) async fn patiently(
+        self,
+        db: &PgPool,
+        deadline: Deadline,
+        claim: &Claim,
+        why: &str,
+    ) -> Result<ClaimEnd, Error> {
+        let left = || deadline.until_end().saturating_sub(RESERVE);
+        let mut patience = Patience::lasting(left());
+        loop {
+            let ended = async {
+                let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
+                let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
+                let end = async |db: &mut PgConnection| self.record(db, claim, why).await;
+                BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), end).await
+            };
+            match ended.await {
+                Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}
+                ended => return ended,
+            }
+        }
+    }
+
+    async fn record(self, db: impl PgExecutor<'_>, claim: &Claim, why: &str) -> Result<ClaimEnd, Error> {
+        if let Self::PauseGroup(delay) = self {
+            return pause_group(db, claim, delay, why).await;
+        }
+        let (ending, reason) = self.in_sql();
+        let ended = sqlx::query!(
+            r#"
+            -- give_back::give_back
+            select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
+              from tailcar_outbox.tailcar_give_back($1, $2, $3, $4, $5, $6, $7, $8)
+            "#,
+            claim.job_id().as_str(),
+            claim.claimed_by(),
+            claim.attempt_count(),
+            claim.redrive_generation(),
+            ending,
+            interval(self.delay()),
+            error_text(why),
+            reason,
+        )
+        .fetch_one(db)
+        .fault_point("give_back::give_back")
+        .await?;
+        Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
+    }
 }

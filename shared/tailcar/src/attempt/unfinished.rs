@@ -44,6 +44,14 @@ pub enum Excuse {
 #[error("{0}")]
 pub struct Logged(pub String);
 
+/// The error of a job whose type its consumer does not know.
+#[derive(Debug, thiserror::Error)]
+#[error("the pipeline has no handler for {job_type} jobs in {destination}")]
+pub(crate) struct NoHandler {
+    pub job_type: String,
+    pub destination: &'static str,
+}
+
 impl From<Excuse> for Failure {
     fn from(excuse: Excuse) -> Self {
         Self::transient(excuse)

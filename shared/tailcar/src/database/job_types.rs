@@ -101,8 +101,12 @@ pub(super) async fn write(
         insert into tailcar_outbox.tailcar_job_type as known
                (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, digest, held_until)
         select *, now() + coalesce($2::interval, '0')
-          from jsonb_to_recordset($1) as (job_type text, destination text, max_attempts integer, max_age interval,
-                                          backoff_base interval, backoff_cap interval, schedules text[], digest text)
+          from jsonb_to_recordset($1) as declared (job_type text, destination text, max_attempts integer, max_age interval,
+                                                   backoff_base interval, backoff_cap interval, schedules text[], digest text)
+         -- A row that another worker has just renewed is not even locked, or the writes would grow with the fleet.
+         where not exists (select from tailcar_outbox.tailcar_job_type
+                            where job_type = declared.job_type collate "C" and digest = declared.digest
+                              and held_until between now() + $2 * 2 / 3 and now() + $2)
          order by job_type
             on conflict (job_type) do update
            set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, digest, held_until)

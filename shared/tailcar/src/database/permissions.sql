@@ -22,7 +22,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error, watched_until}'),
     ('consumer', '{select, insert}', '{job}', null),
     ('consumer', '{update}', '{job}', '{status, attempt_count, blocked_count, deferred_count, next_attempt_at, claimed_by,
-        lease_until, dead_reason, last_error, finished_at, keeps_workflow, ran_ms}'),
+        lease_until, dead_reason, last_error, finished_at, keeps_workflow, ran_ms, last_ending}'),
     ('consumer', '{select, insert}', '{outbox_event}', null),
     ('consumer', '{select, insert}', '{job_failure}', null),
     ('consumer', '{select, insert}', '{artifact}', null),
@@ -96,6 +96,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('api', '{select}', '{tailcar_type_throughput, tailcar_backlog, tailcar_schedule}', null),
     ('operator', '{select}', '{tailcar_type_throughput, tailcar_backlog, tailcar_schedule}', null),
     ('monitor', '{select}', '{tailcar_backlog}', null),
+    ('reconciler', '{select}', '{tailcar_turn}', null),
     -- The market.
     ('collector', '{select, insert}', '{news_revision}', null),
     ('inbox', '{select, insert}', '{news_revision}', null),

@@ -41,19 +41,20 @@ pub struct FailedStart {
 
 /// The destinations whose attempts mostly fail.
 pub async fn attempts(db: impl PgExecutor<'_>) -> Result<Vec<FailingAttempts>, Error> {
-    let all = attempts_by_type(db).await?.into_iter();
+    let all = attempts_by_type(db, SPAN).await?.into_iter();
     Ok(all.filter(|(job_type, _)| job_type.is_none()).map(|(_, attempts)| attempts).collect())
 }
 
-/// The job types whose attempts mostly fail and, without a type, the destinations.
+/// The job types whose attempts have mostly failed within `span` and, without a type, the destinations.
 ///
 /// Successes count only from the first failure on, so that a busy minute before an outage does not hide it.
 pub(crate) async fn attempts_by_type(
     db: impl PgExecutor<'_>,
+    span: Duration,
 ) -> Result<Vec<(Option<String>, FailingAttempts)>, Error> {
     let (failures_min, jobs_min) = (i64::from(FAILURES_MIN), i64::from(JOBS_MIN));
     let rows =
-        sqlx::query_file!("src/monitor/failing.sql", interval(SPAN), failures_min, COUNT_MAX, jobs_min)
+        sqlx::query_file!("src/monitor/failing.sql", interval(span), failures_min, COUNT_MAX, jobs_min)
             .fetch_all(db)
             .fault_point("gauges::failing_attempts")
             .await?;

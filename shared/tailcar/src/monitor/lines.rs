@@ -41,7 +41,8 @@ impl Gauges {
         destinations: Vec<String>,
         depths: BTreeMap<String, u64>,
     ) -> Result<Self, crate::Error> {
-        let attempts = failing::attempts_by_type(db).await?.into_iter().map(|(_, each)| each.destination);
+        let attempts =
+            failing::attempts_by_type(db, failing::SPAN).await?.into_iter().map(|(_, each)| each.destination);
         let starts = failing::starts(db).await?.into_iter().map(|each| each.destination);
         let mut tx = gauges::begin(db).await?;
         let (unfinished, new_events) =

@@ -4,6 +4,8 @@ pub(crate) mod backlog;
 pub mod failing;
 pub mod gauges;
 mod lines;
+#[cfg(feature = "_pages")]
+pub(crate) mod survey;
 pub mod throughput;
 
 pub use lines::Gauges;

@@ -56,22 +56,7 @@ select place.destination as "destination!", job_type as "job_type!", status as "
        union all
        -- Those that wait for their turn are only as late as the admission is.
        (select job_type collate "default", case when admitted_at is null then 'PENDING' else 'RETRY' end,
-               (select least(now(),
-                             (select noted_at
-                                from tailcar_outbox.tailcar_group_note
-                               where destination = place.destination
-                               order by note_id
-                               limit 1),
-                             (select greatest(look_at, (select admitted_at + period
-                                                          from tailcar_outbox.tailcar_admission
-                                                          join tailcar_outbox.tailcar_limit using (destination)
-                                                         where destination = place.destination and group_name = ''
-                                                         order by admitted_at desc
-                                                         limit 1))
-                                from tailcar_outbox.tailcar_group_look
-                               where destination = place.destination and look_at > '-infinity'
-                               order by look_at
-                               limit 1))),
+               (select tailcar_outbox.tailcar_admission_due_at(place.destination)),
                true
           from tailcar_outbox.tailcar_turn
          where $2 and destination = place.destination and state = 'waiting'

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::Failure;
 use crate::attempt::claim::ClaimedJob;
+use crate::attempt::unfinished::NoHandler;
 use crate::handler::dispatch::{AnyHandler, Dispatch};
 use crate::handler::hook::MakeHook;
 
@@ -63,7 +64,7 @@ impl Dispatch for Router {
         if let Some(handler) = self.handlers.iter().find(|handler| handler.job_type().name == job.job_type) {
             return Ok(Arc::clone(handler));
         }
-        let why = format!("the pipeline has no handler for {} jobs in {}", job.job_type, self.destination);
+        let why = NoHandler { job_type: job.job_type.clone(), destination: self.destination };
         let age = job.claim.job_age();
         Err(if age < UNKNOWN_GRACE {
             Failure::later(Some(age.clamp(WAIT_MIN, WAIT_MAX)), why)

@@ -130,7 +130,8 @@ async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Err
     Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
 }
 
-/// Removes the rows of workers that were last seen over a week ago.
+/// Removes the rows of workers that were last seen over a week ago, or that have gone before the last 200. Each status
+/// reads them all. The last worker of each destination stays for the week, since the verdict names it.
 async fn remove_workers(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -139,6 +140,15 @@ async fn remove_workers(db: impl PgExecutor<'_>) -> Result<(), Error> {
          where worker_id in (select worker_id
                                from tailcar_outbox.tailcar_worker
                               where seen_at < now() - interval '7 days'
+                                 or worker_id in ((select worker_id
+                                                     from tailcar_outbox.tailcar_worker
+                                                    where has_stopped or seen_at < now() - interval '1 hour'
+                                                    order by seen_at desc
+                                                   offset 200)
+                                                  except
+                                                  (select distinct on (name) worker_id
+                                                     from tailcar_outbox.tailcar_worker, jsonb_object_keys(destinations) as name
+                                                    order by name, seen_at desc))
                                 for update skip locked)
         "#
     )

@@ -6,9 +6,17 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+use sqlx::PgPool;
+
 use super::status::Activity;
+use crate::Error;
+use crate::api::backlog::Backlog;
+use crate::api::pipeline;
 use crate::attempt::ending::Outcome;
 use crate::monitor::Gauges;
+use crate::monitor::gauges::COUNT_MAX;
+use crate::monitor::survey::{Phase, Survey};
 
 /// The upper bounds of the histogram of run times, in seconds.
 const BUCKETS: [f64; 11] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0, 120.0, 600.0, 3_600.0, f64::INFINITY];
@@ -40,9 +48,90 @@ pub(super) struct Metrics {
     pub is_healthy: bool,
     pub activities: BTreeMap<&'static str, Activity>,
     /// `None` if the database did not answer.
-    pub outbox: Option<Gauges>,
+    pub outbox: Option<Outbox>,
+}
+
+/// What a scrape has read from the outbox.
+pub(super) struct Outbox {
+    gauges: Gauges,
     /// The measured size of each backlog that is larger than the gauges count.
-    pub large_backlogs: BTreeMap<String, u64>,
+    large_backlogs: BTreeMap<String, u64>,
+    survey: Survey,
+    read_at: DateTime<Utc>,
+}
+
+impl Outbox {
+    pub async fn read(db: &PgPool, destinations: Vec<String>) -> Result<Self, Error> {
+        let gauges = Gauges::read(db, destinations, BTreeMap::new()).await?;
+        let with_at_least = |jobs| -> Vec<_> {
+            gauges
+                .all_destinations()
+                .into_iter()
+                .filter(|name| gauges.unfinished_jobs(name) >= jobs)
+                .collect()
+        };
+        let backlogs = Backlog::read(db, &with_at_least(COUNT_MAX.unsigned_abs())).await?;
+        Ok(Self {
+            large_backlogs: backlogs.into_iter().map(|(name, backlog)| (name, backlog.jobs)).collect(),
+            survey: Survey::read(db, &with_at_least(1)).await?,
+            read_at: pipeline::now(db).await?,
+            gauges,
+        })
+    }
+
+    fn backlog_jobs(&self, name: &str) -> u64 {
+        self.gauges.unfinished_jobs(name).max(self.large_backlogs.get(name).copied().unwrap_or(0))
+    }
+
+    fn ready_jobs(&self, name: &str) -> u64 {
+        let is_paused = self.gauges.lanes.iter().any(|lane| lane.destination == name && lane.is_paused);
+        self.survey
+            .select(|class| class.destination == name && class.phase == Phase::Ready && !is_paused)
+            .jobs()
+    }
+
+    fn longest_wait_seconds(&self, name: &str) -> u64 {
+        let wait = self.survey.select(|class| class.destination == name).longest_wait(self.read_at);
+        wait.unwrap_or_default().num_seconds().unsigned_abs()
+    }
+}
+
+impl Display for Outbox {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let names = self.gauges.all_destinations();
+        let mut each = |metric, help, read: fn(&Self, &str) -> u64| {
+            gauge(f, metric, help, names.iter().map(|name| (*name, read(self, name))))
+        };
+        each("tailcar_dead_jobs", "Jobs that wait for a person, up to 2000.", |outbox, name| {
+            outbox.gauges.dead_jobs(name)
+        })?;
+        each(
+            "tailcar_unfinished_jobs",
+            "Jobs that are due and not finished, up to 2000.",
+            |outbox, name| outbox.gauges.unfinished_jobs(name),
+        )?;
+        each(
+            "tailcar_oldest_job_age_seconds",
+            "For how long the oldest of them has been due.",
+            |outbox, name| outbox.gauges.oldest(name).as_secs(),
+        )?;
+        each(
+            "tailcar_failing",
+            "Whether most attempts fail, if only of one job type, or the handlers cannot start.",
+            |outbox, name| outbox.gauges.failing.contains(name).into(),
+        )?;
+        each(
+            "tailcar_backlog_jobs",
+            "Jobs that are due and not finished; above 2000, as last measured.",
+            Self::backlog_jobs,
+        )?;
+        each("tailcar_ready_jobs", "Jobs that could start now if a slot were free.", Self::ready_jobs)?;
+        each(
+            "tailcar_longest_wait_seconds",
+            "For how long the oldest job has been due that is neither running, snoozed nor held back by a limit.",
+            Self::longest_wait_seconds,
+        )
+    }
 }
 
 impl Metrics {
@@ -77,18 +166,6 @@ impl Metrics {
         }
         Ok(())
     }
-
-    fn of_backlogs(&self, f: &mut Formatter<'_>, outbox: &Gauges) -> fmt::Result {
-        let size =
-            |name| outbox.unfinished_jobs(name).max(self.large_backlogs.get(name).copied().unwrap_or(0));
-        let sizes = outbox.all_destinations().into_iter().map(|name| (name, size(name)));
-        gauge(
-            f,
-            "tailcar_backlog_jobs",
-            "Jobs that are due and not finished; above 2000, as last measured.",
-            sizes,
-        )
-    }
 }
 
 impl Display for Metrics {
@@ -117,33 +194,8 @@ impl Display for Metrics {
             }
         }
         self.of_types(f)?;
-        let Some(outbox) = &self.outbox else { return Ok(()) };
-        of_outbox(f, outbox)?;
-        self.of_backlogs(f, outbox)
+        self.outbox.as_ref().map_or(Ok(()), |outbox| outbox.fmt(f))
     }
-}
-
-fn of_outbox(f: &mut Formatter<'_>, outbox: &Gauges) -> fmt::Result {
-    let names = outbox.all_destinations();
-    let mut each = |metric, help, read: fn(&Gauges, &str) -> u64| {
-        gauge(f, metric, help, names.iter().map(|name| (*name, read(outbox, name))))
-    };
-    each("tailcar_dead_jobs", "Jobs that wait for a person, up to 2000.", Gauges::dead_jobs)?;
-    each(
-        "tailcar_unfinished_jobs",
-        "Jobs that are due and not finished, up to 2000.",
-        Gauges::unfinished_jobs,
-    )?;
-    each(
-        "tailcar_oldest_job_age_seconds",
-        "For how long the oldest of them has been due.",
-        |outbox, name| outbox.oldest(name).as_secs(),
-    )?;
-    each(
-        "tailcar_failing",
-        "Whether most attempts fail, if only of one job type, or the handlers cannot start.",
-        |outbox, name| outbox.failing.contains(name).into(),
-    )
 }
 
 fn gauge<'a>(

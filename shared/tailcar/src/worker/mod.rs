@@ -239,7 +239,7 @@ impl Worker {
             tokio::select! {
                 _ = join_all(destinations.into_iter().map(Destination::run)) => {}
                 never = context.poller.run(&context.statements) => match never {},
-                never = context.recorder.run(&context.statements, &context.leases) => match never {},
+                never = context.recorder.run(&context.statements, &context.leases, &status) => match never {},
                 never = context.transactions.connections.return_spare() => match never {},
             }
         });

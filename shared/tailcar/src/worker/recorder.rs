@@ -13,16 +13,17 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::leases::Leases;
+use super::status::Status;
 use crate::Error;
 use crate::attempt::claim::Claim;
-use crate::attempt::ending::End;
 use crate::attempt::finish::{Guards, Step};
-use crate::attempt::give_back::ClaimEnd;
+use crate::attempt::give_back::{ClaimEnd, End};
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::patience::Patience;
 use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::{error_text, interval};
+use crate::process::telemetry::Chain;
 
 /// With errors of 2,000 characters, a statement then has about a megabyte.
 const BATCH_MAX: usize = 500;
@@ -50,15 +51,8 @@ impl Ending {
     }
 
     pub fn give_back(end: End<'_>, why: &str) -> Self {
-        let (word, delay, reason) = match end {
-            End::Retry(delay) => ("retry", delay, None),
-            End::Release(delay) => ("block", delay, None),
-            End::Defer(delay) => ("defer", delay, None),
-            End::PauseGroup(delay) => ("pause_group", delay, None),
-            End::Skip(delay) => ("skip", delay, None),
-            End::Bury(reason) => ("bury", Duration::ZERO, Some(reason.as_str().to_owned())),
-        };
-        Self { word, delay, error: error_text(why), reason }
+        let (word, reason) = end.in_sql();
+        Self { word, delay: end.delay(), error: error_text(why), reason: reason.map(str::to_owned) }
     }
 }
 
@@ -101,7 +95,7 @@ impl Recorder {
     }
 
     /// All locked jobs share one growing wait, so that their number does not multiply the statements.
-    pub async fn run(&self, db: &BoundedPool, leases: &Leases) -> Infallible {
+    pub async fn run(&self, db: &BoundedPool, leases: &Leases, status: &Status) -> Infallible {
         let (mut locked, mut rounds, mut retry_at) = (Vec::new(), 0, None);
         let mut batches = Batches::new();
         loop {
@@ -118,7 +112,7 @@ impl Recorder {
             if retry_at.take_if(|at| *at <= Instant::now()).is_some() {
                 self.queue().extend(locked.drain(..));
             }
-            locked.append(&mut batches.record_next(self, db).await);
+            locked.append(&mut batches.record_next(self, db, status).await);
             if !locked.is_empty() && retry_at.is_none() {
                 rounds += 1;
                 retry_at = Some(Instant::now() + LOCKED.delay(rounds, 1.0));
@@ -149,12 +143,16 @@ impl Batches {
     }
 
     /// Runs one statement, and returns the requests whose jobs are locked.
-    async fn record_next(&mut self, recorder: &Recorder, db: &BoundedPool) -> Vec<Request> {
+    async fn record_next(&mut self, recorder: &Recorder, db: &BoundedPool, status: &Status) -> Vec<Request> {
         let mut batch = recorder.take(self.size);
         if batch.is_empty() {
             return batch;
         }
-        let error = match db.run(async |db| end_claims(db, &batch).await).await {
+        let outcomes = db.run(async |db| end_claims(db, &batch).await).await;
+        // Only a transient error is tried again, so only that one is sure to be cleared by a later success.
+        let lasting = outcomes.as_ref().err().filter(|error| error.is_transient());
+        status.set_recording_error(lasting.map(|error| Chain(error).to_string()));
+        let error = match outcomes {
             Ok(outcomes) => {
                 *self = Self { size: (2 * self.size).min(BATCH_MAX), ..Self::new() };
                 return batch.into_iter().zip(outcomes).filter_map(reply_unless_locked).collect();

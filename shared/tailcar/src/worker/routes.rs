@@ -1,6 +1,5 @@
 //! The routes that a service mounts for its worker. They have no fallback, and take no path that a service would want.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,14 +13,10 @@ use sqlx::{Connection, PgPool};
 use tokio::time::timeout;
 use tracing::{Instrument, warn};
 
-use super::metrics::Metrics;
+use super::metrics::{Metrics, Outbox};
 use super::status::Status;
-use crate::Error;
-use crate::api::backlog::Backlog;
 use crate::api::{self, Caller, Problem};
 use crate::database::bounded_pool::BoundedPool;
-use crate::monitor::Gauges;
-use crate::monitor::gauges::COUNT_MAX;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
@@ -81,7 +76,7 @@ async fn metrics(State((readers, status)): State<(BoundedPool, Arc<Status>)>) ->
         // The task keeps its permit after the timeout, for as long as its statement keeps a connection.
         let task = tokio::spawn(async move {
             let _permits = permits;
-            readers.watchdog.watch(Box::pin(read_outbox(readers.db(), destinations))).await?
+            readers.watchdog.watch(Box::pin(Outbox::read(readers.db(), destinations))).await?
         });
         Ok(task.await??)
     };
@@ -89,24 +84,9 @@ async fn metrics(State((readers, status)): State<(BoundedPool, Arc<Status>)>) ->
         .await
         .unwrap_or_else(|late| Err(late.into()))
         .inspect_err(|error: &Failed| warn!(error = %Chain(&**error), "the outbox's metrics were not read"));
-    let (outbox, large_backlogs) = outbox.ok().unzip();
     let is_healthy = status.health().is_ok();
-    let metrics =
-        Metrics { is_healthy, activities, outbox, large_backlogs: large_backlogs.unwrap_or_default() };
+    let metrics = Metrics { is_healthy, activities, outbox: outbox.ok() };
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.to_string())
-}
-
-/// The gauges, and the sizes of the backlogs at which they have stopped counting.
-async fn read_outbox(
-    db: &PgPool,
-    destinations: Vec<String>,
-) -> Result<(Gauges, BTreeMap<String, u64>), Error> {
-    let gauges = Gauges::read(db, destinations, BTreeMap::new()).await?;
-    let is_large = |name: &&str| gauges.unfinished_jobs(name) >= COUNT_MAX.unsigned_abs();
-    let large: Vec<_> = gauges.all_destinations().into_iter().filter(is_large).collect();
-    let sizes =
-        Backlog::read(db, &large).await?.into_iter().map(|(name, backlog)| (name, backlog.jobs)).collect();
-    Ok((gauges, sizes))
 }
 
 /// The service's pool may wait half a minute for a connection, which somebody who looks into an outage will not.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use super::capacity::Capacity;
 use super::metrics::Attempts;
+use crate::api::workers::WorkerState;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -32,6 +33,8 @@ pub(super) struct Activity {
     pub running: u64,
     /// Since when the destination has had no room for a job, and none has ended.
     pub full_since: Option<Instant>,
+    /// When it was last seen to have no room.
+    last_full_at: Option<Instant>,
     /// By job type.
     pub attempts: BTreeMap<&'static str, Attempts>,
     /// Why the destination could not take jobs when it last tried.
@@ -40,7 +43,16 @@ pub(super) struct Activity {
 
 impl Activity {
     pub fn set_full(&mut self, is_full: bool) {
+        if is_full || self.full_since.is_some() {
+            self.last_full_at = Some(Instant::now());
+        }
         self.full_since = is_full.then(|| self.full_since.unwrap_or_else(Instant::now));
+    }
+
+    /// Whether the destination has had no room at some time within `span`. With short jobs, a single look would often find a
+    /// slot that is just being filled again.
+    pub fn was_full_within(&self, span: Duration) -> bool {
+        self.full_since.is_some() || self.last_full_at.is_some_and(|at| at.elapsed() < span)
     }
 }
 
@@ -49,6 +61,8 @@ pub(super) struct Status {
     pub capacity: Option<Capacity>,
     phase: watch::Sender<Phase>,
     activities: Mutex<BTreeMap<&'static str, Activity>>,
+    /// Why the outcomes of finished attempts cannot be written, for as long as that lasts.
+    recording_error: Mutex<Option<String>>,
 }
 
 impl Default for Status {
@@ -57,6 +71,7 @@ impl Default for Status {
             capacity: None,
             phase: watch::Sender::new(Phase::Starting(String::new())),
             activities: Mutex::default(),
+            recording_error: Mutex::default(),
         }
     }
 }
@@ -103,23 +118,46 @@ impl Status {
         self.activities.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub fn set_recording_error(&self, error: Option<String>) {
+        *self.recording_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
+    }
+
     /// One line for the health check; an error if the worker takes no jobs that it should.
     pub fn health(&self) -> Result<String, String> {
+        let (state, sentence) = self.state();
+        if state == WorkerState::Running { Ok(sentence) } else { Err(sentence) }
+    }
+
+    /// What the worker's row says about it, with the line of its health check.
+    pub fn state(&self) -> (WorkerState, String) {
         if let Some(why) = self.capacity.as_ref().and_then(Capacity::trouble) {
-            return Err(why);
+            return (WorkerState::InTrouble, why);
         }
         let phase = self.phase.borrow().clone();
-        let activities = self.activities();
-        let trouble = activities.iter().find_map(|(name, activity)| Some((name, activity.trouble.as_ref()?)));
-        match (phase, trouble) {
-            (Phase::Running, None) => Ok("running".to_owned()),
-            (Phase::Running, Some((name, why))) => Err(format!("cannot take the jobs of {name}: {why}")),
-            (Phase::StandingBy, _) => Ok("standing by: the relay of a stack runs on this outbox".to_owned()),
-            (Phase::Starting(why), _) if why.is_empty() => Err("starting".to_owned()),
-            (Phase::Starting(why), _) => Err(format!("starting: {why}")),
-            (Phase::Stopping, _) => Err("stopping".to_owned()),
-            (Phase::Stopped, _) => Err("stopped".to_owned()),
-            (Phase::Refused(why), _) => Err(format!("cannot start: {why}")),
+        let (state, sentence) = match phase {
+            Phase::Running => match self.trouble() {
+                Some(why) => return (WorkerState::InTrouble, why),
+                None => (WorkerState::Running, "running"),
+            },
+            Phase::StandingBy => {
+                (WorkerState::Running, "standing by: the relay of a stack runs on this outbox")
+            }
+            Phase::Starting(why) if why.is_empty() => (WorkerState::Starting, "starting"),
+            Phase::Starting(why) => return (WorkerState::Starting, format!("starting: {why}")),
+            Phase::Stopping => (WorkerState::Stopping, "stopping"),
+            Phase::Stopped => (WorkerState::Stopped, "stopped"),
+            Phase::Refused(why) => return (WorkerState::InTrouble, format!("cannot start: {why}")),
+        };
+        (state, sentence.to_owned())
+    }
+
+    fn trouble(&self) -> Option<String> {
+        if let Some(why) = &*self.recording_error.lock().unwrap_or_else(PoisonError::into_inner) {
+            return Some(format!("cannot record the outcomes of its jobs: {why}"));
         }
+        let activities = self.activities();
+        let (name, why) =
+            activities.iter().find_map(|(name, activity)| Some((name, activity.trouble.as_ref()?)))?;
+        Some(format!("cannot take the jobs of {name}: {why}"))
     }
 }

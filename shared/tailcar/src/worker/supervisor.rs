@@ -2,6 +2,7 @@
 //!
 //! It runs on the service's runtime, so that clients and connections which it opens outlive it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
@@ -146,6 +147,7 @@ impl Stack {
 
 async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack: Stack) -> Infallible {
     let id = Uuid::from_u128(fastrand::u128(..));
+    let is_reconciler = Cell::new(false);
     let retention = Retention { age: options.retention, ..Retention::default() };
     loop {
         let runs = stack != Stack::Running;
@@ -159,18 +161,18 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
         }
         stack = tokio::select! {
             next = stack.next(&upkeep.db) => next,
-            never = reconcile(upkeep, options, id), if runs => match never {},
+            never = reconcile(upkeep, options, id, &is_reconciler), if runs => match never {},
             never = upkeep.enqueue_periodic(), if runs => match never {},
             never = upkeep.keep_declared(), if runs => match never {},
             never = upkeep.watch_for_other_pipeline(), if runs => match never {},
-            never = upkeep.record_throughput(), if runs => match never {},
+            never = upkeep.record_throughput(|| is_reconciler.get()), if runs => match never {},
             never = upkeep.clean_up(retention), if stack == Stack::None => match never {},
         };
     }
 }
 
 /// A worker loses no message. Its reconciler is for events that were deleted, or sent by a stack that has gone.
-async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid) -> Infallible {
+async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
     let (pause, position) = (options.lease.min(STEP), Mutex::default());
     // The retention is rounded as the database stores it, so that equal settings compare equal.
@@ -179,7 +181,9 @@ async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid) -> Infallible {
     loop {
         let volunteer =
             upkeep.db.run(async |db| runner::volunteer(db, id, 2 * pause, options.retention).await);
-        match step("choice of a reconciler", volunteer).await {
+        let chosen = step("choice of a reconciler", volunteer).await;
+        is_reconciler.set(chosen == Some(Reconciler::This));
+        match chosen {
             Some(Reconciler::This) => upkeep.reconcile(&pace, &position).await,
             Some(Reconciler::Another { retention: Some(other) }) if known.insert(other.as_secs()) => {
                 warn!(own_s, other_s = other.as_secs(), "{OTHER_RETENTION}");

@@ -96,10 +96,13 @@ impl Upkeep {
         }
     }
 
-    pub async fn record_throughput(&self) -> Infallible {
+    /// Counts only while this process `is_reconciler`, since each further one would count the same jobs again.
+    pub async fn record_throughput(&self, is_reconciler: impl Fn() -> bool) -> Infallible {
         loop {
             sleep(5 * self.tick).await;
-            step("record of throughput", throughput::record_on(&self.db)).await;
+            if is_reconciler() {
+                step("record of throughput", throughput::record_on(&self.db)).await;
+            }
         }
     }
 

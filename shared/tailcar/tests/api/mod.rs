@@ -2,10 +2,12 @@
 
 mod copy;
 mod copy_and_redrive;
+mod days;
 mod delete;
 mod lists;
 mod ordinary_day;
 mod privileged;
+mod reasons;
 mod search;
 mod throughput;
 mod verdict;

@@ -111,14 +111,14 @@ async fn type_has_its_waits_and_run_times_apart_also_after_its_minutes_became_ho
 async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPool) {
     fill(&db, "news", "flood", 2_500, "{}").await.unwrap();
     execute(&db, "select tailcar_enqueue_job('news', run_at => now() + '1 day')").await;
-    assert!(get(&db, "/pipeline").await.1.contains("<dd>2,000+</dd>"));
+    assert!(get(&db, "/pipeline").await.1.contains(">2,000+</a>"));
 
     record(&db).await.unwrap();
 
     let news = read(&db, "/v1/pipeline").await["destinations"][0].take();
     assert_eq!((&news["unfinished"], &news["backlog"]["jobs"]), (&2_000.into(), &2_500.into()));
     assert_eq!(news["capped"], serde_json::json!(["unsent", "unfinished", "running", "retrying", "parked"]));
-    assert!(get(&db, "/pipeline").await.1.contains("<dd>2,500</dd>"));
+    assert!(get(&db, "/pipeline").await.1.contains(">2,500</a>"));
 }
 
 #[testkit::test(OwnSchema)]
@@ -131,7 +131,7 @@ async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_siz
 
     let (page, now) = (get(&db, "/pipeline").await.1, read(&db, "/v1/pipeline").await);
 
-    assert!(page.contains("<dd>2,000+</dd>") && !page.contains("9,000+"), "{page}");
+    assert!(page.contains(">2,000+</a>") && !page.contains("9,000+"), "{page}");
     assert!(page.contains("No worker or reconciler has measured it since"), "{page}");
     let advice = now["problems"][0]["advice"].as_str().unwrap();
     assert!(

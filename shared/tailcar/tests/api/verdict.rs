@@ -15,13 +15,15 @@ const RUNNING: &str = "update job set status = 'CLAIMED', attempt_count = 1, cla
                                       lease_until = now() + interval '1 h'";
 const LEASE_ENDED: &str = "update job set lease_until = now() - interval '6 min' where status = 'CLAIMED'";
 const ANOTHER: &str = "select tailcar_enqueue_job('news')";
+const PUBLISHED: &str = "select tailcar_publish('news', 'order.paid', '{}')";
 const SENT: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
-const RETRYING: &str = "update job set status = 'RETRY'";
+const RETRYING: &str = "update job set status = 'RETRY', last_error = '503' where finished_at is null";
 const OVERDUE: &str = "update job set next_attempt_at = now() - interval '6 minutes'";
 const FLOWING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 90}', '{"news": 9}')"#;
 const FAILING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 1}', '{"news": 9}')"#;
+const EARLIER_FAILURES: &str = "update job_failure set failed_at = now() - interval '3 min'";
 /// Five attempts just now, which the reconciler has not counted yet.
-const FAILED: &str = "update job set status = 'RETRY' where finished_at is null;
+const FAILED: &str = "update job set status = 'RETRY', attempt_count = 5, last_error = '503' where finished_at is null;
                       insert into job_failure select job_id, 0, attempt, '503' from job, generate_series(1, 5) as attempt";
 const SUCCEEDED: &str = "insert into job (job_id, job_type, destination, payload, max_attempts, attempt_count, status, finished_at)
                          select repeat(n::text, 64), 'news', 'news', '{}', 1, 1, 'SUCCEEDED', now() from generate_series(1, 5) as n";
@@ -63,27 +65,31 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     for (statements, words) in [
         (&[OLD][..], "relay's schedule"),
         (&[OLD], "`tailcar run`"),
-        (&[RUNNING, ANOTHER, OLD], "news is stuck"),
+        (&[RUNNING, ANOTHER, OLD, SENT], "behind other jobs in news"),
         (&[RUNNING, ANOTHER, OLD, FLOWING], "news is behind"),
         (&[RUNNING, ANOTHER, OLD, LEASE_ENDED], "news is stalled"),
         (&[OLD, RUNNING, LEASE_ENDED], "news is stalled: its oldest work has waited 6 min"),
-        (&[ANOTHER, ANOTHER, OLD, SENT, RETRYING, FLOWING], "run them now"),
-        (&[OLD, SENT], "No consumer"),
+        (&[ANOTHER, ANOTHER, OLD, SENT, RETRYING, SUCCEEDED], "3 jobs of its type have failed"),
+        (&[OLD, SENT], "event source mapping"),
         (&[OLD, SENT, FLOWING], "MaximumConcurrency"),
-        (&[OLD, SENT, RETRYING], "run them now"),
+        (&[OLD, SENT, RETRYING], "fix its cause and run the job now"),
         (&[OLD, RETRYING, OVERDUE], "news is stalled"),
-        (&[OLD, SENT, RETRYING, OVERDUE], "No consumer"),
+        (&[OLD, SENT, RETRYING, OVERDUE], "event source mapping"),
         (&[OLD, SENT, RETRYING, OVERDUE, FLOWING], "news is behind"),
-        (&[OLD, RETRYING, FAILING], "9 of the last 10 attempts in news failed"),
+        (&[ANOTHER, FAILED, EARLIER_FAILURES, FAILING], "10 of the last 10 attempts in news failed"),
         (
             &[SUCCEEDED, "update job set finished_at = finished_at - interval '1 min'", FLOWING, FAILED],
-            "keep their attempts. The latest error, ",
+            "has failed 5 times",
         ),
-        (&[FAILED], "all those of one job"),
-        (&[FAILED, "update job_failure set failed_at = now() - interval '1 min'"], "error, 1 min ago: 503"),
-        (&[SENT, CANNOT_START], "s ago: MAIL_KEY is not set"),
+        (&[FAILED], r#"has failed 5 times: \"503\""#),
+        (&[ANOTHER, ANOTHER, FAILED], "pause the destination so that they keep their attempts"),
+        (&[SENT, CANNOT_START], "MAIL_KEY is not set"),
+        (
+            &[PUBLISHED, "delete from job", "update outbox_event set created_at = now() - interval '6 min'"],
+            "an integration event has waited 6 min",
+        ),
         (&[OLD, BROKEN], "AccessDenied"),
-        (&["update lane set destination = 'price'"], "no pipeline has run"),
+        (&["update lane set destination = 'price'"], "No pipeline has run"),
         (&[DECLARED, OTHER_CODE], "news was removed from the pipeline, but still has 1 job"),
         (&[OLD, BROKEN, DECLARED, OTHER_CODE], "was removed"),
         (&["delete from job", SCHEDULED, DECLARED, OTHER_CODE], "state=scheduled"),
@@ -105,7 +111,8 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         assert!(matches!(&problems[..], [one] if one.contains(words)), "{words}: {problems:?}");
         assert_eq!(
             fires_the_alarm(&db).await,
-            statements.contains(&FAILED) || statements.contains(&CANNOT_START)
+            statements.contains(&FAILED) && !statements.contains(&EARLIER_FAILURES)
+                || statements.contains(&CANNOT_START)
         );
     }
 }
@@ -124,7 +131,7 @@ async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     for (statements, words) in [
         (&[NO_STACK, OLD][..], "that a worker runs"),
         (&[NO_STACK, OLD, SENT], "that a worker runs"),
-        (&[NO_STACK, OLD, FLOWING], "add workers"),
+        (&[NO_STACK, OLD, FLOWING], "If all slots are taken"),
         (&[NO_STACK, "update lane set destination = 'price'"], "spelling"),
     ] {
         let said = problems_after(&db, statements).await.concat();
@@ -142,14 +149,14 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[RETRYING, FLOWING][..],
         &[OLD, RUNNING],
         &[OLD, RUNNING, ANOTHER],
-        &[OLD, SENT, RETRYING, FLOWING],
+        &[OLD, SENT, RETRYING, SUCCEEDED],
         &[FAILING],
         &[RETRYING, FAILING, r#"update tailcar_throughput set failed = '{"news": 3000}'"#],
         &[FAILED, SUCCEEDED],
         &[FAILED, "update job set status = 'PENDING'"],
         &[FAILED, "update job set redrive_generation = 1"],
         &[FAILED, "delete from job_failure where attempt = 5"],
-        &[FAILED, "update job_failure set failed_at = now() - interval '3 min'"],
+        &[FAILED, EARLIER_FAILURES],
         &[CANNOT_START, "update tailcar_start_failure set failed_at = now() - interval '1 hour'"],
         &[BROKEN, SENT],
         &[OTHER_CODE],
@@ -191,7 +198,7 @@ async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: PgPool) {
+async fn snapshot_is_a_problem_once_it_has_outlasted_many_jobs_and_an_hour_or_jobs_are_late(db: PgPool) {
     let counted = |ago: &str, jobs: u32| {
         format!(
             r#"insert into tailcar_retention default values;
@@ -205,6 +212,11 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_an_hour_and_many_jobs(db: P
         assert_eq!(problems_after(&db, &[&counted(ago, jobs)]).await, [""; 0], "{ago}");
     }
     assert_eq!(problems_after(&db, &[&counted("24 hours", 0)]).await.len(), 1);
+    let late = problems_after(&db, &[OLD, SENT, &counted("2 min", 10_000)]).await;
+    assert!(
+        matches!(&late[..], [_, snapshot] if snapshot.contains("That may be why jobs are late")),
+        "{late:?}"
+    );
     let problems = problems_after(&db, &[&counted("2 hours", 10_000)]).await;
     assert!(matches!(&problems[..], [one] if one.contains("held back for at least 2 h")), "{problems:?}");
 

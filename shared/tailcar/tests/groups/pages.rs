@@ -40,17 +40,17 @@ async fn oldest_minutes(outbox: &Outbox) -> u64 {
 #[testkit::test(OwnSchema)]
 async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
-    for (limit, waits_for) in [
-        (Limit::concurrency(1), "a job of its group to end"),
-        (Limit::latest(HOUR, HOUR), "its group to be quiet"),
-        (Limit::group_rate(1, HOUR), "the rate of its group"),
-        (Limit::destination_rate(1, HOUR), "the rate of its destination"),
+    for (limit, reason, waits_for) in [
+        (Limit::concurrency(1), "behind job ", "a job of its group to end"),
+        (Limit::latest(HOUR, HOUR), "for its group &quot;a&quot; to be quiet", "its group to be quiet"),
+        (Limit::group_rate(1, HOUR), "for the rate of its group", "the rate of its group"),
+        (Limit::destination_rate(1, HOUR), "for the rate of its destination", "the rate of its destination"),
     ] {
         outbox.execute("delete from job").await;
         outbox.limit(&[limit]).await;
         outbox.add(&["a1", "a2"]).await;
         outbox.send().await;
-        assert!(page_of(&outbox, "a2").await.contains(&format!("It waits for {waits_for}")), "{limit:?}");
+        assert!(page_of(&outbox, "a2").await.contains(&format!("It waits {reason}")), "{limit:?}");
         assert!(get(&outbox, "/pipeline/groups").await.contains(waits_for), "{limit:?}");
     }
 }
@@ -65,7 +65,10 @@ async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: Pg
         assert!(get(&outbox, path).await.contains("in 1 h 59 min"), "{path}");
     }
     let page = page_of(&outbox, "a2").await;
-    assert!(page.contains("group's pause") && page.contains(job("a1").id().as_str()), "{page}");
+    assert!(
+        page.contains("That job is snoozed for another 1 h 59 min") && page.contains(job("a1").id().as_str()),
+        "{page}"
+    );
 }
 
 #[testkit::test(OwnSchema)]
@@ -163,11 +166,10 @@ async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: P
     let places =
         ["&lt;b&gt;blocked", ">long<", ">short<", "in order"].map(|text| groups.find(text).expect(text));
     assert!(places.is_sorted(), "{groups}");
-    for page in [groups, page_of(&outbox, "2").await] {
-        assert!(
-            page.contains(job("1").id().as_str()) && page.contains("an earlier job that is dead"),
-            "{page}"
-        );
+    for (page, words) in
+        [(groups, "an earlier job that is dead"), (page_of(&outbox, "2").await, "That job is dead")]
+    {
+        assert!(page.contains(job("1").id().as_str()) && page.contains(words), "{page}");
     }
     for page in [get(&outbox, "/pipeline").await, page_of(&outbox, "2").await] {
         assert!(page.contains("&lt;b&gt;blocked") && !page.contains("<b>blocked"), "{page}");

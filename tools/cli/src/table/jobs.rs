@@ -6,6 +6,7 @@ use tailcar::monitor::gauges::COUNT_MAX;
 use tailcar::repair::operator::turn::Turn;
 
 use super::layout::{cell, items, plain, record, table, width};
+use super::status::problem;
 use crate::jobs::LIMIT_MAX;
 
 const JOB_COLUMNS: [&str; 8] = ["job_id", "job_type", "key", "group", "state", "at", "error", "excerpt"];
@@ -47,7 +48,7 @@ pub fn jobs(found: &Value, if_none: &str) -> String {
 }
 
 pub(super) fn job_list(jobs: &[Value], if_none: &str) -> String {
-    table(&jobs.iter().map(|job| with_short_error(&with_ended_lease(job))).collect(), &JOB_COLUMNS, if_none)
+    table(&jobs.iter().map(|job| with_short_error(&with_exact_state(job))).collect(), &JOB_COLUMNS, if_none)
 }
 
 /// In a list, a traceback would bury the line that names the cause. `tailcar show` prints it.
@@ -59,17 +60,20 @@ fn with_short_error(row: &Value) -> Value {
     short
 }
 
-fn with_ended_lease(job: &Value) -> Value {
+/// Says what the released word for a state leaves out.
+fn with_exact_state(job: &Value) -> Value {
     let mut marked = job.clone();
     if job["lease_ended"] == true {
         marked["state"] = "running, lease ended".into();
+    } else if job["snoozed"] == true {
+        marked["state"] = "snoozed".into();
     }
     marked
 }
 
 /// `pause` is when that of its destination ends.
 pub fn job(seen: &Value, pause: Option<&Value>) -> String {
-    let seen = &with_ended_lease(seen);
+    let seen = &with_exact_state(seen);
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
     let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
@@ -94,7 +98,13 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         &["redrive_generation", "attempt", "failed_at", "error"],
         "No failed attempts.",
     );
-    format!("{}\n\n{failures}", record(&job, &fields, width()))
+    // A finished job has no reason, and neither has any job of a stack before 0.1.4.
+    let reason = seen["reason"].is_object().then(|| problem(&seen["reason"]));
+    [Some(record(&job, &fields, width())), reason, Some(failures)]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join("\n\n")
 }
 
 #[cfg(test)]

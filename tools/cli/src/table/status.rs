@@ -84,9 +84,19 @@ pub fn workers(found: &Value) -> String {
         "running",
         "started_at",
         "seen_at",
+        "health",
     ];
+    // The line of the health check is worth a column only where it says more than the state.
+    let mut listed = found["workers"].clone();
+    for worker in listed.as_array_mut().into_iter().flatten() {
+        if worker["health"] == worker["state"]
+            || matches!(worker["state"].as_str(), Some("silent" | "stopped"))
+        {
+            worker["health"].take();
+        }
+    }
     let none = "No workers. Lambda functions and workers before 0.1.3 are not listed.";
-    let workers = table(&found["workers"], &columns, none);
+    let workers = table(&listed, &columns, none);
     if found["more"] == true { format!("{workers}\nMore have gone earlier.") } else { workers }
 }
 

@@ -173,6 +173,7 @@ fn masked(text: &str) -> String {
     let varying = [
         (r"\d{4}-\d\d-\d\d[ T][\d:.]+Z", "TIME"),
         (r"the database \S+ at \S+", "DATABASE"),
+        (r"for \d+ s\b", "for SECONDS"),
         // The column "oldest seconds".
         (r"(?m)^( \w+(?: +\d+){4} +)\d+ +", "${1}AGE "),
     ];

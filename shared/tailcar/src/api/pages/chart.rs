@@ -19,6 +19,7 @@ const LABELS: i32 = 3;
 const WEEK_STEP: TimeDelta = TimeDelta::hours(3);
 const WEEK_LABEL_STEP: TimeDelta = TimeDelta::days(2);
 const COUNTS: Plot = Plot { top: 28, height: 72 };
+const SPARK: Plot = Plot { top: 0, height: 20 };
 const TIMES: Plot = Plot { top: 22, height: 36 };
 
 pub struct Chart {
@@ -129,6 +130,28 @@ impl Chart {
         format!("{:.3}%", bars.into() * 100.0 / f64::from(self.count))
     }
 
+    /// Only the bars, small enough for a row of a table.
+    pub fn sparkline(&self) -> Markup {
+        let scale = self.bars().map(|bar| bar.succeeded + bar.failed).max().unwrap_or(0).max(1);
+        html! {
+            svg.chart.spark height=(SPARK.height) aria-hidden="true" {
+                line.grid x1="0" x2="100%" y1=(SPARK.height) y2=(SPARK.height) {}
+                @for (index, bar) in (0..).zip(self.bars()) { (self.stacked(&SPARK, index, bar, scale)) }
+            }
+        }
+    }
+
+    /// The failed attempts of one bar on top of its successes.
+    fn stacked(&self, plot: &Plot, index: i32, bar: &Bar, scale: u64) -> Markup {
+        let (x, width, bottom) = (self.across(index), self.across(0.8), plot.bottom());
+        let [succeeded, failed] = [bar.succeeded, bar.failed].map(|count| plot.pixels(count, scale));
+        let (is_last, top) = (index == self.count - 1, bottom.saturating_sub(succeeded + failed));
+        html! {
+            @if succeeded > 0 { rect.bar.info.unfinished[is_last] x=(x) y=(bottom - succeeded) width=(width) height=(succeeded) {} }
+            @if failed > 0 { rect.bar.bad.unfinished[is_last] x=(x) y=(top) width=(width) height=(failed) {} }
+        }
+    }
+
     fn counts(&self) -> Markup {
         let peak = self.bars().map(|bar| bar.succeeded + bar.failed).max().unwrap_or(0);
         let scale = round_up(peak);
@@ -154,12 +177,9 @@ impl Chart {
     }
 
     fn count_bar(&self, index: i32, start: DateTime<Utc>, bar: &Bar, scale: u64) -> Markup {
-        let (x, width, bottom) = (self.across(index), self.across(0.8), COUNTS.bottom());
-        let [succeeded, failed] = [bar.succeeded, bar.failed].map(|count| COUNTS.pixels(count, scale));
-        let is_last = index == self.count - 1;
+        let (x, bottom, is_last) = (self.across(index), COUNTS.bottom(), index == self.count - 1);
         html! {
-            @if succeeded > 0 { rect.bar.info.unfinished[is_last] x=(x) y=(bottom - succeeded) width=(width) height=(succeeded) {} }
-            @if failed > 0 { rect.bar.bad.unfinished[is_last] x=(x) y=(bottom - succeeded - failed) width=(width) height=(failed) {} }
+            (self.stacked(&COUNTS, index, bar, scale))
             rect.hover.unknown[!bar.is_recorded] x=(x) y=(COUNTS.top) width=(self.across(1)) height=(COUNTS.height) {
                 title {
                     (self.time_of(start))

@@ -3,7 +3,6 @@
 use axum::extract::{Path, State};
 use chrono::{DateTime, Utc};
 use maud::{Markup, html};
-use serde::Deserialize;
 use serde_json::Value;
 use sqlx::PgPool;
 
@@ -13,6 +12,7 @@ use crate::api::format::{at_least, caller, label, milliseconds, plural};
 use crate::api::jobs::{JobList, ListedJob};
 use crate::api::json::{inspected, unknown_job};
 use crate::api::page::address;
+use crate::api::reason::Explanation;
 use crate::api::state::{is_capped, is_history};
 use crate::api::workers::{Worker, Workers};
 use crate::api::{Problem, causes, pipeline};
@@ -20,7 +20,6 @@ use crate::job::JobState;
 use crate::monitor::gauges;
 use crate::repair::operator::inspect::{indented, with_payload_as_text};
 use crate::repair::operator::privileged::Permission;
-use crate::repair::operator::turn::Turn;
 
 /// The most actions that `inspect` returns for a job.
 const ACTIONS_MAX: usize = 20;
@@ -35,7 +34,7 @@ pub async fn show(
     let job = JobList::of_ids(&db, &[&id]).await?.jobs.pop().ok_or_else(|| unknown_job(&id))?;
     let is_paused =
         gauges::lanes(&db).await?.iter().any(|lane| lane.destination == job.destination && lane.is_paused);
-    let now = pipeline::now(&db).await?;
+    let (explanation, now) = (Explanation::read(&db, &id).await?, pipeline::now(&db).await?);
     let workers = if job.state == JobState::Running { Some(Workers::read(&db).await?) } else { None };
     let worker = workers.as_ref().and_then(|workers| workers.holder_of(&id));
     let (title, payload) = match job.job_type.as_str() {
@@ -55,7 +54,7 @@ pub async fn show(
     let body = html! {
         div.row.spread { h1 { (title) " " (badge(&job)) } (action_buttons(&actions, &[("job_id", &id)])) }
         @if let Some(reason) = open_reason { div.banner.bad { strong { (reason) } p { (causes::advice(reason)) } } }
-        @if let Ok(turn) = Turn::deserialize(&rows["turn"]) { (waiting(&turn, now)) }
+        @if let Some(explanation) = &explanation { (reason(explanation, &rows)) }
         div.cards {
             section.card { h2 { "Timeline" } (timeline(&job, &rows, now)) }
             section.card {
@@ -72,15 +71,17 @@ pub async fn show(
     Ok(live(title, now, &body))
 }
 
-fn waiting(turn: &Turn, now: DateTime<Utc>) -> Markup {
+fn reason(Explanation { summary, advice, holder }: &Explanation, rows: &Value) -> Markup {
+    let ahead = rows["turn"]["ahead"].as_u64().filter(|jobs| *jobs > 0);
     html! {
-        div #turn .banner.bad[turn.is_held_by_dead_job()] {
-            strong { "It waits for " (turn.waits_for()) }
-            p {
-                @if let Some(holder) = &turn.holder { "Job " (job_link(holder)) " holds the group. " }
-                @if turn.is_held_by_dead_job() { "Redrive, dismiss or cancel that one. " }
-                @if let Some(until) = turn.until { "The next turn is " (relative(until, now)) ". " }
-                @if turn.ahead > 0 { "It is behind " (plural(at_least(turn.ahead, is_capped(turn.ahead)), "waiting job")) "." }
+        div #reason .banner.info {
+            p.text { strong { (summary) } }
+            p.text { (advice) }
+            @if holder.is_some() || ahead.is_some() {
+                p {
+                    @if let Some(holder) = holder { "Job " (job_link(holder)) " holds the group. " }
+                    @if let Some(jobs) = ahead { "This job is behind " (plural(at_least(jobs, is_capped(jobs)), "waiting job")) "." }
+                }
             }
         }
     }
@@ -183,6 +184,7 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a>
         }
         JobState::Running => ("warn", format!("Attempt {} did not finish; its lease ended", job.attempts)),
         JobState::Retrying if at < now => ("warn", "Next attempt was due".to_owned()),
+        JobState::Retrying if job.snoozed => ("other", "Snoozed until".to_owned()),
         JobState::Retrying => ("warn", "Next attempt".to_owned()),
         JobState::Succeeded => ("good", "Succeeded".to_owned()),
         JobState::Cancelled => ("quiet", "Cancelled".to_owned()),

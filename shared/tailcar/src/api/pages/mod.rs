@@ -4,6 +4,7 @@ pub mod action;
 mod audit;
 mod cause;
 mod chart;
+mod destinations;
 mod groups;
 mod job;
 mod jobs;

@@ -6,7 +6,9 @@ use maud::{Markup, html};
 use crate::api::format::{duration, label};
 use crate::api::jobs::ListedJob;
 use crate::api::page::{address, keyed_table, page};
+use crate::api::verdict::{Finding, Severity};
 use crate::job::JobState;
+use crate::monitor::survey::Selection;
 
 /// A page that refreshes itself.
 pub fn live(title: &str, now: DateTime<Utc>, body: &Markup) -> Markup {
@@ -38,12 +40,19 @@ pub fn absolute(at: DateTime<Utc>) -> Markup {
     html! { time datetime=(at.to_rfc3339_opts(SecondsFormat::Secs, true)) { (at.format("%F %T UTC")) } }
 }
 
+pub fn longest_wait(jobs: &Selection<'_>, now: DateTime<Utc>) -> Markup {
+    html! {
+        @if let Some(wait) = jobs.longest_wait(now) { span.nowrap { (duration(wait.num_seconds().unsigned_abs())) } } @else { "–" }
+    }
+}
+
 pub fn badge(job: &ListedJob) -> Markup {
     let state = job.state.as_str();
     let (tone, text) = match job.state {
         JobState::Dead if job.dismissed => ("quiet", "dead, dismissed"),
         JobState::Dead if job.dead_reason.as_deref() == Some("STALE") => ("quiet", "dead, stale"),
         JobState::Dead => ("bad", state),
+        JobState::Retrying if job.snoozed => ("other", "snoozed"),
         JobState::Retrying => ("warn", state),
         JobState::Running if job.lease_ended => ("warn", "lease ended"),
         JobState::Running => ("info", state),
@@ -52,6 +61,15 @@ pub fn badge(job: &ListedJob) -> Markup {
         JobState::Queued | JobState::Cancelled => ("quiet", state),
     };
     html! { span.badge.(tone) { (text) } }
+}
+
+/// The colour of a problem, or of health if there is none.
+pub fn tone(finding: Option<&Finding>) -> &'static str {
+    match finding.map(|finding| finding.severity) {
+        Some(Severity::Error) => "bad",
+        Some(Severity::Warning) => "warn",
+        None => "good",
+    }
 }
 
 pub fn job_link(id: &str) -> Markup {
@@ -69,6 +87,7 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
         let event = match job.state {
             JobState::Running if started_at.is_some() => "started",
             JobState::Scheduled | JobState::Queued | JobState::Running => "due",
+            JobState::Retrying if job.snoozed => "due",
             JobState::Retrying if job.at < now => "retry due",
             JobState::Retrying => "retry",
             JobState::Dead => "died",

@@ -10,17 +10,19 @@ use serde::Deserialize;
 use sqlx::PgPool;
 
 use super::chart::Chart;
-use super::parts::{absolute, badge, live, relative};
+use super::parts::{absolute, badge, live, longest_wait, relative};
 use super::period::{Choice, Period};
 use crate::api::filter::{Filter, type_link};
-use crate::api::format::{duration, milliseconds, number};
+use crate::api::format::{at_least, duration, milliseconds, number};
 use crate::api::jobs::{JobList, ListedJob};
 use crate::api::page::{address, keyed_table};
 use crate::api::schedules::{self, Scheduled};
+use crate::api::state::Counts;
 use crate::api::type_counts::{self, TypeCounts};
 use crate::api::{Problem, pipeline};
 use crate::database::job_types::{self, Known};
 use crate::job::JobState;
+use crate::monitor::survey::{Phase, Survey};
 use crate::monitor::throughput::Waited;
 
 #[derive(Deserialize)]
@@ -44,7 +46,8 @@ pub async fn show(
         (name.as_str(), of_one(&db, name, period, coverage.as_ref(), now).await?)
     } else {
         let totals = type_counts::totals(&db, None, now - period.length()).await?;
-        ("Job types", of_all(&types, &totals, period))
+        let survey = Survey::read(&db, &Vec::from_iter(Counts::read(&db).await?.destinations())).await?;
+        ("Job types", of_all(&types, &totals, &survey, period, now))
     };
     let body = html! {
         (activity)
@@ -78,14 +81,26 @@ async fn of_one(
     })
 }
 
-fn of_all(types: &[Known], totals: &BTreeMap<String, TypeCounts>, period: Period) -> Markup {
+fn of_all(
+    types: &[Known],
+    totals: &BTreeMap<String, TypeCounts>,
+    survey: &Survey,
+    period: Period,
+    now: DateTime<Utc>,
+) -> Markup {
     // A writer in SQL can name a type that no pipeline declares.
-    let names: BTreeSet<_> = types.iter().map(|known| &known.job_type).chain(totals.keys()).collect();
+    let unfinished = survey.classes().iter().map(|class| &class.job_type);
+    let names: BTreeSet<_> =
+        types.iter().map(|known| &known.job_type).chain(totals.keys()).chain(unfinished).collect();
     let rows = names.iter().map(|name| {
         let TypeCounts { succeeded, failed, waiting, running } =
             totals.get(*name).copied().unwrap_or_default();
+        let unstarted = survey.select(|class| class.job_type == **name && class.phase != Phase::Running);
+        let list = Filter { job_type: Some((*name).clone()), ..Filter::default() }.link();
         let cells = [
             html! { a.text href={ (address(&type_link(name))) "&" (period.query) } { (name) } },
+            html! { @if unstarted.jobs() > 0 { a href=(address(&list)) { (at_least(unstarted.jobs(), unstarted.is_partial())) } } @else { "0" } },
+            longest_wait(&unstarted, now),
             html! { (number(succeeded)) },
             html! { span.bad[failed > succeeded] { (number(failed)) } },
             times(waiting),
@@ -96,7 +111,7 @@ fn of_all(types: &[Known], totals: &BTreeMap<String, TypeCounts>, period: Period
     html! {
         div.row.spread { h1 { "Job types" } (period.links("/pipeline/types?")) }
         @if names.is_empty() { p.empty { "No job types yet. A Pipeline declares its own when it is deployed or started." } }
-        @else { (keyed_table(["Type", "Succeeded", "Failed attempts", "Mean wait", "Mean run time"], rows)) }
+        @else { (keyed_table(["Type", "Waiting", "Longest wait", "Succeeded", "Failed attempts", "Mean wait", "Mean run time"], rows)) }
     }
 }
 

@@ -40,6 +40,12 @@ fn cells(worker: &Worker, now: DateTime<Utc>) -> [Markup; 7] {
         html! { span.text { (worker.host) } br; small { "process " (worker.pid) } },
         match worker.state {
             WorkerState::Running => html! { span.badge.good { "running" } },
+            WorkerState::Starting | WorkerState::Stopping => {
+                html! { span.badge.warn { (worker.state.as_str()) } }
+            }
+            WorkerState::InTrouble => {
+                html! { span.badge.bad { "in trouble" } small.clamp.text { (worker.health.as_deref().unwrap_or_default()) } }
+            }
             WorkerState::Silent => {
                 html! { span.badge.bad title="It was killed, or cannot write to the database" { "silent" } }
             }

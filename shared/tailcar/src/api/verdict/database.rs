@@ -1,19 +1,21 @@
 //! A database that takes no writes. Workers then fall silent and work piles up, so this finding stands for all others.
 
-use super::{Evidence, Finding, Severity};
+use chrono::TimeDelta;
+
+use super::{Evidence, Finding, Kind};
 use crate::api::LOCKED;
 use crate::api::server::Refusal;
 
 /// A relay that runs on a schedule writes at least this often.
-const RELAY_SECONDS: u64 = 60;
+const RELAY_PERIOD: TimeDelta = TimeDelta::minutes(1);
 
 pub fn finding(evidence: &Evidence) -> Option<Finding> {
     if let Some(lock) = &evidence.lock {
-        return Some(Finding::new(Severity::Error, "locked", LOCKED.to_owned(), &lock.advice()));
+        return Some(Finding::new(Kind::Locked, LOCKED.to_owned(), &lock.advice()));
     }
     // A worker that writes its heartbeat, or a relay that has just run, is not affected by the setting.
-    let is_written = evidence.workers.live().next().is_some()
-        || evidence.since_relay.is_some_and(|since| since.as_secs() < RELAY_SECONDS);
+    let is_written = evidence.scene.rows.workers.live().next().is_some()
+        || evidence.scene.relayed_at > Some(evidence.now - RELAY_PERIOD);
     let (summary, advice) = match evidence.refusal.filter(|_| !is_written)? {
         Refusal::ReadOnly => (
             "The database is read-only",
@@ -24,5 +26,5 @@ pub fn finding(evidence: &Evidence) -> Option<Finding> {
             "Jobs go on once a standby of `synchronous_standby_names` is back, or once you clear that setting.",
         ),
     };
-    Some(Finding::new(Severity::Error, "database", summary.to_owned(), advice))
+    Some(Finding::new(Kind::Database, summary.to_owned(), advice))
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Evidence, Finding, Severity};
+use super::{Evidence, Finding, Kind};
 use crate::api::causes::Cause;
 use crate::api::destination::Destination;
-use crate::api::format::{at_least, number, plural};
+use crate::api::format::{at_least, number, plural, quoted};
+use crate::api::reason::Diagnosis;
 use crate::api::schedules::Scheduled;
 use crate::api::state::is_capped;
 
@@ -17,8 +18,13 @@ pub fn blocked_group(each: &Destination, evidence: &Evidence) -> Option<Finding>
         [only] => format!("A dead job blocks the group \"{}\" in {name}", only.group),
         _ => format!("Dead jobs block {} groups in {name}", number(u64::try_from(groups.len()).ok()?)),
     };
-    let advice = "The later jobs of a group wait in order until you redrive, dismiss or cancel its dead one.";
-    let finding = Finding::new(Severity::Error, "blocked_group", summary, advice);
+    let dead = Diagnosis::of(&groups[0].holder, &evidence.scene)?;
+    let advice = format!(
+        "{} {}",
+        dead.summary(&format!("The {} job {:.12}", dead.job.job_type, dead.job.job_id)),
+        dead.advice()
+    );
+    let finding = Finding::new(Kind::BlockedGroup, summary, &advice);
     Some(finding.in_destination(name).linking("/pipeline/groups"))
 }
 
@@ -39,8 +45,14 @@ pub fn dead_jobs(each: &Destination, evidence: &Evidence) -> Option<Finding> {
             "/pipeline#dead".to_owned(),
         )
     };
-    let advice = expired_ticks(&causes, evidence).chain([advice.to_owned()]).collect::<Vec<_>>().join(" ");
-    let finding = Finding::new(Severity::Error, "dead_jobs", summary, &advice);
+    let error =
+        largest.error.as_deref().map(|error| format!("The most common error{}.", quoted(Some(error))));
+    let advice = expired_ticks(&causes, evidence)
+        .chain([advice.to_owned()])
+        .chain(error)
+        .collect::<Vec<_>>()
+        .join(" ");
+    let finding = Finding::new(Kind::DeadJobs, summary, &advice);
     Some(Finding { job_type, ..finding }.in_destination(name).linking(link))
 }
 

@@ -2,30 +2,36 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{Evidence, Finding, RECENT, Severity};
+use super::{Evidence, Finding, Kind, RECENT};
 use crate::api::format::{duration, number, plural};
 use crate::api::retention::Snapshot;
+use crate::api::workers::Worker;
 
 /// The janitor of an older template runs only once an hour.
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
-/// A backup or a report is over sooner.
+/// A backup or a report is over sooner, so a younger snapshot is a problem only while jobs are late.
 const SNAPSHOT_MAX: TimeDelta = TimeDelta::hours(1);
 /// The dead rows of fewer jobs slow nothing down.
 const QUIET_JOBS: i64 = 10_000;
 /// Jobs are counted for only a day, so a quiet outbox needs a limit of its own.
 const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
-/// Without a stack, workers are the reconciler and the janitor. If a destination `lacks_worker`, that is the cause to name.
-pub fn findings(evidence: &Evidence, lacks_worker: bool) -> impl Iterator<Item = Finding> {
-    let now = evidence.now;
-    let is_explained = lacks_worker && !evidence.may_have_stack && evidence.workers.live().next().is_none();
+/// `others` are the findings so far, which may explain one of these or make it urgent.
+pub fn findings(evidence: &Evidence, others: &[Finding]) -> Vec<Finding> {
+    let (now, scene) = (evidence.now, &evidence.scene);
+    let has = |kinds: &[Kind]| others.iter().any(|finding| kinds.contains(&finding.kind));
+    // Without a stack, workers are the reconciler and the janitor.
+    let is_explained = has(&[Kind::NoWorker])
+        && !scene.may_have_stack()
+        && !scene.rows.workers.live().any(Worker::takes_jobs);
+    let are_jobs_late = has(&[Kind::Growing, Kind::Behind]);
     let findings = [
-        evidence.minutes.last().and_then(|last| reconciler(now - last.start)).filter(|_| !is_explained),
+        scene.rows.minutes.last().and_then(|last| reconciler(now - last.start)).filter(|_| !is_explained),
         evidence.janitor_caught_up_at.and_then(|at| retention(now - at)).filter(|_| !is_explained),
-        evidence.oldest_snapshot.as_ref().and_then(|snapshot| old_snapshot(snapshot, now)),
+        evidence.oldest_snapshot.as_ref().and_then(|snapshot| old_snapshot(snapshot, now, are_jobs_late)),
         quarantine(evidence.quarantined),
     ];
-    findings.into_iter().flatten()
+    findings.into_iter().flatten().collect()
 }
 
 fn reconciler(silence: TimeDelta) -> Option<Finding> {
@@ -34,7 +40,7 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
             format!("The reconciler has not reported for {}", duration(silence.num_seconds().unsigned_abs()));
         let advice = "It replaces lost messages and fills the charts. Check that a worker runs, or in a stack \
                       the reconciler's schedule and log.";
-        Finding::new(Severity::Warning, "reconciler", summary, advice)
+        Finding::new(Kind::Reconciler, summary, advice)
     })
 }
 
@@ -43,20 +49,26 @@ fn retention(behind: TimeDelta) -> Option<Finding> {
         let summary = format!("The janitor has not caught up for {}", duration(behind.num_seconds().unsigned_abs()));
         let advice = "Old jobs stay, and the database grows. Check the workers' log, or in a stack the janitor's \
                       schedule and log. If that janitor is removing rows, have it run more often.";
-        Finding::new(Severity::Warning, "retention", summary, advice)
+        Finding::new(Kind::Retention, summary, advice)
     })
 }
 
-fn old_snapshot(Snapshot { holder, since, jobs }: &Snapshot, now: DateTime<Utc>) -> Option<Finding> {
+fn old_snapshot(
+    Snapshot { holder, since, jobs }: &Snapshot,
+    now: DateTime<Utc>,
+    are_jobs_late: bool,
+) -> Option<Finding> {
     let age = now - since;
     let age_max = if *jobs < QUIET_JOBS { SNAPSHOT_MAX_IF_QUIET } else { SNAPSHOT_MAX };
-    (age > age_max).then(|| {
+    let may_delay_jobs = are_jobs_late && *jobs >= QUIET_JOBS;
+    (age > age_max || may_delay_jobs).then(|| {
+        let delay = if may_delay_jobs { " That may be why jobs are late." } else { "" };
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
             "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \
-             finding new ones gets slower. Find out what it does, and end it if nobody needs it."
+             finding new ones gets slower.{delay} Find out what it does, and end it if nobody needs it."
         );
-        Finding::new(Severity::Warning, "old_snapshot", summary, &advice)
+        Finding::new(Kind::OldSnapshot, summary, &advice)
     })
 }
 
@@ -64,6 +76,6 @@ fn quarantine(messages: u64) -> Option<Finding> {
     (messages > 0).then(|| {
         let summary = format!("{} seen in the last 12 hours", plural(number(messages), "quarantined message"));
         let advice = "Such messages belong to no known job. Find their sender, then delete them from the dead-letter queue.";
-        Finding::new(Severity::Warning, "quarantine", summary, advice).linking("/pipeline/quarantine")
+        Finding::new(Kind::Quarantine, summary, advice).linking("/pipeline/quarantine")
     })
 }

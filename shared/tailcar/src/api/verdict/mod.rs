@@ -1,21 +1,20 @@
 //! What is wrong with the pipeline, and what to do about it. No finding means healthy.
 //!
-//! A finding names the narrowest thing that is wrong, and its advice harms no good job. Where one fault would cause several
-//! findings, only that of the cause is shown.
+//! Problems about jobs come from their [reasons](super::reason): [`lateness`] judges the oldest jobs of each type, and [`jobs`]
+//! words the result. [`destination`] reports what holds a whole destination. The other modules check what is not about an
+//! unfinished job. Where one fault would cause several findings, only that of the cause is shown.
 
 mod database;
 mod dead;
+mod destination;
 mod evidence;
-mod failing;
-mod flow;
-mod held;
 mod housekeeping;
+mod jobs;
+mod lateness;
 mod ticks;
 mod workers;
 
-use std::time::Duration;
-
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::TimeDelta;
 use serde::Serialize;
 use sqlx::PgPool;
 use utoipa::ToSchema;
@@ -23,15 +22,14 @@ use utoipa::ToSchema;
 use self::evidence::Evidence;
 use super::destination::{Destination, Rows};
 use super::filter::Filter;
-use super::format::duration;
 use super::pipeline::Pipeline;
 use crate::Error;
 use crate::job::JobState;
 
 /// How far back successes and failures count. The relay runs each minute, so work that waits this long is stuck.
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
-/// The default threshold of the alarm `OldestJob`.
-pub const LATE: Duration = Duration::from_mins(15);
+/// The default threshold of the alarm `OldestJob`. `tailcar_survey` counts old jobs by it too.
+const LATE: TimeDelta = TimeDelta::minutes(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -40,14 +38,62 @@ pub enum Severity {
     Warning,
 }
 
+/// Among the problems of jobs, a cause comes before what may be its symptom.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    Locked,
+    Database,
+    Blocked,
+    Paused,
+    CannotStart,
+    NoWorker,
+    Crashing,
+    Suspects,
+    NoHandler,
+    BlockedGroup,
+    Failing,
+    Interrupted,
+    LongRunning,
+    Stalled,
+    Growing,
+    Behind,
+    SkippedTick,
+    DeadJobs,
+    Quarantine,
+    Reconciler,
+    Retention,
+    OldSnapshot,
+}
+
+impl Kind {
+    /// Its name in JSON, such as `no_worker`.
+    pub fn name(self) -> String {
+        serde_json::json!(self).as_str().unwrap_or_default().to_owned()
+    }
+
+    fn severity(self) -> Severity {
+        use Kind::{
+            Blocked, BlockedGroup, CannotStart, Crashing, Database, DeadJobs, Failing, Locked, NoHandler,
+            NoWorker, Stalled,
+        };
+        match self {
+            Locked | Database | Blocked | CannotStart | NoWorker | Crashing | NoHandler | BlockedGroup
+            | Failing | Stalled | DeadJobs => Severity::Error,
+            _ => Severity::Warning,
+        }
+    }
+}
+
 /// Something that needs attention.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Finding {
     pub severity: Severity,
-    /// `locked`, `database`, `blocked`, `paused`, `cannot_start`, `no_worker`, `crashing`, `suspects`, `failing`, `no_handler`,
-    /// `long_running`, `growing`, `stalled`, `behind`, `skipped_tick`, `blocked_group`, `dead_jobs`, `quarantine`, `reconciler`,
-    /// `retention` or `old_snapshot`.
-    pub kind: &'static str,
+    /// `locked`, `database`, `blocked`, `paused`, `cannot_start`, `no_worker`, `crashing`, `suspects`, `failing`, `interrupted`,
+    /// `no_handler`, `long_running`, `growing`, `stalled`, `behind`, `skipped_tick`, `blocked_group`, `dead_jobs`, `quarantine`,
+    /// `reconciler`, `retention` or `old_snapshot`.
+    #[schema(value_type = String)]
+    pub kind: Kind,
     pub destination: Option<String>,
     /// Set if the problem is about a single job type.
     pub job_type: Option<String>,
@@ -58,9 +104,9 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn new(severity: Severity, kind: &'static str, summary: String, advice: &str) -> Self {
+    fn new(kind: Kind, summary: String, advice: &str) -> Self {
         Self {
-            severity,
+            severity: kind.severity(),
             kind,
             destination: None,
             job_type: None,
@@ -95,67 +141,24 @@ pub async fn findings(db: &PgPool, pipeline: &Pipeline, rows: Rows) -> Result<Ve
     }
     let mut findings: Vec<_> =
         pipeline.destinations.iter().flat_map(|each| of_destination(each, &evidence)).collect();
-    let lacks_worker = findings.iter().any(|finding| finding.kind == workers::NO_WORKER);
-    findings.extend(workers::crashing(&evidence));
+    // The job that kills workers says more than the number of their deaths.
+    if findings.iter().all(|finding| finding.kind != Kind::Crashing) {
+        findings.extend(workers::crashing(&evidence));
+    }
     findings.extend(workers::suspects(&evidence));
     findings.extend(ticks::skipped(&evidence));
-    findings.extend(housekeeping::findings(&evidence, lacks_worker));
+    findings.extend(housekeeping::findings(&evidence, &findings));
     findings.sort_by_key(|finding| finding.severity);
     Ok(findings)
 }
 
 fn of_destination(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
-    let mut findings: Vec<_> =
-        [held::removed(each, evidence), held::paused(each, evidence)].into_iter().flatten().collect();
-    if findings.is_empty() {
-        findings = of_work(each, evidence);
-    }
+    let mut findings = destination::obstacles(each, evidence);
+    let mut of_work = jobs::findings(each, evidence);
+    of_work.extend(destination::unsent_events(each, evidence));
+    // An obstacle explains why work waits. But a job that kills workers may be why there is none.
+    of_work.retain(|finding| findings.is_empty() || finding.kind == Kind::Crashing);
+    findings.extend(of_work);
     findings.extend(dead::blocked_group(each, evidence).into_iter().chain(dead::dead_jobs(each, evidence)));
     findings
-}
-
-/// The findings about a destination that should be getting its work done.
-fn of_work(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
-    let nothing_runs = held::blocked(each)
-        .or_else(|| held::cannot_start(each, evidence))
-        .or_else(|| workers::no_worker(each, evidence));
-    if let Some(finding) = nothing_runs {
-        return vec![finding];
-    }
-    let mut findings = failing::findings(each, evidence);
-    findings.extend(failing::without_handler(each, evidence));
-    let is_failing = !findings.is_empty();
-    findings.extend(workers::long_running(each, evidence));
-    // A backlog is no finding of its own if one of these explains it.
-    let is_mostly_retries = is_failing && commonest_state(each) == JobState::Retrying;
-    let do_all_types_fail = is_failing && findings[0].job_type.is_none();
-    let are_slots_blocked = !findings.is_empty() && each.recently_succeeded == 0;
-    if !(is_mostly_retries || do_all_types_fail || are_slots_blocked || workers::has_suspect(each, evidence))
-    {
-        findings.extend(flow::finding(each, evidence));
-    }
-    findings
-}
-
-fn commonest_state(each: &Destination) -> JobState {
-    if each.retrying * 2 > each.unfinished { JobState::Retrying } else { JobState::Queued }
-}
-
-/// `5 min`, for the time between `then` and `now` in either order.
-fn distance(then: DateTime<Utc>, now: DateTime<Utc>) -> String {
-    duration((now - then).num_seconds().unsigned_abs())
-}
-
-fn quoted(error: Option<&str>) -> String {
-    error.map(|error| format!(" The most common error: {}", first_line(error))).unwrap_or_default()
-}
-
-/// The error's age shows whether it is from before a fix.
-fn latest(error: &str, at: DateTime<Utc>, now: DateTime<Utc>) -> String {
-    format!("The latest error, {} ago: {}", distance(at, now), first_line(error))
-}
-
-/// A traceback may follow, which the job's page shows.
-fn first_line(error: &str) -> &str {
-    error.lines().next().unwrap_or_default()
 }

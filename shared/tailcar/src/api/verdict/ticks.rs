@@ -2,7 +2,7 @@
 
 use chrono::TimeDelta;
 
-use super::{Evidence, Finding, Severity};
+use super::{Evidence, Finding, Kind};
 use crate::api::filter::type_link;
 use crate::api::schedules::Scheduled;
 
@@ -21,7 +21,7 @@ fn of_schedule(schedule: &Scheduled, evidence: &Evidence) -> Option<Finding> {
         let summary = format!("The schedule `{expression}` of {job_type} skipped its tick of {}", tick.format("%F %T UTC"));
         let advice = "No worker or reconciler ran in time, so this tick got no job, and perhaps earlier ones got none either. \
                       If their work is still needed, enqueue it.";
-        let finding = Finding::new(Severity::Warning, "skipped_tick", summary, advice);
+        let finding = Finding::new(Kind::SkippedTick, summary, advice);
         finding.in_destination(&schedule.of.destination).of_type(job_type).linking(type_link(job_type))
     })
 }

@@ -45,5 +45,6 @@ select format('create function tailcar_outbox.%I(%s) returns %s language sql %s 
                    'tailcar_park_if_barred', 'tailcar_has_open_writers', 'tailcar_expects_work', 'tailcar_heartbeat',
                    'tailcar_end_claims', 'tailcar_was_locked', 'tailcar_pass_over_locked', 'tailcar_expedite',
                    'tailcar_claimed_ms', 'tailcar_measure_backlogs', 'tailcar_delete_jobs', 'tailcar_copy_job',
-                   'tailcar_was_deleted')
+                   'tailcar_was_deleted', 'tailcar_last_ending', 'tailcar_crashes', 'tailcar_due_since',
+                   'tailcar_admission_due_at', 'tailcar_locked_by', 'tailcar_survey')
    and to_regprocedure(signature) is null

@@ -160,7 +160,7 @@ impl Components {
         tokio::select! {
             never = self.reconcile() => never,
             never = upkeep.enqueue_periodic() => never,
-            never = upkeep.record_throughput() => never,
+            never = upkeep.record_throughput(|| true) => never,
             never = upkeep.keep_declared(), if !self.takes_over => never,
             never = upkeep.clean_up(Retention::default()), if !self.takes_over => never,
         }

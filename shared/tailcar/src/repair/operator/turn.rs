@@ -19,6 +19,12 @@ impl Turn {
         self.holder_state.as_deref() == Some("dead")
     }
 
+    /// The rule of `tailcar_look` that holds the job back, such as `order` or `group_rate`.
+    #[cfg(feature = "_pages")]
+    pub(crate) fn rule(&self) -> &str {
+        &self.waits_for
+    }
+
     /// Completes "It waits for".
     pub fn waits_for(&self) -> &str {
         match self.waits_for.as_str() {

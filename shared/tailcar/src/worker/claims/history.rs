@@ -40,10 +40,7 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
         select (extract(epoch from lease_until - now()) * 1000)::bigint as lease_ms, job_type as "job_type?",
                case when lease_until <= now() then tailcar_outbox.tailcar_was_locked(id) end as was_locked,
                max_attempts - attempt_count as attempts_left,
-               attempt_count - (select coalesce(max(attempt), 0)
-                                  from tailcar_outbox.job_failure
-                                 where (job_id, redrive_generation) = (id, generation)
-                                   and error not like 'the attempt never ended:%') as crashes
+               tailcar_outbox.tailcar_crashes(id, generation, attempt_count) as crashes
           from unnest($1::text[], $2::integer[]) with ordinality as asked (id, generation, position)
           left join lateral (select job_type, lease_until, max_attempts, attempt_count
                                from tailcar_outbox.job

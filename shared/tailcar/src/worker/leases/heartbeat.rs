@@ -14,14 +14,16 @@ use tracing::warn;
 
 use super::Leases;
 use crate::Error;
+use crate::api::workers::WorkerState;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
-use crate::job::values::{interval, milliseconds};
+use crate::job::values::{error_text, interval, milliseconds};
 use crate::process::settings::environment;
 use crate::worker::capacity::Capacity;
 use crate::worker::claims::Exclusion;
 use crate::worker::context::Context;
 use crate::worker::options::Options;
+use crate::worker::status::Status;
 
 /// However long the lease, people should soon see that a worker has gone.
 const PERIOD_MAX: Duration = Duration::from_secs(5);
@@ -29,6 +31,8 @@ const PERIOD_MAX: Duration = Duration::from_secs(5);
 const JOBS_MAX: usize = 20;
 /// The service's version is cut off after this many characters, for the same reason.
 const VERSION_MAX: usize = 100;
+/// So is the line of the health check, which can quote any error.
+const HEALTH_MAX: usize = 300;
 
 pub(in crate::worker) struct Heartbeat {
     id: Uuid,
@@ -37,10 +41,12 @@ pub(in crate::worker) struct Heartbeat {
     concurrency: BTreeMap<&'static str, usize>,
     is_beside_stack: bool,
     exclusion: Arc<Exclusion>,
+    status: Arc<Status>,
     started_at: Instant,
     /// The start of the server that gave the last response, and the time of that response.
     server: (DateTime<Utc>, Instant),
     is_locked: bool,
+    written_state: Option<WorkerState>,
 }
 
 impl Heartbeat {
@@ -57,14 +63,18 @@ impl Heartbeat {
                 .collect(),
             is_beside_stack: options.is_beside_stack(),
             exclusion: Arc::clone(&worker.exclusion),
+            status: Arc::clone(&worker.status),
             started_at: Instant::now(),
             server: (worker.leases.server.started_at, Instant::now()),
             is_locked: false,
+            written_state: None,
         }
     }
 
-    pub(super) fn is_due(leases: &Leases) -> bool {
+    /// A change of state is written at once, or a worker that has just started would seem to take no jobs.
+    pub(super) fn is_due(&self, leases: &Leases) -> bool {
         leases.contact.since_last() >= (leases.length / 6).min(PERIOD_MAX)
+            || self.written_state != Some(self.status.state().0)
     }
 
     /// Call it right after a renewal on the same connection, unless the worker `has_stopped`.
@@ -78,12 +88,16 @@ impl Heartbeat {
         let job_ids: Vec<_> = claims.iter().take(JOBS_MAX).map(|claim| claim.job_id().as_str()).collect();
         let running = i32::try_from(leases.held().len()).unwrap_or(i32::MAX);
         let (suspect_id, suspect_wait) = self.exclusion.awaited_suspect(leases.length).unzip();
+        let (state, health) = self.status.state();
+        let health: String = error_text(&health).chars().take(HEALTH_MAX).collect();
+        let full_destinations = self.full_destinations();
         let row = sqlx::query!(
             r#"
             -- heartbeat::write
             select outcome = 'locked' as "is_locked!", pg_postmaster_start_time() as "server_started_at!",
                    (extract(epoch from now() - pg_postmaster_start_time()) * 1000)::bigint as "server_uptime_ms!"
-              from tailcar_outbox.tailcar_heartbeat($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14) as outcome
+              from tailcar_outbox.tailcar_heartbeat($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16,
+                                                    $17) as outcome
             "#,
             self.id,
             self.host,
@@ -99,8 +113,12 @@ impl Heartbeat {
             suspect_wait.map(interval),
             interval(self.started_at.elapsed()),
             has_stopped,
+            state.as_str(),
+            health,
+            &full_destinations as &[&str],
         );
         let row = row.fetch_one(db).fault_point("heartbeat::write").await?;
+        self.written_state = Some(state);
         match (row.is_locked, std::mem::replace(&mut self.is_locked, row.is_locked)) {
             (false, _) => leases.contact.record(Instant::now()),
             (true, false) => {
@@ -114,6 +132,15 @@ impl Heartbeat {
             leases.doubt_transactions_before(changed_at);
         }
         Ok(())
+    }
+
+    fn full_destinations(&self) -> Vec<&'static str> {
+        let activities = self.status.activities();
+        activities
+            .iter()
+            .filter(|(_, each)| each.was_full_within(PERIOD_MAX))
+            .map(|(name, _)| *name)
+            .collect()
     }
 
     /// When this server has replaced the last one, if it has. A promoted standby started long before, so that counts as now.

@@ -72,12 +72,12 @@ async fn keep(own: &BoundedPool, pools: &Pools, leases: &Leases, heartbeat: &mut
     loop {
         // The service may have given its pool a new password.
         own.db().set_connect_options(pools.share_login());
-        let claims = leases.lasting();
+        let (claims, is_due) = (leases.lasting(), heartbeat.is_due(leases));
         let round = async |db: &mut PgConnection| {
             leases.renew(db, &claims).await?;
-            if Heartbeat::is_due(leases) { heartbeat.write(db, leases, false).await } else { Ok(()) }
+            if heartbeat.is_due(leases) { heartbeat.write(db, leases, false).await } else { Ok(()) }
         };
-        if (!claims.is_empty() || Heartbeat::is_due(leases))
+        if (!claims.is_empty() || is_due)
             && let Err(error) = own.run(round).await
             && !(claims.is_empty() && error.is_transient())
         {

@@ -1,6 +1,7 @@
 //! What a worker does beside running jobs, when there are several or a backlog.
 
 use tailcar::Limit;
+use tailcar::database::job_types;
 
 use crate::worker::fixtures::*;
 use crate::worker::log::LOG;
@@ -71,4 +72,37 @@ async fn two_workers_give_each_tick_one_job_also_those_that_they_have_missed(db:
                           from job, cast(substr(job_key, 6) as timestamptz) as tick) as ticks";
     assert_eq!(text(&db, gaps).await, "00:01:00");
     assert_eq!(text(&db, "select count(finished_at) from job").await, service.calls().to_string());
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_type_that_another_worker_has_just_renewed_is_not_written_again(db: PgPool) {
+    let declared = [job_types::Declaration::new(&Call::TYPE, Vec::new())];
+    let version = "select (xmin, xmax)::text from tailcar_job_type";
+    job_types::keep(&db, &declared, Duration::from_hours(3)).await.unwrap();
+    let first = text(&db, version).await;
+
+    job_types::keep(&db, &declared, Duration::from_hours(3)).await.unwrap();
+    assert_eq!(text(&db, version).await, first);
+
+    execute(&db, "update tailcar_job_type set held_until = held_until - interval '61 min'").await;
+    job_types::keep(&db, &declared, Duration::from_hours(3)).await.unwrap();
+    assert_eq!(text(&db, "select held_until > now() + '170 min' from tailcar_job_type").await, "true");
+}
+
+#[testkit::test(OwnSchema)]
+async fn janitor_keeps_two_hundred_past_workers_and_the_last_of_each_destination(db: PgPool) {
+    let past = "insert into tailcar_worker
+                select gen_random_uuid(), n, 1, '', null, jsonb_build_object(case n when 300 then 'rare' else 'calls' end, 1), false,
+                       '30 s', 0, '{}', null, null, now() - interval '1 day', now() - n * interval '1 min', true
+                  from generate_series(1, 400) as n";
+    execute(&db, past).await;
+
+    let worker = Running::spawn(Service::quick().worker(&db));
+
+    until_true(
+        &db,
+        "select count(*) = 201 and max(host::integer) = 300 from tailcar_worker where has_stopped",
+    )
+    .await;
+    worker.stop().await;
 }

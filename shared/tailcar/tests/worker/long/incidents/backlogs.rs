@@ -5,6 +5,8 @@ use tailcar::Limit;
 use super::*;
 
 const A_MINUTE_PASSES: &str = "update tailcar_backlog set measured_at = measured_at - interval '1 min'";
+const IS_RUNNING: &str = "select state = 'running' from tailcar_worker";
+const JOBS_ARE_A_MINUTE_OLDER: &str = "update job set enqueued_at = enqueued_at - interval '1 min'";
 
 #[testkit::test(OwnSchema)]
 async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db: PgPool) {
@@ -17,7 +19,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
                  select count(tailcar_enqueue_in_group('globex', 'call')) from generate_series(1, 100)";
     for _ in 0..4 {
         assert_eq!(problems(&db).await, [""; 0]);
-        execute(&db, &format!("{flood}; {A_MINUTE_PASSES}")).await;
+        execute(&db, &format!("{flood}; {A_MINUTE_PASSES}; {JOBS_ARE_A_MINUTE_OLDER}")).await;
         throughput::record(&db).await.unwrap();
         until_true(&db, "select count(*) = 4 from job where status = 'CLAIMED'").await;
     }
@@ -27,11 +29,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
         .await;
     let destination = json(&db, "/v1/pipeline").await["destinations"][0].take();
     assert!(destination["capped"].as_array().unwrap().contains(&"unfinished".into()), "{destination}");
-    assert!(
-        get(&worker.router, "/pipeline/metrics")
-            .await
-            .contains("tailcar_backlog_jobs{destination=\"calls\"} 4000\n")
-    );
+    assert_eq!((metric(&worker, "backlog_jobs").await, metric(&worker, "ready_jobs").await), (4_000, 0));
     assert!(!get(&worker.router, "/pipeline").await.contains("<acme>"));
     worker.stop().await;
 }
@@ -42,6 +40,7 @@ async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgP
     execute(&db, HAVE_WAITED).await;
     let service = Service::silent();
     let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
+    until_true(&db, IS_RUNNING).await;
     let minute = async |jobs: usize, left: u32| {
         service.answers.add_permits(jobs);
         until_true(&db, &format!("select count(*) = {left} from job where finished_at is null")).await;
@@ -56,7 +55,11 @@ async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgP
     assert!(get(&worker.router, "/pipeline").await.contains("a minute, and done in about "));
 
     minute(0, 120).await;
-    expect_problem(&db, &["behind: calls is behind", "The backlog has 120 jobs"]).await;
+    expect_problem(
+        &db,
+        &["behind: calls is behind", "All its slots are taken", "add workers", "The backlog has 120 jobs"],
+    )
+    .await;
     worker.stop().await;
 }
 
@@ -73,5 +76,35 @@ async fn jobs_that_pile_up_behind_a_rate_are_healthy(db: PgPool) {
         execute(&db, &format!("{HAVE_WAITED}; {A_MINUTE_PASSES}")).await;
         assert_healthy(&db).await;
     }
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn type_that_waits_behind_a_draining_campaign_is_named_with_the_campaign(db: PgPool) {
+    add(&db, Call {}, 200).await;
+    execute(&db, "select tailcar_enqueue_job('reset', destination => 'calls')").await;
+    execute(&db, HAVE_WAITED).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).concurrency("calls", 2).grace(Duration::ZERO));
+    until_true(&db, IS_RUNNING).await;
+    for left in [181, 161, 141, 121] {
+        service.answers.add_permits(20);
+        let are_running = "count(*) filter (where status = 'CLAIMED') = 2";
+        until_true(
+            &db,
+            &format!("select count(*) = {left} and {are_running} from job where finished_at is null"),
+        )
+        .await;
+        execute(&db, A_MINUTE_PASSES).await;
+        throughput::record(&db).await.unwrap();
+    }
+
+    expect_problem(
+        &db,
+        &["behind: ", "oldest reset job", "mostly with call jobs", "a destination of their own"],
+    )
+    .await;
+    assert_eq!(metric(&worker, "ready_jobs").await, 119);
+    assert!(metric(&worker, "longest_wait_seconds").await >= 1_200);
     worker.stop().await;
 }

@@ -33,7 +33,7 @@ async fn type_that_fails_among_good_ones_is_named_with_its_error_and_fires_the_a
 
     add(&db, Reset {}, 5).await;
 
-    let problem = expect_problem(&db, &["failing: <reset> is failing: ", "ago: KeyError: '<name>'"]).await;
+    let problem = expect_problem(&db, &["failing: <reset> is failing: ", ": \"KeyError: '<name>'\""]).await;
     assert!(!problem.contains("pause the destination") && !problem.contains("mail.py"), "{problem}");
     let metrics = get(&worker.router, "/pipeline/metrics").await;
     for line in [
@@ -66,16 +66,15 @@ async fn type_with_long_backoffs_stays_failing_between_its_attempts(db: PgPool) 
 
     throughput::record(&db).await.unwrap();
 
-    expect_problem(&db, &["failing: <reset> is failing: ", "The most common error: KeyError"]).await;
+    expect_problem(&db, &["failing: <reset> is failing in calls", "KeyError"]).await;
 }
 
 #[testkit::test(OwnSchema)]
-async fn one_bad_job_among_good_ones_is_a_problem_only_once_it_is_dead(db: PgPool) {
+async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_quarter_of_an_hour(db: PgPool) {
     let worker = Running::spawn(with_resets(&Service::quick(), &db));
     add(&db, Call {}, 50).await;
     until_true(&db, ALL_DONE).await;
     add(&db, Reset {}, 1).await;
-    execute(&db, HAVE_WAITED).await;
     let retry_now = "update job set next_attempt_at = now() where status = 'RETRY';
                      update outbox_event set next_attempt_at = now() where status = 'NEW'";
     until(async || {
@@ -86,6 +85,10 @@ async fn one_bad_job_among_good_ones_is_a_problem_only_once_it_is_dead(db: PgPoo
     add(&db, Call {}, 50).await;
     until_true(&db, "select count(*) = 1 from job where finished_at is null").await;
     assert_healthy(&db).await;
+
+    execute(&db, HAVE_WAITED).await;
+    let problem = expect_problem(&db, &["failing: <reset> is failing in calls", "KeyError"]).await;
+    assert!(!problem.contains("pause"), "{problem}");
 
     execute(&db, "update job set max_attempts = attempt_count + 1 where finished_at is null").await;
     until(async || {
@@ -125,7 +128,7 @@ async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_w
     until_true(&db, "select job_ids <> '{}' from tailcar_worker").await;
 
     let id = text(&db, "select job_id from job where finished_at is null").await;
-    let summary = format!("long_running: The call job {id:.12} has run for 3 min on ");
+    let summary = format!("long_running: The call job {id:.12} has run for 3 min");
     let process = format!("(process {})", std::process::id());
     expect_problem(&db, &[&summary, &process]).await;
     let page = get(&worker.router, &format!("/pipeline/jobs/{id}")).await;

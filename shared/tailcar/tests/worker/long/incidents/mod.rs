@@ -4,6 +4,7 @@ mod backlogs;
 mod database;
 mod job_types;
 mod schedules;
+mod setbacks;
 mod workers;
 
 use serde_json::Value;
@@ -45,6 +46,13 @@ async fn expect_problem(db: &PgPool, words: &[&str]) -> String {
 async fn assert_healthy(db: &PgPool) {
     throughput::record(db).await.unwrap();
     assert_eq!(problems(db).await, [""; 0]);
+}
+
+/// The value of a gauge for the destination `calls`.
+async fn metric(worker: &Running, name: &str) -> u64 {
+    let metrics = get(&worker.router, "/pipeline/metrics").await;
+    let prefix = format!("tailcar_{name}{{destination=\"calls\"}} ");
+    metrics.lines().find_map(|line| line.strip_prefix(&prefix)).expect(&metrics).parse().unwrap()
 }
 
 async fn kill(worker: Running) {

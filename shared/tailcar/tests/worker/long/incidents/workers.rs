@@ -86,7 +86,73 @@ async fn workers_that_die_one_after_another_are_a_problem_while_the_next_one_run
 
     expect_problem(&db, &["crashing: 3 workers have started and died"]).await;
 
-    execute(&db, "update tailcar_worker set started_at = started_at - interval '15 min'").await;
+    // A leak kills a worker more slowly.
+    let earlier = "update tailcar_worker set started_at = started_at - interval '14 min', seen_at = seen_at - interval '14 min'
+                    where seen_at < now() - interval '1 s' and lease = '1 s'";
+    execute(&db, &format!("{earlier}; {earlier} and started_at < (select max(started_at) from tailcar_worker where lease = '1 s')")).await;
+    expect_problem(&db, &["crashing: "]).await;
+
+    execute(&db, earlier).await;
     assert_healthy(&db).await;
     next.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn worker_that_is_stopping_without_a_successor_is_named_and_its_job_is_left_alone(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    let service = Service::silent();
+    let worker = Running::spawn(service.worker(&db).lease(LEASE).grace(Duration::from_hours(1)));
+    until_true(&db, "select running = 1 from tailcar_worker").await;
+
+    drop(worker.signal);
+    until_true(&db, "select state = 'stopping' from tailcar_worker").await;
+    add(&db, Call {}, 3).await;
+
+    let problem =
+        expect_problem(&db, &["no_worker: No worker takes", "\"stopping\"", "Start another worker"]).await;
+    assert!(!problem.contains("ancel"), "{problem}");
+    assert_eq!(json(&db, "/v1/pipeline/workers").await["workers"][0]["state"], "stopping");
+    service.answer();
+    worker.task.await.unwrap().unwrap();
+}
+
+#[testkit::test(OwnSchema)]
+async fn worker_that_cannot_record_outcomes_fails_its_health_check_and_is_quoted(db: PgPool) {
+    let disk_is_full = "create function full_disk() returns trigger language plpgsql
+                            as $$ begin raise disk_full using message = 'no space left on device'; end $$;
+                        create trigger full_disk before update on job for each row when (new.status = 'SUCCEEDED')
+                            execute function full_disk()";
+    execute(&db, disk_is_full).await;
+    add(&db, Call {}, 3).await;
+    let worker = Running::spawn(Service::quick().worker(&db).concurrency("calls", 1).lease(LEASE));
+
+    worker.until_health("503 cannot record the outcomes of its jobs").await;
+    let problem = expect_problem(&db, &["no_worker: ", "no space left on device"]).await;
+    assert!(!problem.contains("ancel"), "{problem}");
+    assert!(get(&worker.router, "/pipeline/workers").await.contains(">in trouble<"));
+
+    execute(&db, "drop trigger full_disk on job").await;
+    until_true(&db, &format!("select ({ALL_DONE}) and state = 'running' from tailcar_worker")).await;
+    worker.until_health("200").await;
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_that_was_running_in_three_crashes_is_named(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    let service = Service::silent();
+    for crash in 1..=3 {
+        let worker = Running::spawn(service.worker(&db).lease(LEASE));
+        service.until_called(crash).await;
+        kill(worker).await;
+    }
+    until_true(&db, "select lease_until < now() from job").await;
+
+    let id = text(&db, "select left(job_id, 12) from job").await;
+    let problems = problems(&db).await;
+    let named: Vec<_> = problems.iter().filter(|problem| problem.starts_with("crashing: ")).collect();
+    assert!(
+        matches!(named[..], [one] if one.contains(&id) && one.contains("3 crashes in a row")),
+        "{problems:?}"
+    );
 }

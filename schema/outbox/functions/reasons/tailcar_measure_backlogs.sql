@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Counts the due jobs of each destination, up to most, unless that was just done.
+-- Counts and surveys the due jobs of each destination, up to most, unless that was just done.
 CREATE FUNCTION tailcar_measure_backlogs(most bigint)
  RETURNS void
  LANGUAGE plpgsql
@@ -32,18 +32,23 @@ begin
           from (select from job where finished_at is null and destination = queue and enqueued_at <= now() limit most) as due;
         continue when size < least_size;
 
-        with sample as materialized (
-            select job_type, group_name
-              from (select job_type, group_name
+        with class as materialized (
+            select * from tailcar_survey(queue, most)
+        ), sample as materialized (
+            select group_name
+              from (select group_name
                       from job
                      where finished_at is null and destination = queue and enqueued_at <= now()
+                       and exists (select from tailcar_turn where destination = queue)
                      limit most) as due
              where random() * size < sample_size
         )
-        insert into tailcar_backlog (destination, jobs, job_type, type_share, group_name, group_share)
-        select queue, size, of_type.job_type, of_type.jobs / sampled.jobs, of_group.group_name, of_group.jobs / sampled.jobs
+        insert into tailcar_backlog (destination, jobs, job_type, type_share, group_name, group_share, survey)
+        select queue, size, of_type.job_type, of_type.share, of_group.group_name, of_group.jobs / sampled.jobs,
+               (select jsonb_agg(class) from class where size >= sample_size)
           from (select count(*)::double precision as jobs from sample) as sampled
-          left join (select job_type, count(*) as jobs from sample group by 1 order by 2 desc, 1 limit 1) as of_type on true
+          left join (select job_type, sum(jobs) / sum(sum(jobs)) over () as share from class group by 1 order by 2 desc, 1 limit 1)
+                 as of_type on true
           left join (select group_name, count(*) as jobs from sample where group_name <> '' group by 1 order by 2 desc, 1 limit 1)
                  as of_group on true
             on conflict do nothing;

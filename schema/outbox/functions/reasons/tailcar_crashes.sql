@@ -1,0 +1,18 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- How many of a job's attempts in a row have never ended, including one that is claimed. tailcar_keep_failure marks
+-- them.
+CREATE FUNCTION tailcar_crashes(id text, generation integer, attempts integer)
+ RETURNS integer
+ LANGUAGE plpgsql
+ STABLE
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    return attempts - (select coalesce(max(attempt), 0)
+                         from job_failure
+                        where job_id = id collate "C" and redrive_generation = generation
+                          and not starts_with(error, 'the attempt never ended:'));
+end
+$function$;

@@ -1,0 +1,17 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- A job's last_ending, also if an earlier release wrote the row. Null if no attempt has ended since it was enqueued or
+-- redriven.
+CREATE FUNCTION tailcar_last_ending(last_ending text, last_error text, blocked_count integer, deferred_count integer)
+ RETURNS text
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+    return case when last_error is null then null
+            -- Consumers before 0.1.4 name no cause, and their rows from before the upgrade have no ending at all.
+            when coalesce(last_ending, 'snoozed') = 'snoozed' and starts_with(last_error, 'the pipeline has no handler for ')
+            then 'no_handler'
+            when last_ending is not null then last_ending
+            when blocked_count > 0 then 'other'
+            when deferred_count > 0 then 'snoozed'
+            else 'failed'
+       end;

@@ -1,0 +1,66 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Sorts up to most of a destination's unfinished jobs, oldest first, into classes of jobs that are in the same
+-- situation, and names the oldest of each. Jobs that have started three times, and those that hold an ordered group,
+-- are classes of their own, so that no older job hides them. Scheduled jobs are left out.
+CREATE FUNCTION tailcar_survey(queue text, most bigint)
+ RETURNS TABLE(
+    job_type text,
+    phase text,
+    ending text,
+    jobs bigint,
+    old_jobs bigint,
+    due_since timestamp with time zone,
+    oldest_id text
+)
+ LANGUAGE plpgsql
+ STABLE
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
+ SET jit TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_column
+declare
+    is_ordered constant boolean := exists (select from tailcar_limit where destination = queue collate "C" and in_order);
+begin
+    return query
+    select job_type, phase, ending, count(*), count(*) filter (where since < now() - interval '15 minutes'), min(since),
+           -- With its time in front of each id, min finds the oldest job, and no backlog has to be sorted.
+           split_part(min((date_part('epoch', coalesce(started_at, since)) * 1000)::bigint || ' ' || job_id), ' ', 2)
+      from (select job_id, job_type, ending, attempt_count + blocked_count >= 3 as has_many_starts,
+                   case when lease_until > now() then 'running'
+                        when lease_until is not null then 'lease_ended'
+                        when next_at > now() and ending = 'snoozed' then 'snoozed'
+                        when next_at > now() then 'backing_off'
+                        when ready_at is not null then 'parked'
+                        else 'ready'
+                   end as phase,
+                   case when lease_until > now() then to_timestamp(tailcar_claimed_ms(claimed_by) / 1000.0) end as started_at,
+                   tailcar_due_since(
+                       ending, deferred_count, enqueued_at, next_at, lease_until,
+                       case when group_name is not null and (ready_at is null or ending is not null)
+                            then (select admitted_at from tailcar_turn where job_id = due.job_id)
+                       end,
+                       case when deferred_count > 0 and ending <> 'snoozed'
+                            then (select min(failed_at) from job_failure where job_id = due.job_id and failed_at >= enqueued_at)
+                       end) as since,
+                   is_ordered and group_name <> '' and ending is not null
+                   and (select true
+                          from tailcar_turn
+                         where destination = queue collate "C" and state = 'waiting' and group_name = due.group_name
+                         limit 1) as holds_group
+              from (select job_id, job_type, group_name, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
+                           enqueued_at, ready_at, coalesce(ready_at, next_attempt_at) as next_at,
+                           tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count) as ending
+                      from job
+                     where finished_at is null and destination = queue collate "C" and enqueued_at <= now()
+                     order by enqueued_at
+                     limit most) as due
+            -- The offset keeps the planner from evaluating a column again for each use.
+            offset 0) as classified
+     group by job_type, phase, ending, has_many_starts, holds_group is true;
+end
+$function$;

@@ -1,0 +1,128 @@
+//! The unfinished jobs of each destination, sorted into classes of jobs that are in the same situation.
+//!
+//! The verdict asks for the reason of each class's oldest job, and the metrics and pages add up the classes' sizes. A backlog
+//! of up to [`COUNT_MAX`] jobs is read whole, so it is never out of date. Of a larger one only the front is read, and the
+//! [reconciler](super::backlog) supplies the rest. That finds a password reset behind a million newsletters, and no page or
+//! scrape pays for the million.
+
+use chrono::{DateTime, TimeDelta, Utc};
+use sqlx::PgExecutor;
+
+use super::gauges::COUNT_MAX;
+use crate::Error;
+use crate::fault::FaultPoint;
+use crate::job::values::unsigned;
+
+/// The jobs of one type that are in the same situation, as `tailcar_survey` describes them.
+#[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "it is a row of independent facts")]
+pub(crate) struct Class {
+    pub destination: String,
+    pub job_type: String,
+    pub phase: Phase,
+    /// Whether their last attempts have failed.
+    pub has_failed: bool,
+    /// Whether they wait for another attempt that their handlers have not asked for.
+    pub is_retrying: bool,
+    pub jobs: u64,
+    /// How many of them have been due for over 15 minutes.
+    pub old_jobs: u64,
+    pub oldest_id: String,
+    pub due_since: DateTime<Utc>,
+    /// False for the front of a large backlog, whose jobs are also in the reconciler's classes.
+    is_counted: bool,
+    /// Whether the backlog goes on beyond the jobs that were read.
+    is_partial: bool,
+}
+
+impl Class {
+    /// Whether both have the same type in the same phase. The front of a large backlog is like the reconciler's class for it.
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.job_type == other.job_type && self.phase == other.phase
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Running,
+    Snoozed,
+    BackingOff,
+    /// The jobs wait for their turn under a limit.
+    Parked,
+    /// The jobs could start now, or be taken over from a consumer that has died.
+    Ready,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Survey(Vec<Class>);
+
+impl Survey {
+    pub async fn read(db: impl PgExecutor<'_>, destinations: &[&str]) -> Result<Self, Error> {
+        if destinations.is_empty() {
+            return Ok(Self::default());
+        }
+        let rows = sqlx::query_file!("src/monitor/survey.sql", destinations as &[&str], COUNT_MAX);
+        let classes = rows.fetch_all(db).fault_point("gauges::survey").await?.into_iter().map(|row| Class {
+            destination: row.destination,
+            job_type: row.job_type,
+            phase: match row.phase.as_str() {
+                "running" => Phase::Running,
+                "snoozed" => Phase::Snoozed,
+                "backing_off" => Phase::BackingOff,
+                "parked" => Phase::Parked,
+                _ => Phase::Ready,
+            },
+            has_failed: row.ending.as_deref() == Some("failed"),
+            is_retrying: row.ending.is_some_and(|ending| ending != "snoozed") && row.phase != "running",
+            jobs: unsigned(row.jobs),
+            old_jobs: unsigned(row.old_jobs),
+            oldest_id: row.oldest_id,
+            due_since: row.due_since,
+            is_counted: row.is_counted,
+            is_partial: row.is_partial,
+        });
+        Ok(Self(classes.collect()))
+    }
+
+    /// All classes. In a large backlog two of them can have the same jobs, so do not add up their sizes.
+    pub fn classes(&self) -> &[Class] {
+        &self.0
+    }
+
+    /// The classes for which `holds` is true, with each job in only one of them.
+    pub fn select(&self, holds: impl Fn(&Class) -> bool) -> Selection<'_> {
+        Selection(self.0.iter().filter(|class| class.is_counted && holds(class)).collect())
+    }
+
+    /// Whether a destination's counts mean "this many or more".
+    pub fn is_partial(&self, destination: &str) -> bool {
+        self.0.iter().any(|class| class.destination == destination && class.is_counted && class.is_partial)
+    }
+}
+
+pub(crate) struct Selection<'a>(Vec<&'a Class>);
+
+impl<'a> Selection<'a> {
+    pub fn jobs(&self) -> u64 {
+        self.0.iter().map(|class| class.jobs).sum()
+    }
+
+    pub fn old_jobs(&self) -> u64 {
+        self.0.iter().map(|class| class.old_jobs).sum()
+    }
+
+    pub fn is_partial(&self) -> bool {
+        self.0.iter().any(|class| class.is_partial)
+    }
+
+    pub fn largest(&self) -> Option<&'a Class> {
+        self.0.iter().copied().max_by_key(|class| class.jobs)
+    }
+
+    /// For how long the oldest job has been due that waits for a start or for another attempt. A wait that a snooze or a
+    /// limit asks for does not count.
+    pub fn longest_wait(&self, now: DateTime<Utc>) -> Option<TimeDelta> {
+        let waiting = self.0.iter().filter(|class| matches!(class.phase, Phase::Ready | Phase::BackingOff));
+        waiting.map(|class| (now - class.due_since).max(TimeDelta::zero())).max()
+    }
+}

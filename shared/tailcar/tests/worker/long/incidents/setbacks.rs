@@ -1,0 +1,103 @@
+//! Jobs that keep coming back without finishing: they are interrupted, hold up their group, or snooze.
+
+use tailcar::Limit;
+
+use super::*;
+
+/// Makes waiting jobs due at once, as if their backoffs had passed.
+const BACKOFFS_PASS: &str =
+    "update job set next_attempt_at = now() where status = 'RETRY' and group_name is null;
+                             update outbox_event set next_attempt_at = now() where status = 'NEW'";
+
+#[testkit::test(OwnSchema)]
+async fn type_whose_every_attempt_meets_a_lock_is_named_although_it_uses_no_attempt(db: PgPool) {
+    execute(&db, "create table account as select 0 as cents").await;
+    let holder = db.begin_with("begin; update account set cents = 2").await.unwrap();
+    let accounts = pool(&db, 2);
+    let credit = async move |_: Job<Call>| {
+        sqlx::query("select from account for update nowait")
+            .execute(&accounts)
+            .await
+            .map(drop)
+            .map_err(Failure::transient)
+    };
+    let worker = Running::spawn(Worker::new(pool(&db, 4), move || Pipeline::new().external(credit)));
+    add(&db, Call {}, 1).await;
+    until(async || {
+        execute(&db, BACKOFFS_PASS).await;
+        text(&db, "select blocked_count >= 3 from job").await == "true"
+    })
+    .await;
+    assert_healthy(&db).await;
+
+    execute(&db, "update job set enqueued_at = enqueued_at - interval '6 min'").await;
+
+    expect_problem(&db, &["interrupted: call keeps being", "could not obtain lock", "that holds the lock"])
+        .await;
+    holder.rollback().await.unwrap();
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_that_needs_longer_than_its_worker_lives_is_named_also_while_it_runs(db: PgPool) {
+    add(&db, Call {}, 1).await;
+    execute(&db, HAVE_WAITED).await;
+    let service = Service::silent();
+
+    for start in 1..=4 {
+        let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
+        service.until_called(start).await;
+        if start == 4 {
+            expect_problem(&db, &["interrupted: ", "3 times", "longer than its worker lives"]).await;
+        }
+        worker.stop().await;
+        execute(&db, BACKOFFS_PASS).await;
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn failing_job_that_holds_up_its_ordered_group_is_named_and_no_job_is_ready(db: PgPool) {
+    let refuse = async |_: Job<Call>| Err::<(), _>(Failure::transient("401 from the bank"));
+    let jobs = move || Pipeline::new().external(refuse).limit("calls", Limit::in_order());
+    let worker = Running::spawn(Worker::new(pool(&db, 4), jobs));
+    worker.until_health("200").await;
+    execute(&db, "select count(tailcar_enqueue_in_group('account-7', 'call')) from generate_series(1, 16)")
+        .await;
+    until_true(&db, "select bool_or(status = 'RETRY') from job").await;
+
+    execute(
+        &db,
+        &format!("{HAVE_WAITED}; update tailcar_turn set admitted_at = admitted_at - interval '6 min'"),
+    )
+    .await;
+
+    let id = text(&db, "select left(job_id, 12) from job where status <> 'PENDING'").await;
+    let words = [
+        "blocked_group: ",
+        &id,
+        "\"account-7\"",
+        "401 from the bank",
+        "15 later jobs",
+        "gives up the group's order",
+    ];
+    let problem = expect_problem(&db, &words).await;
+    assert!(!problem.contains("raise") && !problem.contains("add workers"), "{problem}");
+    assert!(metric(&worker, "ready_jobs").await <= 1);
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn snoozed_jobs_are_healthy_are_listed_as_snoozed_and_move_no_metric_of_the_alerts(db: PgPool) {
+    let snooze =
+        async |_: Job<Call>| Err::<(), _>(Failure::later(Some(Duration::from_hours(8)), "quiet hours"));
+    let worker = Running::spawn(Worker::new(pool(&db, 4), move || Pipeline::new().external(snooze)));
+    add(&db, Call {}, 5).await;
+    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+
+    execute(&db, HAVE_WAITED).await;
+
+    assert_healthy(&db).await;
+    assert_eq!((metric(&worker, "ready_jobs").await, metric(&worker, "longest_wait_seconds").await), (0, 0));
+    assert_eq!(get(&worker.router, "/pipeline/jobs").await.matches(">snoozed<").count(), 5);
+    worker.stop().await;
+}
