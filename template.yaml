@@ -592,7 +592,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: dbe93e3a04487a15
+      SchemaHash: c88cd0b26b876643
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -181,7 +181,9 @@ as $$
      cross join lateral (select *
                            from tailcar_turn
                           where destination = queue and state = wanted and group_name = name
-                            and place >= coalesce(lower(span), 0) and place < coalesce(upper(span), 9223372036854775807)
+                            -- The place of a copy can be negative.
+                            and place >= coalesce(lower(span), '-9223372036854775808')
+                            and place < coalesce(upper(span), 9223372036854775807)
                           order by place) as turn
 $$;
 comment on function tailcar_turns is
@@ -483,7 +485,7 @@ create or replace function tailcar_unstarted_since(queue text, name text) return
 language plpgsql stable
 as $$
 declare
-    places constant int8multirange := coalesce((tailcar_catch_up(queue, name)).admitted, '{[0,)}');
+    places constant int8multirange := coalesce((tailcar_catch_up(queue, name)).admitted, '{[-9223372036854775808,)}');
 begin
     -- The last ones start last, so while there is one, this reads little.
     return (select since
@@ -733,7 +735,7 @@ begin
                     cross join lateral (select job_id
                                           from tailcar_turn
                                          where (destination, state, group_name) = (turn.destination, merging.state, turn.group_name)
-                                           and place >= lower(coalesce(merging.places, '{[0,)}'))
+                                           and place >= lower(coalesce(merging.places, '{[-9223372036854775808,)}'))
                                            and place < turn.place
                                            and job_type = turn.job_type
                                          order by place desc

@@ -25,7 +25,7 @@ begin
                     cross join lateral (select job_id
                                           from tailcar_turn
                                          where (destination, state, group_name) = (turn.destination, merging.state, turn.group_name)
-                                           and place >= lower(coalesce(merging.places, '{[0,)}'))
+                                           and place >= lower(coalesce(merging.places, '{[-9223372036854775808,)}'))
                                            and place < turn.place
                                            and job_type = turn.job_type
                                          order by place desc

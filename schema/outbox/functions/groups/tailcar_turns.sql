@@ -11,6 +11,8 @@ AS $function$
      cross join lateral (select *
                            from tailcar_turn
                           where destination = queue and state = wanted and group_name = name
-                            and place >= coalesce(lower(span), 0) and place < coalesce(upper(span), 9223372036854775807)
+                            -- The place of a copy can be negative.
+                            and place >= coalesce(lower(span), '-9223372036854775808')
+                            and place < coalesce(upper(span), 9223372036854775807)
                           order by place) as turn
 $function$;

@@ -7,7 +7,7 @@ CREATE FUNCTION tailcar_unstarted_since(queue text, name text)
  STABLE
 AS $function$
 declare
-    places constant int8multirange := coalesce((tailcar_catch_up(queue, name)).admitted, '{[0,)}');
+    places constant int8multirange := coalesce((tailcar_catch_up(queue, name)).admitted, '{[-9223372036854775808,)}');
 begin
     -- The last ones start last, so while there is one, this reads little.
     return (select since
