@@ -36,7 +36,7 @@ class Pages(ConsoleTest):
         self.check("found")
         self.show("/pipeline", scenes.OUTAGE)
         self.check("outage")
-        self.click("link", "attempts in mail failed")
+        self.click("link", "send-receipt is failing")
         expect(self.page.get_by_text("503 Service Unavailable")).to_have_count(50)
         self.check("retrying")
         self.click("link", "send-receipt")

@@ -13,6 +13,9 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 
+/// How many jobs of a destination are read while no reconciler runs. More would make the status slower than any other page.
+const UNMEASURED_MAX: i64 = 5_000;
+
 /// The jobs of one type that are in the same situation, as `tailcar_survey` describes them.
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "it is a row of independent facts")]
@@ -61,7 +64,8 @@ impl Survey {
         if destinations.is_empty() {
             return Ok(Self::default());
         }
-        let rows = sqlx::query_file!("src/monitor/survey.sql", destinations as &[&str], COUNT_MAX);
+        let rows =
+            sqlx::query_file!("src/monitor/survey.sql", destinations as &[&str], COUNT_MAX, UNMEASURED_MAX);
         let classes = rows.fetch_all(db).fault_point("gauges::survey").await?.into_iter().map(|row| Class {
             destination: row.destination,
             job_type: row.job_type,

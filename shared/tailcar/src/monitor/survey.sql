@@ -1,6 +1,6 @@
 -- gauges::survey
 --
--- $1 the destinations, $2 the most jobs to read in one. Ten times as many are read if no reconciler has surveyed it lately.
+-- $1 the destinations, $2 the most jobs to read in one, $3 the same if no reconciler has surveyed it lately.
 select name as "destination!", job_type as "job_type!", phase as "phase!", ending, jobs as "jobs!", old_jobs as "old_jobs!",
        due_since as "due_since!", oldest_id as "oldest_id!", is_counted as "is_counted!", is_partial as "is_partial!"
   from unnest($1::text[]) as name
@@ -9,7 +9,7 @@ select name as "destination!", job_type as "job_type!", phase as "phase!", endin
                       where destination = name and measured_at > now() - interval '3 minutes'
                       order by measured_at desc
                       limit 1) as measured on true
- cross join lateral (select case when survey is null then 10 * $2::bigint else $2 end) as bound (most)
+ cross join lateral (select case when survey is null then $3::bigint else $2::bigint end) as bound (most)
  cross join lateral (
     with front as materialized (
         select *, sum(jobs) over () >= most as is_partial from tailcar_outbox.tailcar_survey(name, most)

@@ -114,7 +114,10 @@ async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
     assert_eq!(page.matches("id=\"retrying-").count(), 2);
     assert!(!page.contains("<503>"));
     assert!(
-        problem().await["advice"].as_str().unwrap().ends_with("The most common error: \"<503> for user 4\".")
+        problem().await["advice"]
+            .as_str()
+            .unwrap()
+            .ends_with("The most common error, of news jobs: \"<503> for user 4\".")
     );
 
     for why in ["an earlier one", "the provider is down"] {

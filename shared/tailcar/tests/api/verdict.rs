@@ -27,6 +27,9 @@ const FAILED: &str = "update job set status = 'RETRY', attempt_count = 5, last_e
                       insert into job_failure select job_id, 0, attempt, '503' from job, generate_series(1, 5) as attempt";
 const SUCCEEDED: &str = "insert into job (job_id, job_type, destination, payload, max_attempts, attempt_count, status, finished_at)
                          select repeat(n::text, 64), 'news', 'news', '{}', 1, 1, 'SUCCEEDED', now() from generate_series(1, 5) as n";
+/// Of jobs that newer ones have replaced since.
+const LONG_STREAK: &str =
+    "insert into tailcar_type_throughput values ('news', now() - interval '16 min', 0, 5, 0, 0, 0, 0, 0)";
 const CANNOT_START: &str = "insert into tailcar_start_failure values ('news', 'MAIL_KEY is not set')";
 const BROKEN: &str = "update lane set failure_count = 3, retry_at = now(), last_error = 'AccessDenied'";
 const PAUSED: &str = "update lane set pause_count = 1, paused_until = now() + '1 hour'";
@@ -42,7 +45,11 @@ const QUARANTINED: &str =
 
 async fn problems_after(db: &PgPool, statements: &[&str]) -> Vec<String> {
     execute(db, "truncate job, outbox_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message, tailcar_retention").await;
-    execute(db, "delete from tailcar_limit; delete from tailcar_job_type").await;
+    execute(
+        db,
+        "delete from tailcar_limit; delete from tailcar_job_type; delete from tailcar_type_throughput",
+    )
+    .await;
     queued_job(db).await;
     execute(
         db,
@@ -84,6 +91,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[FAILED], r#"has failed 5 times: \"503\""#),
         (&[ANOTHER, ANOTHER, FAILED], "pause the destination so that they keep their attempts"),
         (&[SENT, CANNOT_START], "MAIL_KEY is not set"),
+        (&[RETRYING, FLOWING, LONG_STREAK], "news is failing"),
         (
             &[PUBLISHED, "delete from job", "update outbox_event set created_at = now() - interval '6 min'"],
             "an integration event has waited 6 min",

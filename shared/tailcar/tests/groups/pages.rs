@@ -66,7 +66,8 @@ async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: Pg
     }
     let page = page_of(&outbox, "a2").await;
     assert!(
-        page.contains("That job is snoozed for another 1 h 59 min") && page.contains(job("a1").id().as_str()),
+        page.contains("That job has paused the group &quot;a&quot; for another 1 h 59 min")
+            && page.contains(job("a1").id().as_str()),
         "{page}"
     );
 }
@@ -209,4 +210,35 @@ async fn action_on_the_list_of_a_group_leaves_other_groups_alone(db: PgPool) {
 
     let preview = to_bytes(preview.into_body(), usize::MAX).await.unwrap();
     assert!(String::from_utf8_lossy(&preview).contains("Cancel 2 jobs?"));
+}
+
+#[testkit::test(OwnSchema)]
+async fn group_that_stays_paused_is_a_problem_although_others_succeed(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &["a1", "a2"]).await;
+    outbox.send().await;
+    outbox.throttle("a1").await;
+    outbox.send().await;
+    assert_eq!(problems(&outbox).await, [""; 0]);
+
+    outbox.elapse(16).await;
+    outbox.add(&["b1"]).await;
+    outbox.drain().await;
+
+    assert_eq!(problems(&outbox).await, ["behind"]);
+    assert!(get(&outbox, "/pipeline").await.contains("has paused the group &quot;a&quot;"));
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_behind_one_that_is_locked_before_its_turn_names_the_lock(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2"]).await;
+    outbox.elapse(16).await;
+    let holder =
+        outbox.db.begin_with("begin; select from job where job_key = 'a1' for update").await.unwrap();
+    outbox.add(&["b1"]).await;
+    outbox.drain().await;
+
+    let page = page_of(&outbox, "a2").await;
+    assert!(page.contains(job("a1").id().as_str()) && page.contains("has locked it"), "{page}");
+    assert!(get(&outbox, "/pipeline").await.contains("has locked it"));
+    holder.rollback().await.unwrap();
 }
