@@ -95,7 +95,7 @@ OUTAGE = """
            now() + n * interval '1 s', case when n <= 25 then now() - interval '2 min' end
       from generate_series(1, 1862) as n;
     insert into job_failure
-    select job_id, 0, n, last_error, created_at + n * n * interval '1 min'
+    select job_id, 0, n, last_error, now() - (attempt_count - n) * interval '4 min'
       from job, generate_series(1, attempt_count) as n
      where last_error is not null"""
 """After `BUSY`: the mail provider has been down for 18 minutes."""
