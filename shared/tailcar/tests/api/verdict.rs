@@ -39,6 +39,8 @@ const SCHEDULED: &str = "select tailcar_enqueue_job('news', run_at => now() + '1
 const DECLARED: &str = "insert into tailcar_limit (destination, in_order, digest, held_until, applied_until)
                         values ('news', false, '', now() - interval '1 s', 'infinity')";
 const OTHER_CODE: &str = "insert into tailcar_job_type values ('price', 'price', 1, null, '1 s', '1 s', '{}', '', now() + '1 hour')";
+const STARTING: &str = r#"select tailcar_heartbeat(gen_random_uuid(), '', 7, '', null, '{"news": 2}', false, '1 min', 0, '{}', null, null,
+                                                   '0 s', false, 'starting', 'starting', '{}')"#;
 const NO_STACK: &str = "update lane set relayed_at = null";
 const QUARANTINED: &str =
     "insert into quarantined_message values ('m', 'q', null, '{}', 1, 'X', 'x', '2020-01-01')";
@@ -47,7 +49,7 @@ async fn problems_after(db: &PgPool, statements: &[&str]) -> Vec<String> {
     execute(db, "truncate job, outbox_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message, tailcar_retention").await;
     execute(
         db,
-        "delete from tailcar_limit; delete from tailcar_job_type; delete from tailcar_type_throughput",
+        "delete from tailcar_limit; delete from tailcar_job_type; delete from tailcar_type_throughput; delete from tailcar_worker",
     )
     .await;
     queued_job(db).await;
@@ -167,6 +169,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[FAILED, EARLIER_FAILURES],
         &[CANNOT_START, "update tailcar_start_failure set failed_at = now() - interval '1 hour'"],
         &[BROKEN, SENT],
+        &[NO_STACK, OLD, STARTING],
         &[OTHER_CODE],
         &[DECLARED, OTHER_CODE, "delete from job"],
         &[DECLARED, OTHER_CODE, "update tailcar_job_type set destination = 'news'"],

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// On a busy machine, a worker with the shortest lease could seem silent.
+const PATIENT_LEASE: Duration = Duration::from_secs(4);
+
 #[testkit::test(OwnSchema)]
 async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPool) {
     add(&db, Call {}, 3).await;
@@ -101,7 +104,7 @@ async fn workers_that_die_one_after_another_are_a_problem_while_the_next_one_run
 async fn worker_that_is_stopping_without_a_successor_is_named_and_its_job_is_left_alone(db: PgPool) {
     add(&db, Call {}, 1).await;
     let service = Service::silent();
-    let worker = Running::spawn(service.worker(&db).lease(LEASE).grace(Duration::from_hours(1)));
+    let worker = Running::spawn(service.worker(&db).lease(PATIENT_LEASE).grace(Duration::from_hours(1)));
     until_true(&db, "select running = 1 from tailcar_worker").await;
 
     drop(worker.signal);
@@ -124,7 +127,7 @@ async fn worker_that_cannot_record_outcomes_fails_its_health_check_and_is_quoted
                             execute function full_disk()";
     execute(&db, disk_is_full).await;
     add(&db, Call {}, 3).await;
-    let worker = Running::spawn(Service::quick().worker(&db).concurrency("calls", 1).lease(LEASE));
+    let worker = Running::spawn(Service::quick().worker(&db).concurrency("calls", 1).lease(PATIENT_LEASE));
 
     worker.until_health("503 cannot record the outcomes of its jobs").await;
     let problem = expect_problem(&db, &["no_worker: ", "no space left on device"]).await;
