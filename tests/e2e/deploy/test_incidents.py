@@ -16,6 +16,12 @@ LOCK_IS_IN_THE_WAY = """
         as $$ begin raise lock_not_available using message = 'a row is locked'; end $$;
     create trigger refuse before insert on outside_effect for each row execute function refuse()"""
 HAS_WAITED = "update tailcar_outbox.job set enqueued_at = enqueued_at - interval '20 min'"
+# The example's handlers neither snooze nor crash, so these statements do what such a consumer would.
+CLAIM = "select from tailcar_outbox.job, tailcar_outbox.tailcar_claim_jobs('receipts', array[job.job_id], '{0}', '1 min', true)"
+SNOOZE = "select from tailcar_outbox.job, tailcar_outbox.tailcar_fail(job_id, claimed_by, 'later', 'quiet hours', '8 hours')"
+IN_ORDER = "update tailcar_outbox.tailcar_limit set concurrency = 1, in_order = true where destination = 'receipts'"
+RECEIPTS_OF_ONE_ACCOUNT = """
+    select tailcar_outbox.tailcar_enqueue_in_group('account-7', 'receipt', '{"order_id": "A-1"}') from generate_series(1, 3)"""
 FLOOD = """
     select count(tailcar_outbox.tailcar_enqueue_job('receipt')) from generate_series(1, 700);
     update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 min';
@@ -111,6 +117,25 @@ def test_stack_says_why_a_job_waits_at_each_step_of_its_way(stack):
     assert tailcar(stack, "pause", "receipts", "--why=the mail server is down").returncode == 0
     stack.until("it waits for the pause", lambda: "receipts is paused" in reason(stack, job_id))
     assert list(problems(stack)) == ["paused"]
+
+
+def test_stack_is_healthy_beside_a_snooze_and_names_a_crashing_job_and_a_blocked_group(stack):
+    orders.place(stack, 1)
+    [[job_id]] = stack.rows("select job_id from tailcar_outbox.job")
+    stack.rows(f"{CLAIM}; {SNOOZE}; {HAS_WAITED}")
+    assert (problems(stack), "is snoozed" in reason(stack, job_id)) == ({}, True)
+
+    stack.rows("update tailcar_outbox.job set next_attempt_at = now()")
+    for _ in range(3):
+        stack.rows(f"{CLAIM}; update tailcar_outbox.job set lease_until = now()")
+    assert job_id[:12] in problems(stack)["crashing"]
+
+    stack.rows(f"delete from tailcar_outbox.job; {MAIL_IS_DOWN}; {IN_ORDER}")
+    stack.rows(RECEIPTS_OF_ONE_ACCOUNT)
+    failures = "select count(*) from tailcar_outbox.job_failure"
+    stack.until("the first has failed", lambda: stack.do("relay") and stack.count(failures) > 0)
+    stack.rows(f"{HAS_WAITED}; update tailcar_outbox.tailcar_turn set admitted_at = admitted_at - interval '6 min'")
+    stack.until("the verdict says so", lambda: stack.do("relay") and "blocked_group" in problems(stack))
 
 
 def failing_destinations(stack):
