@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The longest pass, and so the longest time until the lane is read from its start again.
+/// The longest time for which a relay reads on in a lane before it considers a rescan.
 pub(crate) const PASS_MAX: Duration = Duration::from_secs(3);
 /// How long a lane is read at the shortest interval after something was found.
 const ACTIVE: Duration = Duration::from_secs(1);
@@ -10,8 +10,10 @@ const ACTIVE: Duration = Duration::from_secs(1);
 const ACTIVE_POLL: Duration = Duration::from_millis(10);
 /// The longest pause between two looks at a lane.
 pub(crate) const IDLE_POLL: Duration = Duration::from_millis(180);
-/// Reads from the start take at most one twentieth of the time.
+/// Rescans take at most one twentieth of the time, as long as that keeps them within [`RESCAN_WAIT_MAX`].
 const RESCAN_SPACING: u32 = 20;
+/// The longest time between two rescans, and so the longest wait of an event whose transaction was open for long.
+const RESCAN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct Rhythm {
     /// The next pause, unless something is found.
@@ -52,7 +54,7 @@ impl Rhythm {
     /// A read from the start is cheap, unless an old snapshot keeps published events in the index. So the
     /// longer it takes, the longer we wait for the next one, up to a limit.
     pub(crate) fn rescanned(&mut self, began: Instant, took: Duration) {
-        self.rescan_at = began + (took * RESCAN_SPACING).min(PASS_MAX);
+        self.rescan_at = began + (took * RESCAN_SPACING).min(RESCAN_WAIT_MAX);
     }
 }
 
@@ -79,6 +81,6 @@ mod tests {
         rhythm.rescanned(began, Duration::from_millis(50));
         assert_eq!(rhythm.rescan_at, began + Duration::from_secs(1));
         rhythm.rescanned(began, Duration::from_secs(2));
-        assert_eq!(rhythm.rescan_at, began + PASS_MAX);
+        assert_eq!(rhythm.rescan_at, began + RESCAN_WAIT_MAX);
     }
 }

@@ -228,7 +228,7 @@ impl Worker {
                 return Ok(());
             }
         };
-        let Started { destinations, context, renewer, .. } = started.map_err(|error| {
+        let Started { destinations, context, renewer, upkeep_pool } = started.map_err(|error| {
             let why = Chain(&*error).to_string();
             error!("the worker cannot start: {why}");
             status.set(Phase::Refused(why.clone()));
@@ -238,7 +238,7 @@ impl Worker {
         let mut work = Box::pin(async {
             tokio::select! {
                 _ = join_all(destinations.into_iter().map(Destination::run)) => {}
-                never = context.poller.run(&context.statements) => match never {},
+                never = context.poller.run(&context.statements, &upkeep_pool) => match never {},
                 never = context.recorder.run(&context.statements, &context.leases, &status) => match never {},
                 never = context.transactions.connections.return_spare() => match never {},
             }

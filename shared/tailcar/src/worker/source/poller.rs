@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use sqlx::PgConnection;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
@@ -25,6 +25,8 @@ const HINTED: Duration = Duration::from_millis(1);
 /// The first pause after a job.
 const ACTIVE: Duration = Duration::from_millis(10);
 const IDLE: Duration = Duration::from_millis(300);
+/// The pause between two looks while no rescan ends. It is longer than [`IDLE`], so that cheap rescans need no such looks.
+const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
 /// An event is due from the start of its writer's transaction. Every look finds those of transactions that took no
 /// longer than this, and a rescan finds the others.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
@@ -36,31 +38,42 @@ type Found = Vec<(String, Option<Cursor>)>;
 pub(in crate::worker) struct Poller {
     idle: watch::Sender<BTreeSet<&'static str>>,
     activity: Notify,
+    rescanned: Notify,
     /// Every destination, with the first due event that a rescan has found since the destination last asked.
     first_due: Mutex<BTreeMap<&'static str, Option<Cursor>>>,
 }
 
 impl Poller {
-    /// Beside an old snapshot a rescan passes every event since then, so the quick looks have a loop of their own.
-    pub async fn run(&self, db: &BoundedPool) -> Infallible {
+    /// Beside an old snapshot a rescan passes every event since then. So rescans have a loop of their own, and use the
+    /// connections for `upkeep`. Otherwise a rescan and two slow repairs could take all connections from the jobs.
+    pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
-            never = self.look_steadily(db) => never,
+            never = self.rescan(upkeep) => never,
+            never = self.look_between_rescans(db) => never,
             never = self.look_after_activity(db) => never,
         }
     }
 
-    /// Looks at a fixed pace, and rescans as often as that is cheap.
-    async fn look_steadily(&self, db: &BoundedPool) -> Infallible {
+    /// Rescans as often as that is cheap. The same statement looks at the idle destinations.
+    async fn rescan(&self, db: &BoundedPool) -> Infallible {
         let mut rhythm = Rhythm::new();
         loop {
             if rhythm.is_rescan_due() {
                 let (began, all) = (Instant::now(), names(self.first_due().keys()));
                 self.look(db, &all).await;
                 rhythm.rescanned(began.into_std(), began.elapsed());
-            } else {
-                self.look(db, &[]).await;
+                self.rescanned.notify_one();
             }
             sleep(IDLE).await;
+        }
+    }
+
+    /// Keeps up the steady pace of looks while rescans are slow or seldom.
+    async fn look_between_rescans(&self, db: &BoundedPool) -> Infallible {
+        loop {
+            if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
+                self.look(db, &[]).await;
+            }
         }
     }
 

@@ -110,6 +110,26 @@ async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never
 }
 
 #[testkit::test(OwnSchema)]
+async fn slow_rescan_and_slow_upkeep_leave_a_connection_to_the_jobs(db: PgPool) {
+    let worker = Running::spawn(Worker::new(pool(&db, 3), Service::quick().pipeline()).lease(LEASE));
+    worker.until_health("200").await;
+    let obstacles = "begin; select pg_advisory_xact_lock(1); select from tailcar_runner for update";
+    let obstacles = db.begin_with(obstacles).await.unwrap();
+    let slow_rescan = "create or replace function tailcar_first_due(queues text[])
+                       returns table (queue text, due_at timestamptz, place bigint)
+                       language plpgsql as $$ begin perform pg_advisory_xact_lock_shared(1); end $$";
+    execute(&db, slow_rescan).await;
+    // By then the worker has begun another rescan, and has volunteered as the reconciler again.
+    sleep(2 * LEASE).await;
+
+    execute(&db, "select tailcar_enqueue_job('call', destination => 'calls')").await;
+
+    until_true(&db, ALL_DONE).await;
+    obstacles.rollback().await.unwrap();
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
 async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: PgPool) {
     const READ: &str = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint from pg_class where relname ~ '^(job|outbox_event)'";
     add(&db, Call {}, 4_000).await;
