@@ -592,7 +592,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: c88cd0b26b876643
+      SchemaHash: 1b327d7ca774b76c
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -9,13 +9,14 @@ FOLDERS = {
     "api": """cancel_job claim enqueue enqueue_in_group enqueue_job fail finish forget_groups forget_job_types job_id
         job_state publish reschedule_job role try_enqueue_job""",
     "enqueue": """due_at enqueue_error group_error id_of_key write_rows insert_jobs insert_jobs_as_owner job_error job_rows
-        payload_is_small payload_is_too_long random_id enqueue_conflict refuse_writer with_groups write_job write_job_as_owner
+        payload_error payload_is_small random_id enqueue_conflict refuse_writer with_groups write_job write_job_as_owner
         write_jobs write_request""",
     "relay": """advance_sequence bury delete_unsent_event due_destinations expects_work finish_event has_job_in_flight
         has_open_writers mark_published note_relay ordered_events postpone""",
     "consumer": """backoff claim_age_ms claim_jobs claim_new claim_token claimed_ms complete complete_or_fail
         complete_unless_locked complete_unlocked flush_commit give_back keep_failure lock_job pause read_message resend
         wait_in_outbox""",
+    "failures": "enqueue_failure_job was_redriven",
     "worker": "end_claims exchange expedite first_due heartbeat hide pass_over_locked receive renew was_locked",
     "groups": """admit apply_limit choose let_in line_up long_groups look look_at_groups may_bar merge next_look park
         park_if_barred park_jobs parked pause_group queue_looks restore_turns serve_groups take_notes timed_turns turn_of

@@ -26,7 +26,7 @@ CREATE TABLE job (
     lease_until timestamp with time zone,
     -- Raised by each redrive, and by a reschedule that needs a new event; messages of an older generation are ignored.
     redrive_generation integer NOT NULL DEFAULT 0,
-    -- References, not data. Another payload with the same id is a bug of the writer.
+    -- The handler's arguments. Another payload with the same id is a bug of the writer.
     payload jsonb NOT NULL,
     -- The object that the work reads, from artifact_offset on. It may differ when the same job is enqueued again.
     artifact_key text COLLATE "C",
@@ -63,7 +63,8 @@ CREATE TABLE job (
     -- Set by the first claim after a redrive. Consumers older than this column do not set it, and name the workflow
     -- after redrive_generation; after one of them, so do all.
     keeps_workflow boolean NOT NULL DEFAULT false,
-    -- The first 256 characters of the key that its id was made from, for people to search by.
+    -- The first 256 characters of the key that its id was made from, for people to search by. A failure job has a
+    -- random id, and here "failure:" with the id of the dead job.
     job_key text COLLATE "C",
     -- The ordering_key of the event that a cancellation deleted. It is written only then, so it costs enqueuing
     -- nothing.
@@ -79,6 +80,11 @@ CREATE TABLE job (
     -- How the attempt ended that left last_error: failed, snoozed, no_handler, or what interrupted it without using an
     -- attempt: lock, connection, shutdown, deadline or other. Read it with tailcar_last_ending.
     last_ending text,
+    -- The length of the payload as a consumer gets it, if that is above 128 KiB. Such a large job is never claimed in a
+    -- batch. Null for all others.
+    payload_bytes integer,
+    -- Only for a failure job: the job_id, redrive_generation, reason and error of the job whose death has enqueued it.
+    death jsonb,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
     CONSTRAINT job_is_valid
@@ -109,6 +115,10 @@ CREATE CONSTRAINT TRIGGER job_cancelled AFTER UPDATE OF dismissed_at ON job DEFE
 
 CREATE TRIGGER job_deleted AFTER DELETE ON job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT
     EXECUTE FUNCTION tailcar_delete_events();
+
+CREATE TRIGGER job_died AFTER UPDATE OF dead_reason ON job FOR EACH ROW
+    WHEN (old.dead_reason IS NULL AND new.dead_reason <> 'STALE'::text AND new.dismissed_at IS NULL)
+    EXECUTE FUNCTION tailcar_enqueue_failure_job();
 
 CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
     WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();

@@ -9,12 +9,18 @@ CREATE TABLE tailcar_job_type (
     backoff_base interval NOT NULL,
     backoff_cap interval NOT NULL,
     schedules text[] NOT NULL,
-    -- Stands for all the columns before it.
+    -- Stands for all the columns before it, and for failure_job_type.
     digest text NOT NULL,
     -- Until then the code that declares the type so is taken to be running.
     held_until timestamp with time zone NOT NULL,
     -- The last digests before this one. They come back only after held_until, so versions that overlap do not take
     -- turns.
     replaced text[] NOT NULL DEFAULT '{}'::text[],
+    -- The type of the job that is enqueued when one of this type dies. It holds only while failure_digest equals
+    -- digest.
+    failure_job_type text COLLATE "C",
+    -- The digest with which failure_job_type was written. Releases before 0.1.4 change only digest, so a rollback ends
+    -- the declaration.
+    failure_digest text,
     CONSTRAINT tailcar_job_type_pkey PRIMARY KEY (job_type)
 );

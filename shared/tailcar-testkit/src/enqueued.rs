@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::Payload;
 use tailcar::database::{Layout, migrate};
+use tailcar::{Payload, Pipeline};
 
 /// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no roles, which would outlive the
 /// test's database.
@@ -13,6 +13,17 @@ pub async fn install(db: &PgPool) {
         let install = sqlx::raw_sql(AssertSqlSafe(migrate::migration_sql_without_roles()));
         install.execute(&mut *connection).await.unwrap();
     }
+}
+
+/// Gives the outbox the job types of `pipeline`, as a worker or a stack does. From then on a job that dies in a test gets its
+/// [failure job](Pipeline::on_failure), which [`enqueued`] lists and a [`HandlerKit`](crate::HandlerKit) of its own runs.
+///
+/// # Panics
+///
+/// If the pipeline would be refused at its start.
+pub async fn declare(db: &PgPool, pipeline: &Pipeline) {
+    install(db).await;
+    pipeline.declare_job_types(db).await.unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// The payloads of all committed jobs of type `P`, oldest first, without those that were cancelled.

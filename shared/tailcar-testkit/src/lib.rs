@@ -26,6 +26,6 @@ pub mod inbox;
 pub mod number;
 pub mod template;
 
-pub use enqueued::{assert_enqueued, enqueued, install};
+pub use enqueued::{assert_enqueued, declare, enqueued, install};
 pub use handler::HandlerKit;
 pub use inbox::Inbox;

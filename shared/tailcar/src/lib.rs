@@ -93,9 +93,10 @@ pub use handler::{
 pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
-    Backoff, Cancellation, DeadReason, Enqueued, EnqueuedJob, Error, EventId, Identity, JobId, JobRequest,
-    JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling,
-    Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish, reschedule, wake,
+    Backoff, Cancellation, DeadReason, Death, Enqueued, EnqueuedJob, Error, EventId, Identity, JobId,
+    JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part, Payload,
+    Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish,
+    reschedule, wake,
 };
 #[cfg(feature = "_engine")]
 pub use process::Failed;

@@ -67,6 +67,6 @@ begin
     end if;
     perform set_config('tailcar.job', pg_catalog.json_build_object(
         'job_type', won.job_type, 'group', nullif(won.group_name, ''), 'trace_header', won.trace_header,
-        'dead_reason', won.dead_reason, 'last_error', won.last_error)::text, true);
+        'dead_reason', won.dead_reason, 'last_error', won.last_error, 'death', won.death)::text, true);
 end
 $function$;

@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- A payload as a consumer gets it, with spaces and without exponents; null if that is longer than 128 KiB.
+-- A payload as a consumer gets it, with spaces and without exponents; null if that is longer than 2 MiB.
 CREATE FUNCTION tailcar_payload_text(payload jsonb)
  RETURNS text
  LANGUAGE plpgsql
@@ -11,20 +11,23 @@ declare
     stored  constant integer := pg_catalog.pg_column_size(payload || '{}');
     written text;
 begin
-    if stored > 1048576 then
+    if stored > 16777216 then
         return null;
     end if;
     -- Twelve bytes can hold a number of 131,072 digits. The sum stops at the first that is too many.
     if stored > 512 then
         perform from (select pg_catalog.sum(pg_catalog.length(number::text)) over (rows unbounded preceding) as digits
-                        from pg_catalog.jsonb_path_query(payload, 'strict $.** ? (@.type() == "number")') as number) as so_far
-          where digits > 131072
+                        from pg_catalog.jsonb_array_elements(
+                                 -- Not jsonb_path_query, whose time grows with the square of the count.
+                                 pg_catalog.jsonb_path_query_array(payload, 'strict $.** ? (@.type() == "number")')) as number
+                     ) as so_far
+          where digits > 2097152
           limit 1;
         if found then
             return null;
         end if;
     end if;
     written := payload::text;
-    return case when pg_catalog.octet_length(written) <= 131072 then written end;
+    return case when pg_catalog.octet_length(written) <= 2097152 then written end;
 end
 $function$;

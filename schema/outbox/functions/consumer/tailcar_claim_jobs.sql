@@ -29,7 +29,7 @@ begin
                     else next_attempt_at
                end as next_attempt_at,
                lease_until, enqueued_at + max_age as expires_at,
-               dataset, window_start, window_generation
+               dataset, window_start, window_generation, payload_bytes, death
           from (select *
                   from job
                  where job_id = any(job_ids)
@@ -51,7 +51,9 @@ begin
                    when locked.status in ('SUCCEEDED', 'DEAD') then 'finished'
                    when locked.status = 'CLAIMED' and locked.lease_until > now() then 'held'
                    when locked.status <> 'CLAIMED' and locked.next_attempt_at > now() then 'early'
-                   when collection_window.generation > locked.window_generation then 'stale'
+                   -- Before the checks that end a job, since those return its payload too, and copy it for a failure job.
+                   when locked.payload_bytes is not null and not alone then 'suspect'
+                   when collection_window.generation > locked.window_generation or tailcar_was_redriven(locked.death) then 'stale'
                    when locked.expires_at <= now() then 'expired'
                    when locked.attempt_count >= locked.max_attempts then 'exhausted'
                    -- After the checks that end a job, so that jobs still expire during a pause.
@@ -99,6 +101,7 @@ begin
                -- Its process died without storing an error, so we write one.
                last_error    = case when answer = 'exhausted' and status = 'CLAIMED'
                                     then 'the last attempt never ended: its function was killed, ran out of time or of memory'
+                                    when answer = 'stale' and death is not null then 'skipped, since the dead job was redriven'
                                     else last_error
                                end,
                keeps_workflow = keeps_workflow or redrive_generation > 0 and attempt_count + blocked_count + deferred_count = 0

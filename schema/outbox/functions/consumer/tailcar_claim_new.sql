@@ -26,6 +26,8 @@ begin
               and attempt_count = 0
               and blocked_count <= 1
               and max_attempts > 1
+              and payload_bytes is null
+              and death is null
               and next_attempt_at <= now()
               and (max_age is null or enqueued_at + max_age > now())
               and (dataset is null

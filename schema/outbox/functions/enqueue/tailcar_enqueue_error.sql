@@ -29,9 +29,10 @@ AS $function$
           from unnest(array['identity', 'payload']) as name
          where coalesce(json_typeof(asked.job -> name), '') <> 'object'
         union all
-        select 'payload is longer than 64 KiB; store the data and refer to them'
-         where case when octet_length((asked.job -> 'payload')::text) > 65536
-                    then tailcar_payload_is_too_long((asked.job -> 'payload')::jsonb) end
+        select error
+          from tailcar_payload_error(case when octet_length((asked.job -> 'payload')::text) > 1048576
+                                          then (asked.job -> 'payload')::jsonb end) as error
+         where error is not null
         union all
         select name || ' is not text'
           from unnest(array['ordering_key', 'trace_header', 'group']) as name

@@ -17,16 +17,18 @@ declare
 begin
     with asked as materialized (
         select *, tailcar_due_at(run_at) as due_at, row_number() over (partition by job_id order by place) as turn,
-               case when group_name is not null then tailcar_parked() end as parked
+               case when group_name is not null then tailcar_parked() end as parked,
+               case when tailcar_payload_is_small(payload) then 0 else octet_length(tailcar_payload_text(payload)) end as bytes
           from tailcar_job_rows(jobs)
     ), inserted as (
         insert into job (job_id, job_type, destination, payload, dataset, window_start, window_generation,
                          artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
-                         job_key, enqueued_at, next_attempt_at, group_name, ready_at)
+                         job_key, enqueued_at, next_attempt_at, group_name, ready_at, payload_bytes)
         select job_id, job_type, destination, payload, dataset, window_start, window_generation,
                artifact_key, artifact_offset, artifact_length, max_attempts, max_age, trace_header,
                key, coalesce(due_at, clock_timestamp()), coalesce(parked, due_at, now()),
-               group_name, case when group_name is not null then coalesce(due_at, now()) end
+               group_name, case when group_name is not null then coalesce(due_at, now()) end,
+               case when bytes > 131072 then bytes end
           from asked
          where turn = 1
          order by job_id -- so that overlapping calls do not deadlock
@@ -48,11 +50,11 @@ begin
          order by case when group_name is not null then place end, job_id -- the sequence is the order in a group
     )
     select pg_catalog.array_agg(job_id order by place), array(select job_id from inserted),
-           min(place) filter (where not tailcar_payload_is_small(payload) and tailcar_payload_text(payload) is null)
+           min(place) filter (where bytes is null)
       into asked_ids, created, too_long
       from asked;
     if too_long is not null then
-        raise exception 'jobs[%]: payload is longer than 128 KiB when its numbers are written without exponents', too_long - 1
+        raise exception 'jobs[%]: %', too_long - 1, tailcar_payload_error((jobs -> (too_long::integer - 1) -> 'payload')::jsonb)
             using errcode = 'invalid_parameter_value';
     end if;
     if pg_catalog.cardinality(created) = pg_catalog.cardinality(asked_ids) then

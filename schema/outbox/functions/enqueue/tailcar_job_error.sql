@@ -10,10 +10,9 @@ AS $function$
         when coalesce(job_type, '') = '' then 'job_type is missing, empty or not text'
         when destination = '' then 'destination is missing, empty or not text'
         when jsonb_typeof(payload) is distinct from 'object' then 'payload is missing or not an object'
-        when not tailcar_payload_is_small(payload) and tailcar_payload_is_too_long(payload)
-        then 'payload is longer than 64 KiB; store the data and refer to them'
         when max_attempts not between 1 and 999999999 then 'max_attempts is not a whole number between 1 and 999999999'
         when ceil(extract(epoch from max_age)) not between 1 and 999999999
         then 'max_age in seconds is not a whole number between 1 and 999999999'
+        when not tailcar_payload_is_small(payload) then tailcar_payload_error(payload)
     end
 $function$;

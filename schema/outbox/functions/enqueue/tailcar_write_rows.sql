@@ -28,6 +28,7 @@ declare
     parked   timestamptz;
     declared text;
     attempts integer;
+    bytes    integer;
 begin
     if group_name is null and not has_any_column_privilege('job'::regclass, 'insert') then
         if not has_function_privilege('tailcar_write_job_as_owner'::regproc, 'execute') then
@@ -35,9 +36,11 @@ begin
         end if;
         return tailcar_write_job_as_owner($1, $2, $3, $4, $5, $6, $7, $8, $9, $10);
     end if;
-    if not tailcar_payload_is_small(payload) and tailcar_payload_text(payload) is null then
-        raise invalid_parameter_value
-            using message = 'payload is longer than 128 KiB when its numbers are written without exponents';
+    if not tailcar_payload_is_small(payload) then
+        bytes := octet_length(tailcar_payload_text(payload));
+        if bytes is null then
+            raise invalid_parameter_value using message = tailcar_payload_error(payload);
+        end if;
     end if;
     if run_at is not null then
         due_at := tailcar_due_at(run_at); -- not before, where a writer may lack the permission
@@ -60,9 +63,10 @@ begin
     end if;
 
     insert into job (job_id, job_type, destination, payload, max_attempts, max_age, trace_header,
-                     job_key, enqueued_at, next_attempt_at, group_name, ready_at)
+                     job_key, enqueued_at, next_attempt_at, group_name, ready_at, payload_bytes)
     values (job_id, job_type, destination, payload, max_attempts, max_age, trace_header,
-            left(key, 256), coalesce(due_at, clock_timestamp()), coalesce(parked, due_at, now()), group_name, ready_at)
+            left(key, 256), coalesce(due_at, clock_timestamp()), coalesce(parked, due_at, now()), group_name, ready_at,
+            case when bytes > 131072 then bytes end)
         on conflict on constraint job_pkey do nothing;
     if not found then
         -- Without a row: the janitor has just removed the job, which finished long ago.

@@ -86,8 +86,9 @@ begin
         update job
            set (artifact_key, artifact_offset, artifact_length)
                  = (original.artifact_key, original.artifact_offset, original.artifact_length),
-               (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation)
-         where job_id = copy_id collate "C" and coalesce(original.artifact_key, original.dataset) is not null;
+               (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation),
+               death = original.death
+         where job_id = copy_id collate "C" and num_nonnulls(original.artifact_key, original.dataset, original.death) > 0;
         -- Where only the latest job runs, old work must not replace new work, such as a real tick. So the copy gets a place
         -- before every event's sequence, which tailcar_line_up keeps.
         if rule.quiet is not null then

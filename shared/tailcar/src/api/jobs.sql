@@ -72,7 +72,8 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
              limit (select case when $13 is null then $8 end)) as scanned,
            -- A larger payload is compressed or in another table, and reading thousands would take seconds.
            lateral (select case when $11::text[] <> '{}' and pg_column_size(payload) <= 2048
-                                 and pg_column_compression(payload) is null then payload::text end as payload_text) as small,
+                                 and pg_column_compression(payload) is null and payload_bytes is null
+                                then payload::text end as payload_text) as small,
            lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
                            and job_type = coalesce($10, job_type) and group_name is not distinct from coalesce($12, group_name)
                            and ($11::text[] = '{}'

@@ -30,14 +30,15 @@ words! {
         Early = "early",
         /// The same, for long or in a pause. Its event is NEW again, and brings another message when it is due.
         InOutbox = "in_outbox",
-        /// Its window was corrected. The job is DEAD now.
+        /// Its window was corrected, or it is the failure job of a job that has been redriven. The job is DEAD now.
         Stale = "stale",
         /// It waited longer than its `max_age`. The job is DEAD now.
         Expired = "expired",
         /// Its attempts are used up. The job is DEAD now.
         Exhausted = "exhausted",
         /// May run, but only alone: it may have killed its last holder, or it has a single attempt left, which a
-        /// neighbour that kills the process must not use up.
+        /// neighbour that kills the process must not use up. A job with a large payload gets this answer too, before the
+        /// three above, so that no batch holds many of them in memory.
         Suspect = "suspect",
         /// The job is ours until the lease ends.
         Won = "won",

@@ -1,5 +1,5 @@
 //! Jobs that must run alone: if one of them kills the process, no other job loses an attempt, and no other job can
-//! cost it its last.
+//! cost it its last. Jobs with large payloads run so too, and the function therefore holds only one of them at a time.
 //!
 //! Each is claimed just before it runs, and only if it has time enough. The others wait for another delivery.
 

@@ -12,7 +12,7 @@ use crate::fault::FaultPoint;
 use crate::job::values::{interval, interval_text};
 use crate::{Error, JobType, sha256_hex};
 
-/// A job type with its schedules.
+/// A job type with its schedules and its failure job.
 #[derive(Clone, Debug, Serialize)]
 pub struct Declaration {
     pub(super) job_type: &'static str,
@@ -22,6 +22,9 @@ pub struct Declaration {
     backoff_base: String,
     backoff_cap: String,
     schedules: Vec<String>,
+    /// Without one, the digest is the same as in releases that have no failure jobs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure_job_type: Option<String>,
     digest: String,
 }
 
@@ -35,8 +38,20 @@ impl Declaration {
             backoff_base: interval_text(job_type.backoff.base),
             backoff_cap: interval_text(job_type.backoff.cap),
             schedules,
+            failure_job_type: None,
             digest: String::new(),
         };
+        declaration.digested()
+    }
+
+    /// The same, with the type of the job that the database enqueues when one of this type dies.
+    #[must_use]
+    pub fn on_failure(self, failure_job_type: Option<String>) -> Self {
+        Self { failure_job_type, ..self }.digested()
+    }
+
+    fn digested(self) -> Self {
+        let declaration = Self { digest: String::new(), ..self };
         Self { digest: sha256_hex(serde_json::json!(declaration).to_string().as_bytes()), ..declaration }
     }
 }
@@ -99,19 +114,23 @@ pub(super) async fn write(
         r#"
         -- job_types::write
         insert into tailcar_outbox.tailcar_job_type as known
-               (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, digest, held_until)
-        select *, now() + coalesce($2::interval, '0')
+               (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
+                failure_digest, held_until)
+        select *, digest, now() + coalesce($2::interval, '0')
           from jsonb_to_recordset($1) as declared (job_type text, destination text, max_attempts integer, max_age interval,
-                                                   backoff_base interval, backoff_cap interval, schedules text[], digest text)
+                                                   backoff_base interval, backoff_cap interval, schedules text[],
+                                                   failure_job_type text, digest text)
          -- A row that another worker has just renewed is not even locked, or the writes would grow with the fleet.
          where not exists (select from tailcar_outbox.tailcar_job_type
                             where job_type = declared.job_type collate "C" and digest = declared.digest
                               and held_until between now() + $2 * 2 / 3 and now() + $2)
          order by job_type
             on conflict (job_type) do update
-           set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, digest, held_until)
+           set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
+                failure_digest, held_until)
                    = (excluded.destination, excluded.max_attempts, excluded.max_age, excluded.backoff_base,
-                      excluded.backoff_cap, excluded.schedules, excluded.digest, excluded.held_until),
+                      excluded.backoff_cap, excluded.schedules, excluded.failure_job_type, excluded.digest,
+                      excluded.failure_digest, excluded.held_until),
                replaced = case when known.digest = excluded.digest then known.replaced
                                else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
                           end

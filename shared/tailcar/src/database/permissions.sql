@@ -142,6 +142,7 @@ on_functions (signature, components) as (values
     ('tailcar_lapse(text)', '{consumer}'),
     ('tailcar_restore_turns(text[])', '{reconciler}'),
     ('tailcar_line_up()', '{}'),
+    ('tailcar_enqueue_failure_job()', '{}'),
     ('tailcar_delete_unsent_event()', '{}'),
     ('tailcar_publish(text, text, json, text, text)', '{writer, collector, inbox, consumer}'),
     ('tailcar_finish_event()', '{}'),

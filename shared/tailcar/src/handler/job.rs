@@ -8,7 +8,7 @@ use super::mode::FinishMode;
 use super::stop::StopSignal;
 use crate::attempt::claim::ClaimedJob;
 use crate::attempt::delegation::Delegation;
-use crate::job::{JobId, JobType, Part, Statement, WindowRef, payload, tick};
+use crate::job::{Death, JobId, JobType, Part, Statement, WindowRef, payload, tick};
 
 /// A claimed job with its payload.
 ///
@@ -99,6 +99,11 @@ impl<P> Job<P> {
     /// The [group](crate::JobRequest::group) that it was enqueued in.
     pub fn group(&self) -> Option<&str> {
         self.claimed.claim.group()
+    }
+
+    /// For a [failure job](crate::Pipeline::on_failure): which job has died, and why. It is `None` for any other job.
+    pub fn death(&self) -> Option<&Death> {
+        self.claimed.claim.death()
     }
 
     /// How often it was redriven, or rescheduled with a new message.

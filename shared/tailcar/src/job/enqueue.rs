@@ -24,8 +24,8 @@ use super::write::{Row, write};
 use super::{Identity, JobId, JobType, WindowRef};
 use crate::Error;
 
-/// The longest payload in bytes, as compact JSON. It holds references, and each claim reads it.
-pub const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
+/// The longest payload in bytes, as compact JSON. That is 1 MiB, as for a message of SQS.
+pub const PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// A part of an [artifact](crate::artifact).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -47,7 +47,7 @@ pub struct NewJob {
     pub job_type: String,
     /// The destination whose queue wakes its consumer.
     pub destination: String,
-    /// References, not data. A JSON object of at most [`PAYLOAD_BYTES_MAX`].
+    /// The handler's arguments: a JSON object of at most [`PAYLOAD_BYTES_MAX`].
     pub payload: Value,
     /// The part of an object that the work reads, [referred to](crate::artifact::rows::refer) in the same
     /// transaction. It is not compared when the job is enqueued again.

@@ -13,6 +13,7 @@
 pub mod backoff;
 pub(crate) mod bad_write;
 mod cancel;
+mod death;
 pub mod enqueue;
 pub mod error;
 #[cfg(feature = "worker")]
@@ -38,6 +39,7 @@ pub(crate) mod write;
 
 pub use backoff::Backoff;
 pub use cancel::{Cancellation, cancel};
+pub use death::Death;
 pub use enqueue::{Enqueued, NewJob, PAYLOAD_BYTES_MAX, Part, enqueue, enqueue_one};
 pub use error::{Error, is_obstacle};
 pub use identity::{EventId, Identity, JobId, event_id};

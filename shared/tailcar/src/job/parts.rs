@@ -12,17 +12,35 @@ use crate::fault::FaultPoint;
 
 /// So many small jobs take the server some megabytes, and make the round trip negligible.
 const PART_JOBS_MAX: usize = 2_000;
+/// A part is also full with this many bytes of payloads. The server holds them several times over.
+const PART_BYTES_MAX: usize = 16 << 20;
 
 /// Returns the positions of the rows of each statement.
 pub(super) async fn cut(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Vec<usize>>, Error> {
-    if rows.len() > PART_JOBS_MAX
+    if part_length(rows.iter()) < rows.len()
         && let Some(order) = safe_order(rows)
         // Outside a transaction each part would commit alone. sqlx knows only those that it has begun itself.
         && transaction_id(tx).await? == transaction_id(tx).await?
     {
-        return Ok(order.chunks(PART_JOBS_MAX).map(<[usize]>::to_vec).collect());
+        let (mut parts, mut rest) = (Vec::new(), order.as_slice());
+        while !rest.is_empty() {
+            let (part, after) = rest.split_at(part_length(rest.iter().map(|&at| &rows[at])));
+            parts.push(part.to_vec());
+            rest = after;
+        }
+        return Ok(parts);
     }
     Ok(vec![(0..rows.len()).collect()])
+}
+
+/// How many of the first of `rows` fit into one part. A single row always does.
+fn part_length<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> usize {
+    let mut bytes = 0;
+    let fits = |row: &&Row<'_>| {
+        bytes += row.payload.get().len();
+        bytes <= PART_BYTES_MAX
+    };
+    rows.take(PART_JOBS_MAX).take_while(fits).count()
 }
 
 /// By id, so that overlapping calls do not deadlock; `None` if that changes the order within a group.

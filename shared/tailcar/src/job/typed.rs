@@ -9,7 +9,7 @@ use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{Cancellation, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling};
 
-/// The payload of a job type: a struct of at most 64 KiB as JSON, with references rather than data.
+/// The payload of a job type: a struct of at most 1 MiB as JSON.
 ///
 /// Its handler gets the same values. What would not arrive so, such as NaN or a text with a NUL, is refused when it is
 /// enqueued.

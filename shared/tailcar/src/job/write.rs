@@ -18,7 +18,7 @@ pub(crate) struct Row<'a> {
     pub job_id: JobId,
     job_type: &'a str,
     destination: &'a str,
-    payload: Box<RawValue>,
+    pub(super) payload: Box<RawValue>,
     max_attempts: i32,
     #[serde(skip_serializing_if = "Option::is_none")]
     artifact: Option<&'a Part>,

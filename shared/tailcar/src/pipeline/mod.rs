@@ -1,5 +1,6 @@
 //! The front door: a service's handlers in one value, and its hosts: Lambda, a worker, and a local run.
 
+mod failure_jobs;
 #[cfg(feature = "pipeline")]
 pub mod foreign;
 #[cfg(feature = "pipeline")]
@@ -20,6 +21,7 @@ use chrono::{DateTime, FixedOffset};
 use futures::future::LocalBoxFuture;
 use sqlx::migrate::Migrator;
 
+use self::failure_jobs::FailureJobs;
 use self::router::Router;
 use crate::database::{Declarations, job_types, limits};
 use crate::handler::dispatch::AnyHandler;
@@ -65,6 +67,7 @@ pub struct Pipeline {
     limits: BTreeMap<String, (Limits, String)>,
     /// By job type.
     timeouts: BTreeMap<String, Duration>,
+    failure_jobs: FailureJobs,
     hook: Option<Arc<MakeHook>>,
     /// Each begins with its place in the source.
     mistakes: Vec<String>,
@@ -204,6 +207,35 @@ impl Pipeline {
         self
     }
 
+    /// Has a *failure job* of the type `failure_type` enqueued whenever a job of the type `job_type` dies.
+    ///
+    /// ```
+    /// # use tailcar::{Failed, Job, JobType, Payload, Pipeline};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Upload { id: i64 }
+    /// # impl Payload for Upload { const TYPE: JobType = JobType::new("upload"); }
+    /// # async fn upload(_: Job<Upload>) -> Result<(), Failed> { Ok(()) }
+    /// # async fn mark_failed(_: &mut sqlx::PgConnection, _: Job<UploadFailed>) -> Result<(), Failed> { Ok(()) }
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct UploadFailed(Upload);
+    ///
+    /// impl Payload for UploadFailed {
+    ///     const TYPE: JobType = JobType::new("upload-failed").destination("upload");
+    /// }
+    ///
+    /// let pipeline = Pipeline::new().external(upload).transaction(mark_failed).on_failure("upload", "upload-failed");
+    /// ```
+    ///
+    /// The transaction that records the death enqueues it, so there is exactly one for each death, also after a crash or an
+    /// expiry. It has the dead job's payload, and [`Job::death`] says why that job has died. A cancelled or stale job gets none.
+    ///
+    /// It is skipped if the dead job is redriven before it starts. Both types need a handler in this pipeline.
+    #[track_caller]
+    pub fn on_failure(mut self, job_type: &str, failure_type: &str) -> Self {
+        self.add_failure_job(job_type, failure_type, Location::caller());
+        self
+    }
+
     /// Calls `begin` before each attempt, for a [`Hook`] that surrounds its handler and learns how it has ended.
     ///
     /// That is for reporting errors and for traces, and cannot change what becomes of the job. A pipeline has only one.
@@ -289,9 +321,21 @@ impl Pipeline {
         }
     }
 
+    fn add_failure_job(&mut self, job_type: &str, failure_type: &str, place: impl fmt::Display) {
+        self.mistakes.extend(self.failure_jobs.add(job_type, failure_type, place).err());
+    }
+
+    /// For the test kit: checks the pipeline, and gives the database its job types and their failure jobs.
+    #[doc(hidden)]
+    pub async fn declare_job_types(&self, db: &sqlx::PgPool) -> Result<(), Failed> {
+        self.check()?;
+        Ok(job_types::keep(db, &self.declarations().job_types, Duration::ZERO).await?)
+    }
+
     pub(crate) fn declarations(&self) -> Declarations {
         let of_type = |job_type: &JobType| {
             job_types::Declaration::new(job_type, self.periodic.schedules_of(job_type.name))
+                .on_failure(self.failure_jobs.of(job_type.name).map(str::to_owned))
         };
         let of_destination = |name: &str| {
             limits::Declaration::new(
@@ -314,6 +358,7 @@ impl Pipeline {
         if job_types.is_empty() && self.event_queues.is_empty() {
             return Err("the pipeline is empty: add a handler".into());
         }
+        self.failure_jobs.check(&job_types)?;
         let known = destinations(&job_types);
         if let Some((name, (_, place))) = self.limits.iter().find(|(name, _)| !known.contains(&name.as_str()))
         {

@@ -43,7 +43,7 @@ impl Runner {
     async fn claim_and_run(&self, slot: &Slot, taken: Taken) {
         let Taken::Unclaimed(asked) = taken else { return self.run(slot, taken, None).await };
         match Box::pin(self.claims.claim_alone(&slot.delivery, &asked)).await {
-            Ok((taken, Reserved { exclusion, permit })) => tokio::select! {
+            Ok((taken, Reserved { exclusion, permit, payload_bytes: _held })) => tokio::select! {
                 () = self.run(slot, taken, permit) => {}
                 never = exclusion.expire(self.worker.leases.length) => match never {},
             },

@@ -4,6 +4,7 @@ mod copy;
 mod copy_and_redrive;
 mod days;
 mod delete;
+mod job_page;
 mod lists;
 mod ordinary_day;
 mod privileged;

@@ -130,8 +130,7 @@ async fn wrong_request_says_why_and_changes_nothing(db: PgPool) {
         (with("null".to_owned()), "not an object"),
         (with(r#"{"a": "\u0000"}"#.to_owned()), "Unicode escape"),
         (with(r#"{"a": 1e999999}"#.to_owned()), "overflows"),
-        (with(json!({ "a": "x".repeat(70_000) }).to_string()), "longer than 64 KiB"),
-        (with(" ".repeat(1_100_000)), "longer than 64 KiB"),
+        (with(json!({ "a": "x".repeat(1_100_000) }).to_string()), "it has 1100008 bytes"),
         (with("[".repeat(300_000) + &"]".repeat(300_000)), "stack depth"),
     ] {
         let (status, problem) = send(&db, &request).await;

@@ -116,6 +116,7 @@ async fn step(
     }
     seen.note(&expected);
     seen.note_second_lives(reference.second_lives());
+    seen.record_failure_jobs(&reference.failure_rows());
     let differences = rows::differences(&reference.rows(), &real.rows().await);
     if !differences.is_empty() {
         return Err(format!("after {operation:?} rows differ:\n{differences}"));

@@ -7,6 +7,8 @@ use std::fmt::Write;
 
 use tailcar::job::JobStatus;
 
+use crate::model::subject::Slot;
+
 pub type Rows = BTreeMap<String, String>;
 
 /// A row of `job`.
@@ -50,6 +52,21 @@ pub struct LaneRow {
     pub retry: Option<i64>,
     pub pauses: i32,
     pub paused: Option<i64>,
+}
+
+/// A failure job, and whether a claim would skip it now.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FailureRow {
+    pub of: Slot,
+    pub generation: i32,
+    pub reason: String,
+    pub is_skipped: bool,
+}
+
+/// Failure jobs have random ids, so they are compared as one sorted list.
+pub fn failure_jobs(mut rows: Vec<FailureRow>) -> (String, String) {
+    rows.sort();
+    ("failure jobs".to_owned(), format!("{rows:?}"))
 }
 
 /// Describes where two sets of rows differ; empty if they are equal.

@@ -6,9 +6,10 @@ use tailcar::consumer::Answer;
 use tailcar::job::JobStatus;
 
 use crate::model::outcome::Outcome;
+use crate::model::rows::FailureRow;
 
 /// What every run with the default settings must reach, as outcomes are written.
-const WANTED: [&str; 46] = [
+const WANTED: [&str; 50] = [
     "Exchanged(Some(Done)",
     "Exchanged(Some(Lost)",
     "}, true)",
@@ -55,6 +56,10 @@ const WANTED: [&str; 46] = [
     "Removed { jobs: 0",
     "Removed { jobs: 1, events: 1",
     "second life SUCCEEDED",
+    "reason: \"ATTEMPTS_EXHAUSTED\", is_skipped: false",
+    "reason: \"EXPIRED\", is_skipped: false",
+    "reason: \"UNREADABLE\", is_skipped: false",
+    "is_skipped: true",
 ];
 
 /// The outcomes so far.
@@ -72,6 +77,10 @@ impl Seen {
     /// Records the states of jobs that were removed and enqueued again.
     pub fn note_second_lives(&mut self, states: impl Iterator<Item = JobStatus>) {
         self.0.extend(states.map(|status| format!("second life {status}")));
+    }
+
+    pub fn record_failure_jobs(&mut self, rows: &[FailureRow]) {
+        self.0.extend(rows.iter().map(|row| format!("{row:?}")));
     }
 
     /// Adds what another case has reached.

@@ -8,6 +8,8 @@ use testkit::windows::first_minute;
 
 /// The lane of relays and consumers.
 pub const DESTINATION: &str = "news";
+/// The type and the destination of the failure jobs. No operation takes them, so each one stays to be compared.
+pub const FAILURES: &str = "failures";
 /// The unit of time. Longer than any case runs, so that the real clock never matters.
 pub const HOUR: Duration = Duration::from_hours(1);
 /// No more corrections than this, to keep a case small.

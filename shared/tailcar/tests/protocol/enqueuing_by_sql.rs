@@ -137,7 +137,7 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
         let window = format!(r#""window":{{"dataset":"us8","start":"{start}","generation":1}}"#);
         format!("[{}]", with(&window))
     };
-    let long = format!(r#"{{"n":"{}"}}"#, "x".repeat(70_000));
+    let long = format!(r#"{{"n":"{}"}}"#, "x".repeat(1_100_000));
     let refusals = [
         ("{}".to_owned(), "jobs is not a JSON array of jobs"),
         ("[1]".to_owned(), "jobs[0]: is not an object"),
@@ -153,7 +153,7 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
         ),
         (
             format!("[{}]", mail("{}", &long)),
-            "jobs[0]: payload is longer than 64 KiB; store the data and refer to them",
+            "jobs[0]: payload is longer than 1 MiB: it has 1100008 bytes; store the data and refer to it",
         ),
         (
             format!("[{}]", with(r#""max_attempts":0"#)),
@@ -212,8 +212,8 @@ async fn payload_is_refused_by_rust_as_by_sql(db: PgPool) {
         (json!("text"), false),
         (text_of(PAYLOAD_BYTES_MAX + 1), false),
         (text_of(PAYLOAD_BYTES_MAX), true),
-        (json!({ "commas": vec![1; PAYLOAD_BYTES_MAX / 2 - 10] }), true),
-        (json!({ "with 308 zeros": vec![1e308; 1_000] }), false),
+        (json!({ "commas": vec![1_000_000; PAYLOAD_BYTES_MAX / 8 - 10] }), true),
+        (json!({ "with 308 zeros": vec![1e308; 10_000] }), false),
     ] {
         let job = format!("[{}]", mail(r#"{"n":1}"#, &payload.to_string()));
         let by_rust = NewJob::new(&MAIL, MAIL.identity().integer("n", 2), payload);

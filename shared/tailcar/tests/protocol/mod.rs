@@ -5,6 +5,7 @@ mod attempts;
 mod claim_answers;
 mod enqueuing;
 mod enqueuing_by_sql;
+mod failure_jobs;
 mod identities;
 mod indexes;
 mod job_types;

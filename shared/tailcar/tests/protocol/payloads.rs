@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sqlx::PgPool;
+use tailcar::consumer::Answer;
+use tailcar::consumer::claim::claim_new_first;
 use tailcar::{Error, Failure, Job, JobType, NewJob, PAYLOAD_BYTES_MAX, Payload, enqueue_one};
-use testkit::jobs::{DESTINATION, claimed, new_job};
+use testkit::jobs::{DESTINATION, LEASE, age, asked, claimed, new_job, queued};
 use testkit::number::whole;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -52,7 +54,11 @@ async fn refusal_has_its_reason_leaves_the_transaction_usable_and_is_permanent(d
         (prices(&[]).key("a").tenant("\0"), "NUL"),
         (NewJob { payload: json!({ "\0": 1 }), ..new_job("a") }.into(), "NUL"),
         (NewJob { payload: json!([]), ..new_job("a") }.into(), "not a JSON object"),
-        (prices(&[1e300; 300]).key("a"), "128 KiB"),
+        (prices(&vec![1e300; 4_000]).key("a"), "over 2 MiB as text without exponents"),
+        (
+            Prices { note: json!("x".repeat(2_000_000)), ..prices(&[]) }.key("a"),
+            "it has 2000023 bytes; store the data",
+        ),
     ] {
         let id = job.id();
 
@@ -96,13 +102,58 @@ async fn rust_and_sql_accept_the_same_sizes(db: PgPool) {
             let spaced = serde_json::to_string_pretty(&payload).unwrap();
             for error in by_sql(&db, &spaced).await {
                 assert_eq!(
-                    error.as_ref().map(|error| error.contains("longer than 64 KiB")),
+                    error.as_ref().map(|error| error.contains("longer than 1 MiB")),
                     (!fits).then_some(true),
                     "{error:?}"
                 );
             }
         }
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn large_job_is_neither_claimed_nor_ended_in_a_batch_and_arrives_whole_when_claimed_alone(db: PgPool) {
+    // PostgreSQL writes 12 bytes around the text.
+    let job = |name, bytes: usize| NewJob {
+        payload: json!({ "text": "x".repeat(bytes - 12) }),
+        max_age: Some(LEASE),
+        ..new_job(name)
+    };
+    let (medium, large) = (job("medium", 128 * 1024), job("large", 128 * 1024 + 1));
+    let largest = job("largest", PAYLOAD_BYTES_MAX + 1);
+    let mut ids = vec![queued(&db, &medium).await, queued(&db, &large).await];
+    let together = [job("other", 128 * 1024), job("expired", 200_000), largest.clone()];
+    tailcar::enqueue(&mut db.acquire().await.unwrap(), &together).await.unwrap();
+    ids.extend(together.iter().map(NewJob::id));
+    age(&db, &ids[3]).await;
+    let messages = futures::future::join_all(ids.iter().map(|id| asked(&db, id))).await;
+
+    let answers = claim_new_first(&db, DESTINATION, &messages, LEASE).await.unwrap();
+
+    let answers: Vec<_> = answers.into_iter().map(|answered| answered.answer).collect();
+    assert_eq!(answers, [Answer::Won, Answer::Suspect, Answer::Won, Answer::Suspect, Answer::Suspect]);
+    let arrived: Value = serde_json::from_str(&claimed(&db, &ids[4]).await.payload).unwrap();
+    assert!(arrived == largest.payload);
+}
+
+#[testkit::test(OwnSchema)]
+async fn many_large_payloads_are_written_in_several_statements(db: PgPool) {
+    let count_statements = "create table statement ();
+                            create function count_statement() returns trigger language plpgsql set search_path from current
+                                as 'begin insert into statement default values; return null; end';
+                            create trigger counted after insert on job execute function count_statement()";
+    sqlx::raw_sql(count_statements).execute(&db).await.unwrap();
+    let job = |number: i32| NewJob {
+        payload: json!({ "text": "x".repeat(1_000_000) }),
+        ..new_job(&number.to_string())
+    };
+    let mut tx = db.begin().await.unwrap();
+
+    tailcar::enqueue(&mut tx, &(0..17).map(job).collect::<Vec<_>>()).await.unwrap();
+
+    tx.commit().await.unwrap();
+    let counts = ["select count(*) from job", "select count(*) from statement"];
+    assert_eq!((whole(&db, counts[0]).await, whole(&db, counts[1]).await), (17, 2));
 }
 
 #[testkit::test(OwnSchema)]

@@ -83,7 +83,7 @@ async fn sql_stores_its_arguments_or_names_the_wrong_one(db: PgPool) {
         ("null", "job_type is missing"),
         ("'a', null", "payload is missing or not an object"),
         (r#"'a', '"{}"'"#, "payload is missing or not an object"),
-        ("'a', jsonb_build_object('text', repeat('x', 65536))", "longer than 64 KiB"),
+        ("'a', jsonb_build_object('text', repeat('x', 1048576))", "it has 1048587 bytes"),
         ("'a', destination => ''", "destination is missing"),
         ("'a', max_attempts => 0", "max_attempts is not"),
         ("'a', max_age => '-1 day'", "max_age in seconds is not"),

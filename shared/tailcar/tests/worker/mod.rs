@@ -1,8 +1,10 @@
 //! A worker in the test's own process. `make chaos` and `make faults` kill real ones.
 
 mod beside_stack;
+mod failure_jobs;
 mod fixtures;
 mod hook;
+mod large_payloads;
 mod log;
 mod migrating;
 mod refusals;

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tailcar::monitor::gauges::COUNT_MAX;
+use tailcar::repair::operator::inspect::beginning;
 use tailcar::repair::operator::turn::Turn;
 
 use super::layout::{cell, items, plain, record, table, width};
@@ -77,10 +78,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
     let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
-    let copies = items(&seen["copies"]).iter();
-    let copies: Vec<_> = copies
-        .map(|copy| format!("{} ({})", cell("job_id", &copy["job_id"]), cell("state", &copy["state"])))
-        .collect();
+    let death = row["death"].is_object().then(|| linked(&row["death"], "reason"));
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
@@ -89,8 +87,9 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
         "due_at": row["finished_at"].is_null().then_some(due_at), "started_at": seen["started_at"],
-        "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": (!copies.is_empty()).then(|| copies.join(", ")),
-        "error": row["last_error"], "payload": row["payload"],
+        "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": all_linked(&seen["copies"]),
+        "failure_job": all_linked(&seen["failure_jobs"]), "failure_job_of": death,
+        "error": row["last_error"], "payload": row["payload"].as_str().map(shortened),
     });
     let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();
     let failures = table(
@@ -105,6 +104,23 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         .flatten()
         .collect::<Vec<_>>()
         .join("\n\n")
+}
+
+/// Another job's id with one of its fields, as in `5f1c0e9a77d2 (succeeded)`.
+fn linked(other: &Value, field: &str) -> String {
+    format!("{} ({})", cell("job_id", &other["job_id"]), cell(field, &other[field]))
+}
+
+fn all_linked(others: &Value) -> Option<String> {
+    let linked: Vec<_> = items(others).iter().map(|other| linked(other, "state")).collect();
+    (!linked.is_empty()).then(|| linked.join(", "))
+}
+
+fn shortened(payload: &str) -> String {
+    match beginning(payload) {
+        shown if shown == payload => shown.to_owned(),
+        shown => format!("{shown}… (--json prints all {} bytes)", payload.len()),
+    }
 }
 
 #[cfg(test)]

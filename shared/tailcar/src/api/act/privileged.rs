@@ -13,7 +13,7 @@ use crate::api::Problem;
 use crate::api::jobs::JobList;
 use crate::api::json::inspected;
 use crate::api::pages::action::privileged as pages;
-use crate::repair::operator::inspect::with_payload_as_text;
+use crate::repair::operator::inspect::{beginning, with_payload_as_text};
 use crate::repair::operator::privileged::{Action, Permission, Report, Request, act};
 use crate::repair::operator::{BadRequest, Error};
 
@@ -44,7 +44,7 @@ pub async fn json(
     Ok(report)
 }
 
-/// A copy has a step before its preview, in which the payload can be corrected.
+/// A copy has a step before its preview, in which the payload can be corrected unless it is too large for a form.
 pub async fn page(
     db: &PgPool,
     permission: Permission,
@@ -66,11 +66,10 @@ pub async fn page(
     if let (Some(job_id), None) = (original, payload) {
         let rows = with_payload_as_text(&inspected(db, job_id).await?)
             .map_err(|error| Problem::unavailable(&error))?;
-        return Ok(pages::editor(
-            job_id,
-            &pages::readable(rows["job"]["payload"].as_str().unwrap_or_default()),
-            None,
-        ));
+        let stored = rows["job"]["payload"].as_str().unwrap_or_default();
+        if beginning(stored) == stored {
+            return Ok(pages::editor(job_id, &pages::readable(stored), None));
+        }
     }
     match (act(db, permission, &request).await, original.zip(payload)) {
         // An error page would lose what was typed.

@@ -8,7 +8,7 @@ use sqlx::PgPool;
 
 use super::parts::{absolute, action_buttons, actions_for, badge, job_link, live, relative};
 use crate::api::filter::{Filter, type_link};
-use crate::api::format::{at_least, caller, label, milliseconds, plural};
+use crate::api::format::{at_least, caller, label, milliseconds, number, plural};
 use crate::api::jobs::{JobList, ListedJob};
 use crate::api::json::{inspected, unknown_job};
 use crate::api::page::address;
@@ -18,7 +18,7 @@ use crate::api::workers::{Worker, Workers};
 use crate::api::{Problem, causes, pipeline};
 use crate::job::JobState;
 use crate::monitor::gauges;
-use crate::repair::operator::inspect::{indented, with_payload_as_text};
+use crate::repair::operator::inspect::{beginning, indented, with_payload_as_text};
 use crate::repair::operator::privileged::Permission;
 
 /// The most actions that `inspect` returns for a job.
@@ -37,9 +37,12 @@ pub async fn show(
     let (explanation, now) = (Explanation::read(&db, &id).await?, pipeline::now(&db).await?);
     let workers = if job.state == JobState::Running { Some(Workers::read(&db).await?) } else { None };
     let worker = workers.as_ref().and_then(|workers| workers.holder_of(&id));
+    let (payload, database_rows) = payload_and_rows(&json, &rows);
     let (title, payload) = match job.job_type.as_str() {
-        "tailcar-event" => ("Integration event", rows["events"][0]["body"].as_str().map(str::to_owned)),
-        job_type => (job_type, rows["job"]["payload"].as_str().map(indented)),
+        "tailcar-event" => {
+            ("Integration event", rows["events"][0]["body"].as_str().map(|body| html! { pre { (body) } }))
+        }
+        job_type => (job_type, Some(payload)),
     };
     let open_reason = job.dead_reason.as_deref().filter(|reason| *reason != "STALE" && !job.dismissed);
     let mut actions = match job.dead_reason.as_deref() {
@@ -60,15 +63,35 @@ pub async fn show(
             section.card {
                 h2 { "Details" }
                 (facts(&job, &rows, is_paused, worker))
-                @if let Some(payload) = payload { h2 { "Payload" } pre { (payload) } }
+                @if let Some(payload) = payload { h2 { "Payload" } (payload) }
             }
         }
         details {
             summary { "Database rows" }
-            pre { (indented(&json)) }
+            pre { (database_rows) }
         }
     };
     Ok(live(title, now, &body))
+}
+
+/// Lays out the payload and the database rows. A payload that is too long for a page is cut short, and left out of the rows.
+fn payload_and_rows(json: &str, rows: &Value) -> (Markup, String) {
+    let payload = text(&rows["job"]["payload"]);
+    let laid_out = indented(beginning(payload));
+    let shown = beginning(&laid_out);
+    if beginning(payload) == payload && shown == laid_out {
+        return (html! { pre { (shown) } }, indented(json));
+    }
+    let mut rows = rows.clone();
+    rows["job"]["payload"] = "…".into();
+    let payload = html! {
+        p.quiet {
+            "This is the beginning of " (number(payload.len() as u64)) " bytes. "
+            code { "tailcar show --json" } " prints them all."
+        }
+        pre { (shown) }
+    };
+    (payload, format!("{rows:#}"))
 }
 
 fn reason(Explanation { summary, advice, holder }: &Explanation, rows: &Value) -> Markup {
@@ -100,8 +123,13 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
                 @if is_paused { " " span.badge.warn { "paused" } }
             }
             dt { "Attempts" } dd { (job.attempts) " of " (job.max_attempts) }
-            @for copy in list(&rows["copies"]) {
-                dt { "Copy" } dd { (job_link(text(&copy["job_id"]))) " (" (text(&copy["state"])) ")" }
+            @if let Some(dead) = rows["job"]["death"]["job_id"].as_str() {
+                dt { "Failure job of" } dd { (job_link(dead)) " (died of " (text(&rows["job"]["death"]["reason"])) ")" }
+            }
+            @for (name, field) in [("Failure job", "failure_jobs"), ("Copy", "copies")] {
+                @for other in list(&rows[field]) {
+                    dt { (name) } dd { (job_link(text(&other["job_id"]))) " (" (text(&other["state"])) ")" }
+                }
             }
             @if let Some(worker) = worker {
                 dt { "Worker" } dd { a.text href={ (address("/pipeline/workers#worker-")) (worker.worker_id) } { (worker.name()) } }

@@ -24,7 +24,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::handler::stop::Stop;
 use crate::job::values::interval;
-use crate::job::{JobId, Part, WindowRef};
+use crate::job::{Death, JobId, Part, WindowRef};
 use crate::process::telemetry::Chain;
 
 /// A job that starts sooner after its claim is not looked up again.
@@ -49,6 +49,7 @@ pub struct Claim {
     group: Option<String>,
     key: Option<String>,
     last_error: Option<String>,
+    death: Option<Box<Death>>,
     delegation: Delegation,
     stop: Stop,
     run_time: RunTime,
@@ -107,6 +108,10 @@ impl Claim {
     #[cfg(feature = "pipeline")]
     pub(crate) fn last_error(&self) -> Option<&str> {
         self.last_error.as_deref()
+    }
+
+    pub(crate) fn death(&self) -> Option<&Death> {
+        self.death.as_deref()
     }
 
     pub(crate) fn delegation(&self) -> &Delegation {

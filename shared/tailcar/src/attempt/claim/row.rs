@@ -42,6 +42,7 @@ pub(crate) struct Row {
     pub job_key: Option<String>,
     pub dead_reason: Option<String>,
     pub last_error: Option<String>,
+    pub death: Option<String>,
 }
 
 impl Row {
@@ -89,6 +90,7 @@ impl Row {
             group: self.group_name,
             key: self.job_key,
             last_error: self.last_error,
+            death: self.death.and_then(|json| serde_json::from_str(&json).ok()),
             delegation: Delegation::default(),
             stop: Stop::default(),
             run_time: RunTime::default(),

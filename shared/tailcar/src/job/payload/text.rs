@@ -14,17 +14,21 @@ use crate::job::PAYLOAD_BYTES_MAX;
 const EXPANDED_BYTES_MAX: usize = 2 * PAYLOAD_BYTES_MAX;
 
 pub(in crate::job) fn stored(payload: &Value) -> Result<Box<RawValue>, Refusal> {
-    let too_long =
-        |limit| Refusal(format!("its payload is longer than {limit}; store the data and refer to it"));
     if !payload.is_object() {
         return Err(Refusal("its payload is not a JSON object".to_owned()));
     }
-    if !serde_json::to_vec(payload).is_ok_and(|compact| compact.len() <= PAYLOAD_BYTES_MAX) {
-        return Err(too_long("64 KiB"));
+    let bytes = serde_json::to_vec(payload).map_or(usize::MAX, |compact| compact.len());
+    let too_long = |more| {
+        Refusal(format!(
+            "its payload is longer than 1 MiB: it has {bytes} bytes{more}; store the data and refer to it"
+        ))
+    };
+    if bytes > PAYLOAD_BYTES_MAX {
+        return Err(too_long(""));
     }
     // The fractions must not push a payload over the limit.
     let text = expanded(payload, true).or_else(|| expanded(payload, false));
-    text.ok_or_else(|| too_long("128 KiB when its numbers are written without exponents"))
+    text.ok_or_else(|| too_long(", and over 2 MiB as text without exponents"))
 }
 
 fn expanded(payload: &Value, keeps_fractions: bool) -> Option<Box<RawValue>> {

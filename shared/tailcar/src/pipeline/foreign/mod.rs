@@ -25,7 +25,7 @@ pub use crate::worker::capacity::{Capacity, ReadyProcess};
 use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// Of the description. It rises when this code could not honour a newer one.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Stands for Lambda in a local run.
 pub trait Consumers {
@@ -52,10 +52,13 @@ struct Description {
     limits: Vec<DescribedLimit>,
     #[serde(default)]
     for_workers: BTreeSet<String>,
+    #[serde(default)]
+    failure_jobs: Vec<DescribedFailureJob>,
 }
 
 /// Its times are seconds.
 #[derive(Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the description")]
 struct DescribedType {
     name: String,
     destination: String,
@@ -69,6 +72,8 @@ struct DescribedType {
     is_movable: bool,
     #[serde(default)]
     checks_kind: bool,
+    #[serde(default)]
+    reads_death: bool,
 }
 
 #[derive(Deserialize)]
@@ -78,6 +83,13 @@ struct DescribedSchedule {
     payload: Box<RawValue>,
     group: Option<String>,
     /// File and line.
+    place: String,
+}
+
+#[derive(Deserialize)]
+struct DescribedFailureJob {
+    job_type: String,
+    failure_type: String,
     place: String,
 }
 
@@ -116,7 +128,7 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     if serde_json::from_str::<Versioned>(description)?.version > VERSION {
         return Err("the library is newer than this command: upgrade tailcar-cli".into());
     }
-    let Description { job_types, schedules, event_queues, limits, for_workers } =
+    let Description { job_types, schedules, event_queues, limits, for_workers, failure_jobs } =
         serde_json::from_str(description)?;
     let empty = Pipeline { event_queues, for_workers, ..Pipeline::new() };
     let mut pipeline =
@@ -134,6 +146,9 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     for DescribedLimit { destination, rule, place } in limits {
         pipeline.add_limit(&destination, rule.into(), place);
     }
+    for DescribedFailureJob { job_type, failure_type, place } in failure_jobs {
+        pipeline.add_failure_job(&job_type, &failure_type, place);
+    }
     pipeline.check()?;
     Ok(pipeline)
 }
@@ -148,12 +163,12 @@ fn with_type(
     described: DescribedType,
     processes: Option<&Arc<dyn Processes>>,
 ) -> Pipeline {
-    let DescribedType { has_transaction, is_movable, checks_kind, .. } = described;
+    let DescribedType { has_transaction, is_movable, checks_kind, reads_death, .. } = described;
     let Some(processes) = processes.cloned() else {
         pipeline.handlers.push((described.into(), no_handler()));
         return pipeline;
     };
-    let proxy = Proxy { job_type: described.into(), has_transaction, checks_kind, processes };
+    let proxy = Proxy { job_type: described.into(), has_transaction, checks_kind, reads_death, processes };
     if is_movable {
         pipeline.movable.push(Arc::new(proxy.clone()));
     }

@@ -9,7 +9,7 @@ use serde::de::IgnoredAny;
 
 use crate::attempt::delegation::Delegation;
 use crate::worker::capacity::Capacity;
-use crate::{ExternalHandler, Failure, Job, JobType};
+use crate::{Death, ExternalHandler, Failure, Job, JobType};
 
 /// The processes that run the jobs of a worker.
 pub trait Processes: Send + Sync {
@@ -47,6 +47,8 @@ pub struct Assignment {
     /// The kind of handler that the worker expects. A process that was started later may have imported other code.
     #[serde(skip_serializing_if = "Option::is_none")]
     has_transaction: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    death: Option<Death>,
 }
 
 #[derive(Clone)]
@@ -55,6 +57,8 @@ pub(super) struct Proxy {
     pub has_transaction: bool,
     /// Whether the library takes `has_transaction` in an assignment. Version 0.1.2 fails on a field that it does not know.
     pub checks_kind: bool,
+    /// Whether the library takes `death`, which those before 0.1.4 do not.
+    pub reads_death: bool,
     pub processes: Arc<dyn Processes>,
 }
 
@@ -67,7 +71,8 @@ impl ExternalHandler for Proxy {
 
     async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
         let has_transaction = self.checks_kind.then_some(self.has_transaction);
-        let assignment = Assignment { has_transaction, ..job.into() };
+        let death = job.death().filter(|_| self.reads_death).cloned();
+        let assignment = Assignment { has_transaction, death, ..job.into() };
         if !self.has_transaction {
             return self.processes.run(assignment).await;
         }
@@ -95,6 +100,7 @@ impl From<&Job<IgnoredAny>> for Assignment {
             enqueued_at: (claimed.enqueued_at - chrono::DateTime::UNIX_EPOCH).as_seconds_f64(),
             trace_header: claimed.trace_header.clone(),
             has_transaction: None,
+            death: None,
         }
     }
 }

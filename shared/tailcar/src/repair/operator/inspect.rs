@@ -1,7 +1,6 @@
 //! All that the database knows about a job, for an operator.
 //!
-//! Reads only. Payloads are references, so nothing here is secret; the data itself is not shown. Only an integration event
-//! has content, and its beginning is shown.
+//! Reads only. It returns the job's whole payload, and the beginning of an integration event's body.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -12,15 +11,17 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// Deeper levels stay on one line, or a payload of 64 KiB could take hundreds of megabytes.
+/// Deeper levels stay on one line, or the indentation could grow with the square of a payload's length.
 const INDENT_MAX: usize = 32;
+/// People get at most this much of a payload. With every character escaped, a page stays far below the 6 MB of a Lambda response.
+const SHOWN_BYTES_MAX: usize = 128 * 1024;
 
-/// Returns a job's row, its window's, its failed attempts, events and copies in order, and the newest 20 operator
-/// actions on it; `None` if the job is unknown.
+/// Returns a job's row, its window's, its failed attempts, events, copies and failure jobs in order, and the newest 20
+/// operator actions on it; `None` if the job is unknown.
 ///
 /// The fields are named like the columns:
 /// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "copies": […],
-/// "actions": […]}`.
+/// "failure_jobs": […], "actions": […]}`.
 /// JSON that Rust cannot read is returned as text.
 pub async fn job(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<Value>, Error> {
     Ok(text(db, job_id)
@@ -51,6 +52,10 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                      where job_id = result #>> '{created, 0}') as state
               from tailcar_outbox.operator_action
              where result @> jsonb_build_object('copied', jsonb_build_array($1)) and not dry_run
+        ), failure_jobs as (
+            select job_id, created_at, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as state
+              from tailcar_outbox.job
+             where job_key = 'failure:' || $1 and death is not null
         )
         select json_build_object(
                    'job', to_json(job),
@@ -76,6 +81,10 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                                                        order by action_id), '[]')
                                 from copies
                                where acted_at >= job.created_at),
+                   'failure_jobs', (select coalesce(json_agg(json_build_object('job_id', f.job_id, 'state', f.state)
+                                                             order by f.created_at), '[]')
+                                      from failure_jobs f
+                                     where f.created_at >= job.created_at),
                    'actions', (select coalesce(json_agg(a order by a.action_id), '[]')
                                  from (select * from acted order by action_id desc limit 20) a)
                )::text as "found!"
@@ -108,6 +117,11 @@ pub fn with_payload_as_text(json: &str) -> serde_json::Result<Value> {
     let start = payload.as_ptr().addr() - json.as_ptr().addr();
     let (before, after) = (&json[..start], &json[start + payload.len()..]);
     serde_json::from_str(&format!("{before}{}{after}", Value::from(payload)))
+}
+
+/// The part of `payload` that a page or a table shows, which is all of it unless it is large.
+pub fn beginning(payload: &str) -> &str {
+    &payload[..payload.floor_char_boundary(SHOWN_BYTES_MAX)]
 }
 
 /// Lays valid JSON out as `{:#}` does a [`Value`], and changes nothing but the space between its tokens.

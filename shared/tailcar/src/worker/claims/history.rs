@@ -20,6 +20,8 @@ pub(super) struct History {
     /// How many attempts in a row have never ended, including the one that is claimed.
     pub crashes: u32,
     pub attempts_left: u32,
+    /// The size of its payload if that is large, and otherwise zero.
+    pub payload_bytes: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -39,10 +41,10 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
         -- history::read
         select (extract(epoch from lease_until - now()) * 1000)::bigint as lease_ms, job_type as "job_type?",
                case when lease_until <= now() then tailcar_outbox.tailcar_was_locked(id) end as was_locked,
-               max_attempts - attempt_count as attempts_left,
+               max_attempts - attempt_count as attempts_left, payload_bytes,
                tailcar_outbox.tailcar_crashes(id, generation, attempt_count) as crashes
           from unnest($1::text[], $2::integer[]) with ordinality as asked (id, generation, position)
-          left join lateral (select job_type, lease_until, max_attempts, attempt_count
+          left join lateral (select job_type, lease_until, max_attempts, attempt_count, payload_bytes
                                from tailcar_outbox.job
                               where job_id = id and redrive_generation = generation and finished_at is null
                               limit 1) as job on true
@@ -61,6 +63,7 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
         lease: if row.was_locked == Some(true) { Some(Lease::Locked) } else { row.lease_ms.map(lease) },
         crashes: count(row.crashes),
         attempts_left: count(row.attempts_left),
+        payload_bytes: count(row.payload_bytes),
     });
     Ok(histories.collect())
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sqlx::PgConnection;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -25,6 +25,10 @@ use crate::attempt::claim::{self, Answered, ClaimedJob, JobRef};
 use crate::consumer::delivery::{Delivery, Next};
 use crate::pipeline::router::Router;
 
+/// The most bytes of large payloads that a destination holds at once. The default concurrency never reaches it, even if each
+/// payload is as long as one can be.
+const LARGE_BYTES_MAX: usize = 32 << 20;
+
 /// Claims the jobs of one destination.
 pub(super) struct Claims {
     worker: Arc<Context>,
@@ -32,6 +36,8 @@ pub(super) struct Claims {
     router: Arc<Router>,
     /// The slots in which crashed jobs may wait for a new worker's first takeover. New jobs get the rest.
     takeover_slots: Semaphore,
+    /// The bytes that are left of [`LARGE_BYTES_MAX`]. The database gives a large job only to a claim for it alone.
+    large_bytes: Semaphore,
 }
 
 /// What is to be done about a message.
@@ -49,6 +55,7 @@ pub(super) enum Taken {
 pub(super) struct Reserved<'a> {
     pub exclusion: ExclusionGuard<'a>,
     pub permit: Option<Permit>,
+    pub payload_bytes: Option<SemaphorePermit<'a>>,
 }
 
 impl Claims {
@@ -58,6 +65,7 @@ impl Claims {
             destination: router.destination,
             router: Arc::clone(router),
             takeover_slots: Semaphore::new(slots.div_ceil(2)),
+            large_bytes: Semaphore::new(LARGE_BYTES_MAX),
         }
     }
 
@@ -175,13 +183,16 @@ impl Claims {
     /// A last attempt gets its permit before its claim, or a crash could use the attempt up before it has started.
     async fn reserve(&self, asked: &JobRef, history: &History) -> Option<Reserved<'_>> {
         let lease = self.worker.leases.length;
+        // This comes first, since no other job should wait for one that only waits for memory.
+        let payload_bytes =
+            timeout(lease, self.large_bytes.acquire_many(history.payload_bytes)).await.ok()?.ok();
         let exclusion = self.worker.exclusion.enter(&asked.job_id, history, lease / 3).await?;
         let mut permit = None;
         if history.attempts_left == 1 && self.router.is_transaction(&history.job_type) {
             let take = self.worker.transactions.permits.take(self.destination);
             permit = Some(timeout(lease * LAST_ATTEMPTS_LEASES, take).await.ok()?);
         }
-        Some(Reserved { exclusion, permit })
+        Some(Reserved { exclusion, permit, payload_bytes })
     }
 
     async fn claim_suspect(

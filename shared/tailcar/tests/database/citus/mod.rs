@@ -2,6 +2,7 @@
 
 mod cluster;
 mod crashes;
+mod failure_jobs;
 mod installation;
 mod shop;
 mod stand_in;

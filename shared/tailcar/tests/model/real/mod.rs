@@ -12,9 +12,13 @@ mod sql_consumer;
 mod steer;
 mod worker;
 
+use std::time::Duration;
+
 use sqlx::PgPool;
 use sqlx::types::Uuid;
+use tailcar::JobType;
 use tailcar::consumer::claim::Claim;
+use tailcar::database::job_types::{self, Declaration};
 use tailcar::relay::lease::{self, Lease};
 use tailcar::relay::outbox::EventKey;
 
@@ -22,7 +26,7 @@ use self::sql_consumer::SqlClaim;
 use crate::model::operations::Operation;
 use crate::model::outcome::Outcome;
 use crate::model::reference::Reference;
-use crate::model::subject::{DESTINATION, hours};
+use crate::model::subject::{DESTINATION, FAILURES, hours};
 
 /// Hours until a claim's lease ends.
 pub const CLAIM_LEASE: i64 = 2;
@@ -80,9 +84,12 @@ pub struct Real {
 }
 
 impl Real {
-    /// Creates the table for effects. It has no key, so an effect that is applied twice shows up.
+    /// Declares the failure job, and creates the table for effects. That has no key, so an effect that is applied twice shows up.
     pub async fn prepare(db: &PgPool) {
         sqlx::query("create table effect (job_id text not null)").execute(db).await.unwrap();
+        let declared = |name| Declaration::new(&JobType::new(name), Vec::new());
+        let types = [declared(DESTINATION).on_failure(Some(FAILURES.to_owned())), declared(FAILURES)];
+        job_types::keep(db, &types, Duration::ZERO).await.unwrap();
     }
 
     /// Starts a case on empty tables.

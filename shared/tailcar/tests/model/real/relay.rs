@@ -10,7 +10,7 @@ use super::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, Real, Relay, STRAY_GRA
 use crate::model::operations::Step;
 use crate::model::outcome::{Outcome, Took};
 use crate::model::reference;
-use crate::model::subject::{DESTINATION, Slot, hours};
+use crate::model::subject::{DESTINATION, FAILURES, Slot, hours};
 
 /// More than a case can have.
 const BOUNDS: Bounds = Bounds { events: 1_000, bytes: 1 << 20, body_bytes: 1 << 20 };
@@ -115,7 +115,7 @@ impl Real {
     }
 
     pub(super) async fn bury_strays(&self) -> Outcome {
-        let configured = [DESTINATION.to_owned()];
+        let configured = [DESTINATION, FAILURES].map(str::to_owned);
         let strays = burial::find_unroutable(&self.db, &configured, hours(STRAY_GRACE), 100).await.unwrap();
         let strays: Vec<_> = strays.into_iter().map(|stray| unsendable(stray.key)).collect();
         Outcome::Burial(burial::bury(&self.db, &strays).await.unwrap())

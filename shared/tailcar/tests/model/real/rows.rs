@@ -4,7 +4,7 @@ use sqlx::types::Uuid;
 use tailcar::job::JobStatus;
 
 use super::Real;
-use crate::model::rows::{EventRow, JobRow, LaneRow, Rows};
+use crate::model::rows::{EventRow, FailureRow, JobRow, LaneRow, Rows, failure_jobs};
 use crate::model::subject::Slot;
 
 #[derive(sqlx::FromRow)]
@@ -45,6 +45,7 @@ impl Real {
         rows.extend(self.events().await);
         rows.extend(self.windows().await);
         rows.extend(self.effects().await);
+        rows.extend([failure_jobs(self.failure_rows().await)]);
         rows.insert("lane".to_owned(), self.lane().await);
         rows
     }
@@ -57,7 +58,8 @@ impl Real {
                     round(extract(epoch from lease_until - now()) / 3600)::bigint as lease,
                     round(extract(epoch from finished_at - now()) / 3600)::bigint as finished,
                     dismissed_at is not null as dismissed
-               from job",
+               from job
+              where death is null",
         )
         .fetch_all(&self.db)
         .await
@@ -90,12 +92,33 @@ impl Real {
             "select job_id, redrive_generation, status, send_round, return_count, attempt_count, dead_reason,
                     round(extract(epoch from next_attempt_at - now()) / 3600)::bigint as due,
                     round(extract(epoch from published_at - now()) / 3600)::bigint as published
-               from outbox_event",
+               from outbox_event
+              where event_type <> 'failures'",
         )
         .fetch_all(&self.db)
         .await
         .unwrap();
         events.into_iter().map(event).collect()
+    }
+
+    /// A failure job that lacks its event is left out, and so shows as a difference.
+    async fn failure_rows(&self) -> Vec<FailureRow> {
+        let rows: Vec<(String, i32, String, bool)> = sqlx::query_as(
+            "select death ->> 'job_id', (death -> 'redrive_generation')::integer, death ->> 'reason', tailcar_was_redriven(death)
+               from job
+               join outbox_event using (job_id)
+              where death is not null",
+        )
+        .fetch_all(&self.db)
+        .await
+        .unwrap();
+        let row = |(job_id, generation, reason, is_skipped): (String, _, _, _)| FailureRow {
+            of: Slot::of(&job_id),
+            generation,
+            reason,
+            is_skipped,
+        };
+        rows.into_iter().map(row).collect()
     }
 
     async fn windows(&self) -> Rows {

@@ -148,6 +148,8 @@ pub struct Reference {
     effects: BTreeMap<Slot, i64>,
     /// How often each removed job had succeeded.
     earlier: BTreeMap<Slot, i64>,
+    /// The slot, generation and reason of each death that has enqueued a failure job.
+    deaths: Vec<(Slot, i32, String)>,
     /// The operation that is running is that of a consumer in another language.
     is_in_sql: bool,
 }
@@ -247,6 +249,9 @@ impl Reference {
 
     fn kill(&mut self, slot: Slot, reason: &str) {
         self.make(slot, Transition::Bury).reason = Some(reason.to_owned());
+        if reason != "STALE" {
+            self.deaths.push((slot, self.generation(slot), reason.to_owned()));
+        }
     }
 
     /// Checks what must be true after each step.

@@ -1,7 +1,7 @@
 //! The reference's rows in the form in which they are compared.
 
 use super::{Event, Instant, Reference};
-use crate::model::rows::{EventRow, JobRow, LaneRow, Rows};
+use crate::model::rows::{EventRow, FailureRow, JobRow, LaneRow, Rows, failure_jobs};
 
 impl Reference {
     pub fn rows(&self) -> Rows {
@@ -15,8 +15,18 @@ impl Reference {
         });
         let effects =
             self.effects.iter().map(|(slot, count)| (format!("effects {slot:?}"), count.to_string()));
-        let jobs = jobs.chain(effects);
+        let jobs = jobs.chain(effects).chain([failure_jobs(self.failure_rows())]);
         jobs.chain(events).chain(windows).chain([("lane".to_owned(), self.lane_row())]).collect()
+    }
+
+    pub fn failure_rows(&self) -> Vec<FailureRow> {
+        let row = |(of, generation, reason)| FailureRow {
+            of,
+            generation,
+            reason,
+            is_skipped: self.generation(of) > generation,
+        };
+        self.deaths.iter().cloned().map(row).collect()
     }
 
     fn hours(&self, instant: Instant) -> i64 {

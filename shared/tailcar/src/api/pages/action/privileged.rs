@@ -8,7 +8,7 @@ use crate::api::format::{label, plural};
 use crate::api::page;
 use crate::api::page::address;
 use crate::api::pages::parts::{confirmation, job_link};
-use crate::repair::operator::inspect::indented;
+use crate::repair::operator::inspect::{beginning, indented};
 use crate::repair::operator::privileged::{Action, Report};
 
 /// A longer payload could outgrow a request if it were indented.
@@ -62,7 +62,7 @@ pub async fn of_report(db: &PgPool, report: &Report, payload: Option<&str>) -> M
             (confirmation(action, &command, &html! {
                 p { "Nothing has happened yet." }
                 (notes)
-                @if let Some(payload) = payload { pre { (payload) } input type="hidden" name="payload" value=(payload); }
+                @if let Some(payload) = payload { pre { (beginning(payload)) } input type="hidden" name="payload" value=(payload); }
                 input type="hidden" name="preview" value=(report.action_id);
             }))
         } @else {

@@ -6,13 +6,13 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::job::JobId;
+use crate::job::{JobId, PAYLOAD_BYTES_MAX};
 use crate::repair::operator::BadRequest;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::request::{is_line, require};
 
-/// Far above the 64 KiB that the database accepts, since the text may be indented.
-const PAYLOAD_BYTES_MAX: usize = 1 << 20;
+/// Above what the database accepts, since the text may be indented.
+const TEXT_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -78,8 +78,8 @@ impl Request {
             ),
             (payload.is_none() || *action == Action::Copy, "payload is only for copy"),
             (
-                payload.as_ref().is_none_or(|text| text.len() <= PAYLOAD_BYTES_MAX),
-                "payload is longer than 64 KiB; store the data and refer to them",
+                payload.as_ref().is_none_or(|text| text.len() <= TEXT_BYTES_MAX),
+                "payload is longer than 1 MiB; store the data and refer to it",
             ),
             (is_line(who.as_deref()), "who must be text on one line"),
             (

@@ -150,7 +150,7 @@ async fn act<E: AnyError>(
             enqueue_each(tx, &["one", "two"]).await.map_err(|error| Failure::later(None, error))?;
         }
         "enqueues_a_conflicting_job" => enqueue_each(tx, &["one", "two"]).await?,
-        "enqueues_a_bad_payload" => enqueue_each(tx, &[&"x".repeat(70_000)]).await?,
+        "enqueues_a_bad_payload" => enqueue_each(tx, &[&"x".repeat(1_100_000)]).await?,
         "publishes_a_conflicting_event" => publish_each(tx, &["one", "two"]).await?,
         "publishes_an_empty_event" => publish_each(tx, &[""]).await?,
         "publishes_an_event_with_a_nul" => publish_each(tx, &["\0"]).await?,

@@ -1,0 +1,31 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Why a payload is refused: it is longer than 1 MiB as compact JSON, or than 2 MiB as a consumer gets it. Null if
+-- neither.
+CREATE FUNCTION tailcar_payload_error(payload jsonb)
+ RETURNS text
+ LANGUAGE plpgsql
+ IMMUTABLE PARALLEL SAFE STRICT
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    refusal constant text := 'payload is longer than 1 MiB: it has %s bytes%s; store the data and refer to it';
+    written constant text := tailcar_payload_text(payload);
+    bytes   integer := octet_length(written);
+    bare    text;
+begin
+    -- Writing such a payload out could take gigabytes, so the size is that of the value itself.
+    if written is null then
+        return format(refusal, pg_column_size(payload || '{}'), ' as jsonb, and over 2 MiB as text without exponents');
+    end if;
+    if bytes > 1048576 then
+        bare := regexp_replace(written, E'"(?:[^"\\\\]|\\\\.)*"', '', 'g');
+        bytes := bytes - octet_length(bare) + octet_length(
+            -- The zeros of a very large or very small number count as the shortest exponent that they could be.
+            regexp_replace(regexp_replace(replace(bare, ' ', ''),
+                                          '(?<![.0-9])(?=[0-9]{17})([0-9]*[1-9])0{4,}(?:[.]0)?(?![.0-9])', E'\\1e16', 'g'),
+                           '(?<![0-9])0[.]0{5,}', 'e-6', 'g'));
+    end if;
+    return case when bytes > 1048576 then format(refusal, bytes, '') end;
+end
+$function$;

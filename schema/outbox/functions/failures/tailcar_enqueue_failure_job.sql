@@ -1,0 +1,31 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Enqueues the failure job of a job that has just died, if its type declares one. A trigger, so that it holds for every
+-- cause of death and for every release that records one.
+CREATE FUNCTION tailcar_enqueue_failure_job()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    -- The id is random and no foreign key is set, so these inserts can meet neither a conflict nor a locked row.
+    with failure_job as (
+        insert into job (job_id, job_type, destination, max_attempts, payload, payload_bytes, trace_header, job_key, death)
+        select tailcar_random_id(), failure.job_type, failure.destination, failure.max_attempts, new.payload, new.payload_bytes,
+               new.trace_header, 'failure:' || new.job_id,
+               jsonb_build_object('job_id', new.job_id, 'redrive_generation', new.redrive_generation,
+                                  'reason', new.dead_reason, 'error', new.last_error)
+          from tailcar_job_type as dead
+          join tailcar_job_type as failure on failure.job_type = dead.failure_job_type
+         where dead.job_type = new.job_type collate "C" and dead.failure_digest = dead.digest
+        returning job_id, job_type, destination
+    )
+    insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, trace_header)
+    select tailcar_event_id(job_type, job_id, 0), job_id, job_type, destination, 0, tailcar_message(1, job_type, job_id, 0),
+           new.trace_header
+      from failure_job;
+    return null;
+end
+$function$;

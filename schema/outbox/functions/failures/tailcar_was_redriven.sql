@@ -1,0 +1,17 @@
+-- Written by `make prepare`. To change it, add a migration.
+
+-- Whether the dead job of a failure job has been redriven since that death. It takes no lock, so a redrive can still
+-- follow.
+CREATE FUNCTION tailcar_was_redriven(death jsonb)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE STRICT
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+begin
+    return exists (select from job
+                    where job_id = (tailcar_was_redriven.death ->> 'job_id') collate "C"
+                      and redrive_generation > (tailcar_was_redriven.death ->> 'redrive_generation')::integer);
+end
+$function$;

@@ -1,0 +1,19 @@
+//! What a failure job knows about the job whose death has enqueued it.
+
+use serde::{Deserialize, Serialize};
+
+use super::JobId;
+
+/// Why a job has died, as its failure job gets it from `Job::death`.
+///
+/// It is a copy from the moment of that death, so it stays the same if the dead job is redriven or deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Death {
+    /// The id of the dead job.
+    pub job_id: JobId,
+    /// A word in capitals, such as `ATTEMPTS_EXHAUSTED`, `EXPIRED`, or the reason of a permanent failure.
+    pub reason: String,
+    /// The dead job's last error. A job that has expired before its first attempt has none.
+    pub error: Option<String>,
+}

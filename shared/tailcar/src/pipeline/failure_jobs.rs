@@ -1,0 +1,84 @@
+//! Which job is enqueued when a job of a type dies. The database does the enqueuing; this only checks the declarations.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::iter::successors;
+
+use crate::JobType;
+
+/// The type of each job type's failure job, with the place in the source that has declared it.
+#[derive(Default)]
+pub(super) struct FailureJobs(BTreeMap<String, (String, String)>);
+
+impl FailureJobs {
+    pub fn add(
+        &mut self,
+        job_type: &str,
+        failure_type: &str,
+        place: impl fmt::Display,
+    ) -> Result<(), String> {
+        if let Some(earlier) = self.of(job_type) {
+            return Err(format!("{place}: the job type {job_type} has the failure job {earlier} already"));
+        }
+        // The earlier declarations have no cycle, so this chain ends.
+        let chain: Vec<_> = successors(Some(failure_type), |name| self.of(name)).collect();
+        if chain.contains(&job_type) {
+            return Err(format!(
+                "{place}: the failure jobs {job_type} -> {} form a cycle, which could enqueue jobs for ever",
+                chain.join(" -> ")
+            ));
+        }
+        self.0.insert(job_type.to_owned(), (failure_type.to_owned(), place.to_string()));
+        Ok(())
+    }
+
+    pub fn of(&self, job_type: &str) -> Option<&str> {
+        self.0.get(job_type).map(|(failure_type, _)| failure_type.as_str())
+    }
+
+    /// Both types need a handler, since only that gives the database their rows.
+    pub fn check(&self, known: &[JobType]) -> Result<(), String> {
+        for (job_type, (failure_type, place)) in &self.0 {
+            let is_unknown = |name: &&String| known.iter().all(|known| known.name != *name);
+            if let Some(name) = [job_type, failure_type].into_iter().find(is_unknown) {
+                return Err(format!(
+                    "{place}: {job_type} has the failure job {failure_type}, but the job type {name} has no handler"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn declared(pairs: &[(&str, &str)]) -> Result<(), String> {
+        let mut jobs = FailureJobs::default();
+        for (job_type, failure_type) in pairs {
+            jobs.add(job_type, failure_type, "main.rs:7")?;
+        }
+        jobs.check(&["a", "b", "c"].map(JobType::new))
+    }
+
+    #[test]
+    fn failure_job_may_be_shared_and_may_have_its_own() {
+        assert_eq!(declared(&[("a", "c"), ("b", "c")]), Ok(()));
+        assert_eq!(declared(&[("a", "b"), ("b", "c")]), Ok(()));
+    }
+
+    #[test]
+    fn cycle_second_failure_job_and_missing_handler_are_refused_with_their_place() {
+        for (pairs, cause) in [
+            (&[("a", "a")][..], "a -> a form a cycle"),
+            (&[("a", "b"), ("b", "c"), ("c", "a")], "c -> a -> b -> c form a cycle"),
+            (&[("a", "b"), ("a", "c")], "a has the failure job b already"),
+            (&[("a", "x")], "the job type x has no handler"),
+            (&[("y", "a")], "the job type y has no handler"),
+        ] {
+            let refusal = declared(pairs).unwrap_err();
+            assert!(refusal.starts_with("main.rs:7: ") && refusal.contains(cause), "{refusal}");
+        }
+    }
+}

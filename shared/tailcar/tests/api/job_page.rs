@@ -1,0 +1,62 @@
+//! What a job's page says of its failure jobs, and how much it shows of a large payload.
+
+use std::time::Duration;
+
+use serde_json::json;
+use sqlx::PgPool;
+use tailcar::database::job_types::{Declaration, keep};
+use tailcar::{JobId, JobType, NewJob};
+use testkit::jobs::{DESTINATION, new_job, queued, row};
+
+use super::copy::copy;
+use super::privileged::submit;
+use super::{dead, get, read};
+
+/// The most that a function may respond with.
+const RESPONSE_BYTES_MAX: usize = 6 << 20;
+
+#[testkit::test(OwnSchema)]
+async fn dead_job_and_its_failure_job_link_each_other_and_a_copy_is_about_the_same_death(db: PgPool) {
+    let declared = |name| Declaration::new(&JobType::new(name), Vec::new());
+    let types = [declared(DESTINATION).on_failure(Some("failed".to_owned())), declared("failed")];
+    keep(&db, &types, Duration::ZERO).await.unwrap();
+    let id = dead(&db, "<script>alert(1)</script>").await;
+
+    let listed = &read(&db, &format!("/v1/pipeline/jobs/{id}")).await["failure_jobs"];
+
+    let failure_job: JobId = serde_json::from_value(listed[0]["job_id"].clone()).unwrap();
+    assert_eq!(listed, &json!([{ "job_id": failure_job, "state": "queued" }]));
+    for (from, label, to) in [(&id, "Failure job", &failure_job), (&failure_job, "Failure job of", &id)] {
+        let (_, page) = get(&db, &format!("/pipeline/jobs/{from}")).await;
+        let fact =
+            page.split(&format!("<dt>{label}</dt>")).nth(1).and_then(|rest| rest.split("</dd>").next());
+        assert!(fact.is_some_and(|fact| fact.contains(&format!("/pipeline/jobs/{to}"))), "{page}");
+        assert!(!page.contains("<script>alert"), "{page}");
+    }
+    let copied = copy(&db, &failure_job).await;
+    assert_eq!(row(&db, &copied).await["death"]["job_id"], id.as_str());
+}
+
+#[testkit::test(OwnSchema)]
+async fn no_response_outgrows_lambda_whatever_the_payload_and_the_json_has_all_of_it(db: PgPool) {
+    let deep = (0..30).fold(json!(vec![1; 40_000]), |inner, _| json!([inner]));
+    for (name, content) in
+        [("quotes", json!("\"".repeat(520_000))), ("tags", json!("<".repeat(1_040_000))), ("deep", deep)]
+    {
+        let job = NewJob { payload: json!({ "content": content }), ..new_job(name) };
+        let id = queued(&db, &job).await;
+
+        let page = get(&db, &format!("/pipeline/jobs/{id}")).await.1;
+        let json = get(&db, &format!("/v1/pipeline/jobs/{id}")).await.1;
+        let list = get(&db, "/pipeline/jobs?state=queued").await.1;
+        let copying = submit(&db, &[("action", "copy"), ("job_id", id.as_str())]).await;
+
+        assert!(page.contains("This is the beginning of") && list.contains(id.as_str()), "{name}");
+        assert!(copying.contains(if name == "deep" { "<textarea" } else { "the same payload" }), "{name}");
+        assert!(serde_json::from_str::<serde_json::Value>(&json).unwrap()["job"]["payload"] == job.payload);
+        for body in [page, json, list, copying] {
+            // Lambda gets the body as a string in JSON.
+            assert!(json!(body).to_string().len() < RESPONSE_BYTES_MAX, "{name}");
+        }
+    }
+}

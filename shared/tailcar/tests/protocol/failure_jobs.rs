@@ -1,0 +1,227 @@
+//! The transaction that records a death enqueues one failure job, and a redrive makes that job stale.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use sqlx::{AssertSqlSafe, PgPool};
+use tailcar::consumer::Answer;
+use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_new_first};
+use tailcar::consumer::give_back;
+use tailcar::database::job_types::{Declaration, keep};
+use tailcar::job::JobStatus;
+use tailcar::{DeadReason, Job, JobId, JobType, NewJob};
+use testkit::jobs::{
+    DESTINATION, LEASE, age, asked, claimed, end_lease, new_job, put_in_state, queued, queued_job, redrive,
+    row,
+};
+use testkit::number::whole;
+
+const WORK: JobType = JobType::new(DESTINATION);
+const FAILED: JobType =
+    JobType::new("failed").destination("aftermath").max_attempts(17).max_age(Duration::from_secs(1));
+
+async fn declare(db: &PgPool) {
+    let work = Declaration::new(&WORK, Vec::new()).on_failure(Some(FAILED.name.to_owned()));
+    keep(db, &[work, Declaration::new(&FAILED, Vec::new())], Duration::ZERO).await.unwrap();
+}
+
+async fn execute(db: &PgPool, statements: &str) {
+    sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
+}
+
+async fn dead(db: &PgPool) -> JobId {
+    let id = queued_job(db).await;
+    put_in_state(db, &id, JobStatus::Dead).await;
+    id
+}
+
+/// The failure jobs of a job that have their event, oldest first.
+async fn failure_jobs(db: &PgPool, id: &JobId) -> Vec<JobId> {
+    let ids = "select job_id from job join outbox_event using (job_id) where death ->> 'job_id' = $1 order by sequence";
+    let ids: Vec<String> = sqlx::query_scalar(ids).bind(id.as_str()).fetch_all(db).await.unwrap();
+    ids.into_iter().map(|id| id.try_into().unwrap()).collect()
+}
+
+/// Delivers the job's message, as a consumer of `destination` does.
+async fn deliver(db: &PgPool, destination: &str, id: &JobId) -> Answered {
+    claim_new_first(db, destination, &[asked(db, id).await], LEASE).await.unwrap().remove(0)
+}
+
+#[testkit::test(OwnSchema)]
+async fn each_cause_of_death_enqueues_one_failure_job_that_can_read_it(db: PgPool) {
+    declare(&db).await;
+    let job = async |name, max_attempts, max_age| {
+        queued(&db, &NewJob { max_attempts, max_age, ..new_job(name) }).await
+    };
+    let (refused, exhausted, crashed) = (dead(&db).await, job("a", 1, None).await, job("b", 1, None).await);
+    let (expired, unsendable) = (job("c", 8, Some(LEASE)).await, job("d", 8, None).await);
+    let claim = claimed(&db, &exhausted).await.claim;
+    for _ in 0..2 {
+        let _ = give_back::retry(&db, &claim, Duration::ZERO, "it is away").await.unwrap();
+    }
+    claimed(&db, &crashed).await;
+    end_lease(&db, &crashed).await;
+    age(&db, &expired).await;
+    let bury = format!(
+        "select tailcar_bury(array[event_id], '{{0}}', '{{NO_QUEUE}}', '{{gone}}', 'UNSENDABLE')
+           from outbox_event where job_id = '{unsendable}'"
+    );
+    execute(&db, &bury).await;
+
+    for (id, reason, error) in [
+        (refused, "UNREADABLE", Some("it cannot be read")),
+        (exhausted, "ATTEMPTS_EXHAUSTED", Some("it is away")),
+        (
+            crashed,
+            "ATTEMPTS_EXHAUSTED",
+            Some("the last attempt never ended: its function was killed, ran out of time or of memory"),
+        ),
+        (expired, "EXPIRED", None),
+        (unsendable, "UNSENDABLE", Some("NO_QUEUE: gone")),
+    ] {
+        for _ in 0..2 {
+            deliver(&db, DESTINATION, &id).await;
+        }
+        let [failure_job] = failure_jobs(&db, &id).await.try_into().expect(reason);
+        let claimed = deliver(&db, FAILED.destination, &failure_job).await.job.unwrap();
+        let job = Job::<Value>::read(&FAILED, claimed).unwrap();
+        let death = job.death().unwrap();
+        assert_eq!((&death.job_id, death.reason.as_str(), death.error.as_deref()), (&id, reason, error));
+        let dead = row(&db, &id).await;
+        assert_eq!((&dead["payload"], &dead["dead_reason"]), (&job.payload, &json!(reason)));
+        let row = row(&db, &failure_job).await;
+        assert_eq!((&row["max_attempts"], &row["max_age"]), (&json!(17), &Value::Null));
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn cancelling_superseding_or_deleting_a_job_in_any_state_enqueues_none(db: PgPool) {
+    declare(&db).await;
+    for status in JobStatus::ALL {
+        for statement in ["select tailcar_cancel_job(job_id) from job", "delete from job"] {
+            let id = queued_job(&db).await;
+            put_in_state(&db, &id, status).await;
+
+            execute(&db, &format!("{statement} where job_id = '{id}'")).await;
+
+            let of_its_own_death = usize::from(status == JobStatus::Dead);
+            assert_eq!(failure_jobs(&db, &id).await.len(), of_its_own_death, "{status}: {statement}");
+        }
+    }
+    let stale = queued_job(&db).await;
+    let _ = give_back::bury(&db, &claimed(&db, &stale).await.claim, &DeadReason::Stale, "old").await.unwrap();
+    assert_eq!(failure_jobs(&db, &stale).await, []);
+}
+
+#[testkit::test(OwnSchema)]
+async fn redrive_skips_the_failure_job_that_has_not_started_and_the_next_death_gets_another(db: PgPool) {
+    declare(&db).await;
+    let id = dead(&db).await;
+
+    redrive(&db, &id).await;
+    put_in_state(&db, &id, JobStatus::Dead).await;
+
+    let [first, second] = failure_jobs(&db, &id).await.try_into().unwrap();
+    assert_eq!(deliver(&db, FAILED.destination, &first).await.answer, Answer::Stale);
+    assert_eq!(row(&db, &first).await["last_error"], "skipped, since the dead job was redriven");
+    assert_eq!(deliver(&db, FAILED.destination, &second).await.answer, Answer::Won);
+}
+
+#[testkit::test(OwnSchema)]
+async fn failure_job_that_is_redriven_together_with_its_dead_job_is_skipped(db: PgPool) {
+    declare(&db).await;
+    let id = dead(&db).await;
+    let [failure_job] = failure_jobs(&db, &id).await.try_into().unwrap();
+    let claim = deliver(&db, FAILED.destination, &failure_job).await.job.unwrap().claim;
+    let _ = give_back::bury(&db, &claim, &DeadReason::Handler("AWAY"), "the same outage").await.unwrap();
+
+    redrive(&db, &failure_job).await;
+    redrive(&db, &id).await;
+
+    assert_eq!(deliver(&db, FAILED.destination, &failure_job).await.answer, Answer::Stale);
+    assert_eq!(whole(&db, "select count(*) from job").await, 2);
+}
+
+#[testkit::test(OwnSchema)]
+async fn failure_job_still_runs_after_its_dead_job_was_dismissed_cancelled_or_deleted(db: PgPool) {
+    declare(&db).await;
+    for statement in [
+        "update job set dismissed_at = now()",
+        "select tailcar_cancel_job(job_id) from job",
+        "delete from job",
+    ] {
+        let id = dead(&db).await;
+        execute(&db, &format!("{statement} where job_id = '{id}'")).await;
+
+        let [failure_job] = failure_jobs(&db, &id).await.try_into().unwrap();
+
+        let claimed = deliver(&db, FAILED.destination, &failure_job).await.job.expect(statement);
+        assert_eq!(Job::<Value>::read(&FAILED, claimed).unwrap().death().unwrap().reason, "UNREADABLE");
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn death_waits_for_no_other_row_and_its_rollback_takes_the_failure_job_along(db: PgPool) {
+    declare(&db).await;
+    let id = dead(&db).await;
+    redrive(&db, &id).await;
+    let claim = claimed(&db, &id).await.claim;
+    let mut neighbour = db.begin().await.unwrap();
+    let locks = "select from tailcar_job_type for update; select from outbox_event for update;
+                 select from job where death is not null for update";
+    sqlx::raw_sql(locks).execute(&mut *neighbour).await.unwrap();
+    let mut tx = db.begin_with("begin; set local lock_timeout = '1ms'").await.unwrap();
+
+    let _ = give_back::bury(&mut *tx, &claim, &DeadReason::Handler("AGAIN"), "it failed").await.unwrap();
+
+    let count = sqlx::query_scalar::<_, i64>("select count(death) from job");
+    assert_eq!(count.fetch_one(&mut *tx).await.unwrap(), 2);
+    tx.rollback().await.unwrap();
+    assert_eq!(failure_jobs(&db, &id).await.len(), 1);
+}
+
+#[testkit::test(OwnSchema)]
+async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) {
+    declare(&db).await;
+    let jobs = "select tailcar_enqueue_job('news', jsonb_build_object('n', n), max_age => '1 min') from generate_series(1, 500) as n;
+                update job set enqueued_at = now() - interval '1 hour'";
+    execute(&db, jobs).await;
+    let ids: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
+    let message = |id: &String| JobRef { job_id: id.parse().unwrap(), redrive_generation: 0 };
+    let each_twice: Vec<_> = ids.iter().chain(&ids).map(message).collect();
+
+    claim_batch(&db, DESTINATION, &each_twice, LEASE).await.unwrap();
+
+    let pairs = "select count(*) from job as failure
+                   join job as dead on dead.job_id = failure.death ->> 'job_id' and dead.payload = failure.payload";
+    assert_eq!(
+        (whole(&db, pairs).await, whole(&db, "select count(*) from outbox_event").await),
+        (500, 1_000)
+    );
+}
+
+#[testkit::test(OwnSchema)]
+async fn declaration_ends_when_code_without_it_writes_the_job_type(db: PgPool) {
+    let of_a_release = "update tailcar_job_type set digest = 'it knows no other column'";
+    for statement in [Some(of_a_release), Some("select tailcar_forget_job_types()"), None] {
+        declare(&db).await;
+        assert_eq!(failure_jobs(&db, &dead(&db).await).await.len(), 1);
+
+        match statement {
+            Some(statement) => execute(&db, statement).await,
+            None => keep(&db, &[Declaration::new(&WORK, Vec::new())], Duration::ZERO).await.unwrap(),
+        }
+
+        assert_eq!(failure_jobs(&db, &dead(&db).await).await, [], "{statement:?}");
+    }
+}
+
+#[test]
+fn type_without_a_failure_job_keeps_the_digest_that_releases_compute() {
+    let released = r#"{"job_type":"news","destination":"news","max_attempts":8,"max_age":null,"backoff_base":"BASE","backoff_cap":"CAP","schedules":[],"digest":""}"#;
+    let declared = json!(Declaration::new(&WORK, Vec::new()).on_failure(None));
+    let time = |field: &str| declared[field].as_str().unwrap();
+    let released = released.replace("BASE", time("backoff_base")).replace("CAP", time("backoff_cap"));
+
+    assert_eq!(declared["digest"], tailcar::sha256_hex(released.as_bytes()));
+}
