@@ -79,22 +79,33 @@ pub fn routes() -> OpenApiRouter<PgPool> {
 
 /// `routes` with their `OpenAPI` document, and with every error as a [`Problem`]. Tests serve it at a local port.
 pub fn router(routes: OpenApiRouter<PgPool>, db: PgPool) -> Router {
+    framed(documented(routes), db)
+}
+
+pub(crate) fn documented(routes: OpenApiRouter<PgPool>) -> Router<PgPool> {
     let (router, document) = OpenApiRouter::with_openapi(Document::openapi()).merge(routes).split_for_parts();
-    let router =
-        router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
-            match uri.path() {
-                // In the fallback, since a route would clash with one that the caller has at this path.
-                "/pipeline/" => Ok(to_pipeline()),
-                path => Err(Problem::not_found(format!("There is nothing at {path}."))),
-            }
-        });
-    framed(router, db)
+    router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
+        match uri.path() {
+            // In the fallback, since a route would clash with one that the caller has at this path.
+            "/pipeline/" => Ok(to_pipeline()),
+            path => Err(Problem::not_found(format!("There is nothing at {path}."))),
+        }
+    })
 }
 
 /// Adds what every page needs.
 pub(crate) fn framed(router: Router<PgPool>, db: PgPool) -> Router {
+    presented(unless_locked(router, &db), db)
+}
+
+/// Adds the check for a locked table, which is the first statement of a request.
+pub(crate) fn unless_locked(router: Router<PgPool>, db: &PgPool) -> Router<PgPool> {
+    router.layer(from_fn_with_state(BoundedPool::whole(db), lock::refuse_if_locked))
+}
+
+/// Adds the layers that do not use the database.
+pub(crate) fn presented(router: Router<PgPool>, db: PgPool) -> Router {
     router
-        .layer(from_fn_with_state(BoundedPool::whole(&db), lock::refuse_if_locked))
         .layer(from_fn(problem::show))
         .layer(from_fn_with_state(stack_name(&db), page::locate))
         .layer(from_fn(page::protect))

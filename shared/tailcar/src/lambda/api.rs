@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::Request;
-use axum::middleware::{Next, from_fn};
-use axum::response::IntoResponse;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use lambda_http::{Adapter, LambdaEvent, Service};
 use serde_json::Value;
 use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 
 use super::functions::{events, start, start_sequential, start_with};
-use super::postgres::Postgres;
-use crate::api::{Caller, Problem, actions, home, router, routes, shared_key};
+use super::postgres::{self, Postgres};
+use crate::api::{
+    Caller, Problem, actions, documented, home, presented, router, routes, shared_key, unless_locked,
+};
 use crate::process::telemetry::{Chain, failed};
 use crate::process::time_left::TimeLeft;
 use crate::process::{Failed, function};
@@ -33,16 +35,26 @@ pub async fn serve(routes: OpenApiRouter<PgPool>) -> Result<(), Failed> {
 pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Result<(), Failed> {
     let db = postgres.pool().clone();
     let postgres = Arc::new(postgres);
-    let ready = move |request: Request, next: Next| {
-        let postgres = Arc::clone(&postgres);
-        async move {
-            match postgres.wait_until_ready(TimeLeft::lasting(PAGE_TIME)).await {
-                Ok(()) => next.run(request).await,
-                Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
-            }
-        }
-    };
-    lambda_http::run(router(routes.layer(from_fn(ready)), db)).await
+    let routes = documented(routes.layer(from_fn_with_state(Arc::clone(&postgres), wait_until_ready)));
+    let routes = unless_locked(routes, &db).layer(from_fn_with_state(postgres, log_in));
+    lambda_http::run(presented(routes, db)).await
+}
+
+/// Comes before the check for locks, which on a cold start would otherwise connect without a login.
+async fn log_in(State(postgres): State<Arc<Postgres>>, request: Request, next: Next) -> Response {
+    match postgres.connectable().await {
+        // The login is known, and `wait_until_ready` waits out an outage.
+        Ok(()) | Err(postgres::Error::Database(_)) => next.run(request).await,
+        Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
+    }
+}
+
+/// Comes after the check for locks, since its own statement might wait for one.
+async fn wait_until_ready(State(postgres): State<Arc<Postgres>>, request: Request, next: Next) -> Response {
+    match postgres.wait_until_ready(TimeLeft::lasting(PAGE_TIME)).await {
+        Ok(()) => next.run(request).await,
+        Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
+    }
 }
 
 /// An operator function: answers people at its URL, and tools that invoke it directly.
