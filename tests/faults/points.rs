@@ -81,6 +81,7 @@ const NOT_PASSED: [(&str, &str); 37] = [
     ("explain::notify::told_in_the_night.", "only reads, and only with extended hours"),
     ("sfn::", "Temporal stands for it there; the base's own tests end between its calls"),
     ("secretsmanager::", "a test server has no secret; nothing is held while one is read"),
+    ("sts::", "only explains a token that a database has refused, and a test server takes none"),
     ("smoke::", "requests of a person who tries a stack with jobs that have no effect"),
     (
         "runner::",

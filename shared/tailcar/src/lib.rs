@@ -35,6 +35,7 @@
 //! | to | use |
 //! |---|---|
 //! | install the outbox | [`migrate`], or [`migration_sql`] for another tool |
+//! | log in by IAM, or with a secret that is rotated | [`connect`] |
 //! | declare a kind of work | [`Payload`] with its [`JobType`] |
 //! | commit a job with your rows | [`Payload::key`] and [`JobRequest::enqueue`]; [`enqueue_all`] for many |
 //! | do so with another driver | [`JobRequest::statement`], and [`wake()`] with `Profile=on-demand` |
@@ -98,6 +99,8 @@ pub use job::{
     Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish,
     reschedule, wake,
 };
+#[cfg(feature = "lambda")]
+pub use lambda::postgres::connect;
 #[cfg(feature = "_engine")]
 pub use process::Failed;
 /// The sqlx that Tailcar uses, for a service that has another version or another driver.

@@ -19,7 +19,8 @@ def test_only_trusted_certificates_are_accepted_and_a_changed_secret_is_read_aga
         "TAILCAR_TLS_ROOT": str(root),
         "TAILCAR_TLS_STRANGER": str(certificates.make(root.parent, "stranger", "localhost")),
     }
-    cargo_test.run(["--test=store"], ["--ignored", "database::", "--skip=citus::"], os.environ | environment)
+    selection = ["--ignored", "database::", "--skip=citus::", "--skip=service_pool::"]
+    cargo_test.run(["--test=store"], selection, os.environ | environment)
 
 
 @pytest.mark.slow

@@ -9,8 +9,8 @@ use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::pool;
 use super::watchdog::{ANSWER_TIME, Watchdog, silence, within};
+use super::{login, pool};
 use crate::Error;
 use crate::job::error::is_read_only;
 
@@ -76,6 +76,7 @@ impl BoundedPool {
         };
         drop(connection.detach());
         pool::close_idle(self.db());
+        login::report_failure();
         Err(error.into())
     }
 

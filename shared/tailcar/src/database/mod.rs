@@ -8,6 +8,7 @@ mod index_build;
 pub mod job_types;
 mod layout;
 pub mod limits;
+pub mod login;
 pub mod migrate;
 pub(crate) mod patience;
 mod permissions;
@@ -24,4 +25,4 @@ pub use declarations::Declarations;
 pub use layout::Layout;
 
 #[cfg(feature = "lambda")]
-pub use crate::lambda::postgres::{Error, Postgres, SecretError, settings};
+pub use crate::lambda::postgres::{Error, Login, Postgres, SecretError, settings};

@@ -14,6 +14,7 @@ use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection, PgConnection, PgPool, Postgres, Row};
 use tracing::subscriber::{NoSubscriber, with_default};
 
+use super::login;
 use super::watchdog::within;
 use crate::Error;
 use crate::database::patience::Patience;
@@ -71,7 +72,8 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections).connect_lazy_with(named(options))
 }
 
-/// Like [`lazy`], but sets each session's limits once more: Supabase's pooler drops startup options in silence.
+/// Like [`lazy`], but sets each session's limits by statements. A login by IAM sends no startup options, and Supabase's pooler
+/// drops them in silence.
 #[cfg(feature = "lambda")]
 pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections)
@@ -91,7 +93,7 @@ pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres
         let limit = if db.num_idle() > 0 { IDLE_ACQUIRE_TIMEOUT } else { Duration::MAX };
         match within(limit, Box::pin(db.acquire())).await {
             Ok(Err(error)) if is_turned_away(&error) && patience.wait().await => {}
-            Ok(acquired) => return acquired,
+            Ok(acquired) => return acquired.inspect_err(|_| login::report_failure()),
             Err(_) => close_idle(db),
         }
     }
@@ -143,8 +145,12 @@ impl Pools {
     pub fn another(&self, max: u32) -> PgPool {
         let like_main = self.main.options().clone().min_connections(0).max_connections(max);
         let pool = like_main.connect_lazy_with((*self.main.connect_options()).clone());
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
+        self.add(&pool);
         pool
+    }
+
+    pub fn add(&self, pool: &PgPool) {
+        self.others.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
     }
 
     /// Whether one of them has all its connections in use.
@@ -180,17 +186,24 @@ impl Pools {
     pub fn share_login(&self) -> PgConnectOptions {
         let options = (*self.main.connect_options()).clone();
         for other in self.others.lock().unwrap_or_else(PoisonError::into_inner).iter() {
-            other.set_connect_options(options.clone());
+            replace_login(other, options.clone());
         }
         options
     }
 
     /// New connections use `options`; open ones stay.
-    #[cfg(feature = "lambda")]
     pub fn connect_with(&self, options: PgConnectOptions) {
-        self.main.set_connect_options(named(options));
+        replace_login(&self.main, options);
         self.share_login();
     }
+}
+
+/// The pool keeps its `application_name`, by which a local run and a development worker are recognised.
+fn replace_login(pool: &PgPool, login: PgConnectOptions) {
+    pool.set_connect_options(match pool.connect_options().get_application_name() {
+        Some(name) => login.application_name(name),
+        None => login,
+    });
 }
 
 /// The check of an idle connection before its next use.
@@ -219,7 +232,7 @@ impl Check {
 
 /// During a failover the database's name may still lead to the old writer, which is now a reader. Only a new
 /// connection looks the name up again. That one is used unchecked, so reads go on while there is no writer.
-async fn is_writable(connection: &mut PgConnection) -> sqlx::Result<bool> {
+pub(super) async fn is_writable(connection: &mut PgConnection) -> sqlx::Result<bool> {
     let row = sqlx::raw_sql("show transaction_read_only").fetch_one(connection).await?;
     let writable = row.try_get::<&str, _>(0)? == "off";
     if !writable {

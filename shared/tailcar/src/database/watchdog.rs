@@ -18,6 +18,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 
+use super::login;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
@@ -72,7 +73,8 @@ impl Watchdog {
             drop(connection.close().await);
             answer
         };
-        within(PROBE_TIME, Box::pin(ask)).await.map_err(|_| silence())?
+        let answer = within(PROBE_TIME, Box::pin(ask)).await.unwrap_or_else(|_| Err(silence()));
+        answer.inspect_err(|_| login::report_failure())
     }
 
     /// While the server cannot be asked, the wait goes on: another connection would fare no better.

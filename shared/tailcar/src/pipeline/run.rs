@@ -2,22 +2,39 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use sqlx::PgPool;
 
 use super::{Pipeline, function, local};
+use crate::database::login::Source;
 use crate::process::Failed;
 use crate::process::function::is_lambda;
 use crate::process::telemetry::Chain;
 
+impl Pipeline {
+    /// For `tailcar run`: like [`run`](Self::run), but a local run takes `login` in place of `DATABASE_URL`.
+    #[doc(hidden)]
+    pub async fn run_with_login(self, login: Option<Arc<dyn Source>>) -> Result<(), Failed> {
+        with_login(self, login).await
+    }
+}
+
 pub(super) fn anywhere(pipeline: Pipeline) -> Pin<Box<dyn ToSpawnAPipelineUseAWorker>> {
+    with_login(pipeline, None)
+}
+
+fn with_login(
+    pipeline: Pipeline,
+    login: Option<Arc<dyn Source>>,
+) -> Pin<Box<dyn ToSpawnAPipelineUseAWorker>> {
     Box::pin(async {
         let ended = if let Err(cause) = pipeline.check() {
             Box::pin(function::cannot_start(cause)).await
         } else if is_lambda() {
             Box::pin(function::serve(pipeline)).await
         } else {
-            Box::pin(local::run(pipeline)).await
+            Box::pin(local::run(pipeline, login)).await
         };
         ended.map_err(Explained::boxed)
     })

@@ -56,7 +56,12 @@ impl Reader {
         self.variables.get(name).filter(|value| !value.is_empty()).cloned()
     }
 
-    #[cfg(feature = "pipeline")]
+    #[cfg(feature = "lambda")]
+    pub(crate) fn unset(&mut self, name: &str) {
+        self.variables.remove(name);
+    }
+
+    #[cfg(feature = "lambda")]
     pub(crate) fn set_default(&mut self, name: &str, value: &str) {
         if self.optional(name).is_none() {
             self.variables.insert(name.to_owned(), value.to_owned());

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::capacity::Capacity;
 use super::metrics::Attempts;
 use crate::api::workers::WorkerState;
+use crate::database::login;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -130,7 +131,7 @@ impl Status {
 
     /// What the worker's row says about it, with the line of its health check.
     pub fn state(&self) -> (WorkerState, String) {
-        if let Some(why) = self.capacity.as_ref().and_then(Capacity::trouble) {
+        if let Some(why) = login::trouble().or_else(|| self.capacity.as_ref().and_then(Capacity::trouble)) {
             return (WorkerState::InTrouble, why);
         }
         let phase = self.phase.borrow().clone();

@@ -10,6 +10,7 @@ mod logins;
 mod migrator_start;
 mod secret;
 mod secret_format;
+mod service_pool;
 
 use aws_config::{BehaviorVersion, SdkConfig};
 use sqlx::PgPool;

@@ -5,23 +5,28 @@
 //! does not crash the init. Before each event [`Postgres::ready`] renews the login: an IAM token each time
 //! (signing one needs no call), a secret when it was refused or is too old. The schema is checked once.
 
+mod login;
 mod secret;
 mod secret_url;
+mod service;
 pub mod settings;
 mod token;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use aws_config::SdkConfig;
 use sqlx::PgPool;
-use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use tokio::time::{sleep, timeout};
 
+pub use login::Login;
 pub use secret::SecretError;
+pub use service::connect;
 
-use self::settings::{Access, Database, Pooler, Tls};
+use self::login::SECRET_HELD_MAX;
+use self::settings::{Access, Database, Pooler};
+use crate::database::login::{Source, is_refused};
 use crate::database::migrate;
 use crate::database::patience::Patience;
 use crate::database::pool::{self, Pools};
@@ -29,12 +34,7 @@ use crate::job::error::is_turned_away;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// Root certificates of RDS and its proxies; see `certificates/README.md`.
-const RDS_ROOTS: &[u8] = include_bytes!("../../../certificates/rds.pem");
-/// A secret is fetched again after this time. Open connections outlive a changed password, but new ones would
-/// be refused until then.
-const SECRET_HELD_MAX: Duration = Duration::from_mins(5);
-/// How long that may take. The old password is probably still right, so no event has to wait for an outage.
+/// How long reading a secret again may take. The old password is probably still right, so no event has to wait for an outage.
 const SECRET_REFRESH_MAX: Duration = Duration::from_secs(2);
 /// Between two looks for a connection that is on its way back to the pool.
 const RETURN_POLL: Duration = Duration::from_millis(5);
@@ -63,10 +63,7 @@ pub struct Postgres {
     pub(crate) pools: Pools,
     /// The pool is as small as Tailcar's own work allows, and no user's code keeps a connection of it.
     is_cut_down: bool,
-    access: Access,
-    aws: SdkConfig,
-    /// Without the password, and without anything that comes from a secret.
-    options: PgConnectOptions,
+    pub(crate) login: Arc<Login>,
     secret_read_at: Mutex<Option<Instant>>,
     schema_is_known: AtomicBool,
 }
@@ -78,17 +75,15 @@ impl Postgres {
     ///
     /// [`Error::Settings`]: the function must not start.
     pub fn new(settings: &Database, aws: &SdkConfig) -> Result<Self, Error> {
-        let options = options(settings)?;
+        let login = Arc::new(Login::new(settings, aws)?);
         let pool = match settings.pooler {
-            Pooler::None => pool::lazy_with_limits(options.clone(), settings.connections_max),
-            Pooler::Transaction => pool::lazy(options.clone(), settings.connections_max),
+            Pooler::None => pool::lazy_with_limits(login.initial(), settings.connections_max),
+            Pooler::Transaction => pool::lazy(login.initial(), settings.connections_max),
         };
         Ok(Self {
             pools: Pools::of(pool),
             is_cut_down: false,
-            access: settings.access.clone(),
-            aws: aws.clone(),
-            options,
+            login,
             secret_read_at: Mutex::new(None),
             schema_is_known: AtomicBool::new(false),
         })
@@ -124,9 +119,9 @@ impl Postgres {
 
     /// Makes sure that connections can be opened, whatever the schema.
     pub async fn connectable(&self) -> Result<(), Error> {
-        match &self.access {
+        match &self.login.access {
             Access::Url(_) => {}
-            Access::Iam { .. } => self.renew_token().await?,
+            Access::Iam { .. } => self.pools.connect_with(self.login.current().await?),
             Access::Secret { .. } => self.renew_secret().await?,
         }
         Ok(())
@@ -170,12 +165,6 @@ impl Postgres {
         let _ = timeout(DISCONNECT_MAX, close_all).await;
     }
 
-    async fn renew_token(&self) -> Result<(), Error> {
-        let token = token::sign(&self.aws, &self.options).await.map_err(Error::Token)?;
-        self.pools.connect_with(self.options.clone().password(&token));
-        Ok(())
-    }
-
     /// Reads the secret again when it may be old, or at once when PostgreSQL refuses it.
     async fn renew_secret(&self) -> Result<(), Error> {
         let read_at = *self.secret_read_at.lock().unwrap_or_else(PoisonError::into_inner);
@@ -212,43 +201,10 @@ impl Postgres {
     }
 
     async fn read_secret(&self) -> Result<(), Error> {
-        let options = secret::read(&self.aws, &self.access, self.options.clone()).await?;
-        self.pools.connect_with(options);
+        self.pools.connect_with(self.login.current().await?);
         self.hold_secret();
         Ok(())
     }
-}
-
-/// The connection options that the settings determine.
-fn options(settings: &Database) -> Result<PgConnectOptions, Error> {
-    let options = match &settings.access {
-        Access::Url(url) => {
-            crate::database::pool::parse(url).map_err(|error| Error::Settings(error.into()))?
-        }
-        Access::Secret { .. } => PgConnectOptions::new_without_pgpass(),
-        Access::Iam { user, host, port, name } => {
-            PgConnectOptions::new_without_pgpass().username(user).host(host).port(*port).database(name)
-        }
-    };
-    let options = match settings.pooler {
-        Pooler::None => pool::with_limits(options),
-        Pooler::Transaction => options,
-    };
-    match &settings.tls {
-        Tls::AsUrl => Ok(options),
-        Tls::Disable => Ok(options.ssl_mode(PgSslMode::Disable)),
-        Tls::VerifyFull { root } => {
-            let roots = root.as_ref().map_or_else(|| Ok(RDS_ROOTS.to_vec()), std::fs::read);
-            let roots = roots.map_err(|error| Error::Settings(error.into()))?;
-            Ok(options.ssl_mode(PgSslMode::VerifyFull).ssl_root_cert_from_pem(roots))
-        }
-    }
-}
-
-/// Whether PostgreSQL refused the login: a wrong password or an unknown user.
-fn is_refused(error: &sqlx::Error) -> bool {
-    let sqlx::Error::Database(refusal) = error else { return false };
-    refusal.code().is_some_and(|code| code == "28P01" || code == "28000")
 }
 
 #[cfg(test)]
@@ -256,6 +212,7 @@ mod tests {
     use serde_json::json;
     use testkit::secrets_manager::{ARN, SecretsManager};
 
+    use super::settings::Tls;
     use super::*;
 
     #[testkit::test(Shared)]

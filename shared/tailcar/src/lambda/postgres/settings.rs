@@ -74,6 +74,14 @@ pub enum Pooler {
     Transaction,
 }
 
+impl Database {
+    /// Whether a session asks for its limits when it starts. A transaction pooler refuses that, and so may the proxies and
+    /// gateways of AWS that take IAM tokens.
+    pub(crate) fn sends_startup_options(&self) -> bool {
+        self.pooler == Pooler::None && !matches!(self.access, Access::Iam { .. })
+    }
+}
+
 impl Reader {
     /// Where PostgreSQL is, and how to log in.
     pub fn database(&mut self) -> Database {
@@ -89,6 +97,15 @@ impl Reader {
         let by_transaction = self.is_set_to("DATABASE_POOLER", "transaction", "none");
         let pooler = if by_transaction { Pooler::Transaction } else { Pooler::None };
         Database { access, connections_max: self.whole("DATABASE_CONNECTIONS_MAX"), tls, pooler }
+    }
+
+    /// Outside Lambda a URL wins, since a developer exports it beside the settings for production.
+    pub(crate) fn database_preferring_url(&mut self) -> Database {
+        if self.optional("DATABASE_URL").is_some() {
+            self.unset("DATABASE_SECRET_ARN");
+            self.unset("DATABASE_IAM_USER");
+        }
+        self.database()
     }
 
     fn access(&mut self) -> Access {

@@ -1,32 +1,107 @@
 //! An IAM token in place of a password: a presigned request that RDS checks when a connection is opened.
 //! Signing it needs no call; it is valid for fifteen minutes.
 
-use std::error::Error;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use aws_config::SdkConfig;
+use aws_credential_types::Credentials;
 use aws_credential_types::provider::ProvideCredentials;
+use aws_sdk_sts::error::ProvideErrorMetadata;
 use aws_sigv4::http_request::{self, SignableBody, SignableRequest, SignatureLocation, SigningSettings};
 use aws_sigv4::sign::v4;
 use sqlx::postgres::PgConnectOptions;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
 use url::Url;
+
+use crate::fault::FaultPoint;
+use crate::process::Failed;
+use crate::process::telemetry::Chain;
 
 /// The maximum of RDS, and as long as the longest invocation.
 const VALID_FOR: Duration = Duration::from_mins(15);
+/// A token ends with its credentials, so those are renewed early. EC2 offers new ones at least five minutes ahead.
+const RENEW_AHEAD: Duration = Duration::from_mins(4);
+/// Credentials that still work are renewed at most this often, since that may call STS or start a program.
+const RENEW_PAUSE: Duration = Duration::from_secs(30);
+const RENEW_TIME: Duration = Duration::from_secs(20);
+/// In a VPC there may be no route to STS.
+const STS_TIME: Duration = Duration::from_secs(3);
+const EXPIRED: &str = "the AWS credentials have expired: renew them";
 
-pub(super) async fn sign(
-    aws: &SdkConfig,
-    options: &PgConnectOptions,
-) -> Result<String, Box<dyn Error + Send + Sync>> {
-    let provider = aws.credentials_provider().ok_or("the function has no credentials")?;
-    let region = aws.region().ok_or("AWS_REGION is not set")?;
+/// Holds the credentials between two tokens. The SDK caches them only within its clients.
+#[derive(Debug)]
+pub(super) struct Signer {
+    aws: SdkConfig,
+    /// With the time at which they were last asked for.
+    held: Mutex<Option<(Credentials, Instant)>>,
+}
+
+impl Signer {
+    pub fn new(aws: &SdkConfig) -> Self {
+        Self { aws: aws.clone(), held: Mutex::default() }
+    }
+
+    pub async fn sign(&self, options: &PgConnectOptions) -> Result<String, Failed> {
+        let region = self.aws.region().ok_or("AWS_REGION is not set")?;
+        sign(self.credentials().await?, region.as_ref(), options)
+    }
+
+    /// Explains a refused token. Temporary credentials from the environment have no known end, and RDS gives no reason.
+    pub async fn require_unexpired(&self) -> Result<(), Failed> {
+        let credentials = self.credentials().await?;
+        if credentials.session_token().is_none() {
+            return Ok(());
+        }
+        let config = aws_sdk_sts::config::Builder::from(&self.aws).credentials_provider(credentials).build();
+        let ask = aws_sdk_sts::Client::from_conf(config).get_caller_identity().send();
+        match timeout(STS_TIME, Box::pin(ask).fault_point("sts::get_caller_identity")).await {
+            Ok(Err(refusal)) if refusal.code() == Some("ExpiredToken") => Err(EXPIRED.into()),
+            _ => Ok(()),
+        }
+    }
+
+    async fn credentials(&self) -> Result<Credentials, Failed> {
+        let mut held = self.held.lock().await;
+        let valid = held.take().filter(|(credentials, _)| !has_expired(credentials));
+        let is_settled = |(credentials, asked_at): &(Credentials, Instant)| {
+            asked_at.elapsed() < RENEW_PAUSE
+                || credentials.expiry().is_some_and(|end| end > SystemTime::now() + RENEW_AHEAD)
+        };
+        let current = match valid {
+            Some(valid) if is_settled(&valid) => valid,
+            Some((old, _)) => (self.renew().await.unwrap_or(old), Instant::now()),
+            None => (self.renew().await?, Instant::now()),
+        };
+        Ok(held.insert(current).0.clone())
+    }
+
+    async fn renew(&self) -> Result<Credentials, Failed> {
+        let provider = self.aws.credentials_provider().ok_or("there are no AWS credentials")?;
+        let renewed = timeout(RENEW_TIME, provider.provide_credentials()).await;
+        let renewed = renewed.map_err(|_| "the source of the AWS credentials has not answered")?;
+        match renewed {
+            Ok(credentials) if has_expired(&credentials) => Err(EXPIRED.into()),
+            Ok(credentials) => Ok(credentials),
+            Err(error) => {
+                Err(format!("the AWS credentials are missing or have expired: {}", Chain(&error)).into())
+            }
+        }
+    }
+}
+
+fn has_expired(credentials: &Credentials) -> bool {
+    credentials.expiry().is_some_and(|end| end <= SystemTime::now())
+}
+
+fn sign(credentials: Credentials, region: &str, options: &PgConnectOptions) -> Result<String, Failed> {
     let mut settings = SigningSettings::default();
     settings.expires_in = Some(VALID_FOR);
     settings.signature_location = SignatureLocation::QueryParams;
-    let identity = provider.provide_credentials().await?.into();
+    let identity = credentials.into();
     let parameters = v4::SigningParams::builder()
         .identity(&identity)
-        .region(region.as_ref())
+        .region(region)
         .name("rds-db")
         .time(SystemTime::now())
         .settings(settings)
@@ -44,28 +119,67 @@ pub(super) async fn sign(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
     use aws_config::{BehaviorVersion, Region};
-    use aws_credential_types::Credentials;
+    use aws_credential_types::credential_fn::provide_credentials_fn;
     use aws_credential_types::provider::SharedCredentialsProvider;
 
     use super::*;
 
-    #[tokio::test]
-    async fn token_names_user_and_server_and_is_no_url() {
-        let credentials = Credentials::new("key", "secret", Some("session".into()), None, "test");
+    /// Its credentials end at `expiry`, and have the keys key0, key1 and so on.
+    fn signer(expiry: SystemTime) -> Signer {
+        let count = Arc::new(AtomicU32::new(0));
+        let provider = provide_credentials_fn(move || {
+            let key = format!("key{}", count.fetch_add(1, Ordering::Relaxed));
+            std::future::ready(Ok(Credentials::new(
+                key,
+                "secret",
+                Some("session".into()),
+                Some(expiry),
+                "test",
+            )))
+        });
         let aws = SdkConfig::builder()
             .behavior_version(BehaviorVersion::latest())
             .region(Region::new("eu-central-1"))
-            .credentials_provider(SharedCredentialsProvider::new(credentials))
-            .build();
-        let options = PgConnectOptions::new_without_pgpass().host("db.example").port(5432).username("relay");
+            .credentials_provider(SharedCredentialsProvider::new(provider));
+        Signer::new(&aws.build())
+    }
 
-        let token = sign(&aws, &options).await.unwrap();
+    async fn token(signer: &Signer) -> Result<String, Failed> {
+        signer
+            .sign(&PgConnectOptions::new_without_pgpass().host("db.example").port(5432).username("relay"))
+            .await
+    }
+
+    #[tokio::test]
+    async fn token_names_user_and_server_and_is_no_url() {
+        let token = token(&signer(SystemTime::now() + VALID_FOR)).await.unwrap();
 
         assert!(token.starts_with("db.example:5432/?Action=connect&DBUser=relay&"), "{token}");
         for part in ["X-Amz-Expires=900", "%2Feu-central-1%2Frds-db%2Faws4_request", "X-Amz-Signature="] {
             assert!(token.contains(part), "{part} is not in {token}");
         }
         assert!(!token.contains("secret"), "{token}");
+    }
+
+    #[tokio::test]
+    async fn credentials_are_asked_for_again_only_near_their_end() {
+        for (left, key) in [(2 * RENEW_AHEAD, "key0"), (RENEW_AHEAD / 2, "key1")] {
+            let signer = signer(SystemTime::now() + left);
+            token(&signer).await.unwrap();
+            signer.held.lock().await.as_mut().unwrap().1 -= RENEW_PAUSE;
+
+            for _ in 0..2 {
+                assert!(token(&signer).await.unwrap().contains(&format!("Credential={key}%2F")), "{left:?}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn expired_credentials_sign_nothing() {
+        assert_eq!(token(&signer(SystemTime::now())).await.unwrap_err().to_string(), EXPIRED);
     }
 }

@@ -9,13 +9,17 @@ mod queue;
 mod settings;
 mod signals;
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use lambda_runtime::{LambdaEvent, service_fn};
 use serde_json::Value;
-use sqlx::{ConnectOptions, PgPool};
+use sqlx::PgPool;
 
 use self::components::Components;
 use self::settings::Settings;
 use super::Pipeline;
+use crate::database::login::{self, Keeper, Source};
 use crate::database::runner::{self, Runner};
 use crate::database::{Layout, migrate};
 use crate::process::Failed;
@@ -23,15 +27,19 @@ use crate::process::function::is_watched;
 use crate::process::telemetry::{self, Chain, Times, failed};
 use crate::repair::operator;
 
+/// This is enough for a database that has to wake up.
+const CONNECT_TIME: Duration = Duration::from_secs(30);
+
 /// Runs with the settings of the environment, and with the pages, until a signal.
-pub(super) async fn run(pipeline: Pipeline) -> Result<(), Failed> {
+pub(super) async fn run(pipeline: Pipeline, login: Option<Arc<dyn Source>>) -> Result<(), Failed> {
     telemetry::start_logging(Times::Shown);
-    let settings = Settings::from_environment()?;
-    let components = Box::pin(start(pipeline, &settings)).await?;
+    let settings = Settings::from_environment(login)?;
+    let (components, keeper) = Box::pin(start(pipeline, &settings)).await?;
     let interrupted = signals::interrupted()?;
     let pages = pages::listen(settings.port, components.db.clone()).await?;
     tokio::select! {
         ended = components.run_until(interrupted) => ended,
+        never = Box::pin(keeper.run()) => match never {},
         ended = pages => Ok(ended?),
         ended = Box::pin(answer_invocations(&components.db)), if is_watched() => ended,
     }
@@ -49,15 +57,13 @@ pub(super) async fn run_until<T>(
     stop: impl Future<Output = T>,
 ) -> Result<T, Failed> {
     let settings = Settings::of_pool(db)?;
-    Box::pin(start(pipeline, &settings)).await?.run_until(stop).await
+    Box::pin(start(pipeline, &settings)).await?.0.run_until(stop).await
 }
 
-async fn start(pipeline: Pipeline, settings: &Settings) -> Result<Components, Failed> {
-    let start = settings.start().await?;
+async fn start(pipeline: Pipeline, settings: &Settings) -> Result<(Components, Keeper), Failed> {
+    let (start, keeper) = settings.start().await?;
     let db = &start.pools.main;
-    // Not from the pool, which would hide the reason behind a timeout.
-    let connected = db.connect_options().connect().await;
-    let mut connection = connected.map_err(|error| cannot_connect(&error))?;
+    let mut connection = keeper.connect(CONNECT_TIME).await.map_err(|error| cannot_connect(&error))?;
     if pipeline.migrations.is_some() && Layout::find(&mut connection).await?.is_none() {
         migrate::install(db).await?;
     }
@@ -68,7 +74,7 @@ async fn start(pipeline: Pipeline, settings: &Settings) -> Result<Components, Fa
     if let Some(own) = pipeline.migrations {
         migrate::migrate_own(db, own).await?;
     }
-    Components::new(pipeline, &start, settings.takes_over).await
+    Ok((Components::new(pipeline, &start, settings.takes_over).await?, keeper))
 }
 
 fn require_local(runner: Runner) -> Result<(), Failed> {
@@ -84,7 +90,7 @@ fn require_local(runner: Runner) -> Result<(), Failed> {
     }
 }
 
-fn cannot_connect(error: &sqlx::Error) -> String {
+fn cannot_connect(error: &login::Error) -> String {
     let error = Chain(error).to_string();
     let hint = if error.contains("startup parameter") {
         "; behind a pooler set DATABASE_POOLER=transaction"

@@ -1,15 +1,17 @@
-//! Settings of a local run. All but `DATABASE_URL` have defaults.
+//! Settings of a local run. All but the database's have defaults.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 
 use crate::consumer::{ConsumerSettings, Limits};
+use crate::database::login::{Keeper, Source};
 use crate::handler::Start;
 use crate::lambda::aws;
 use crate::lambda::postgres::Postgres;
-use crate::lambda::postgres::settings::Database;
+use crate::lambda::postgres::settings::{Database, Tls};
 use crate::process::Failed;
 use crate::process::settings::{self, Reader};
 
@@ -20,6 +22,7 @@ pub(super) struct Settings {
     database: Database,
     /// In place of those that `database` describes.
     connect_options: Option<PgConnectOptions>,
+    login: Option<Arc<dyn Source>>,
     consumer: ConsumerSettings,
     /// `TAILCAR_PORT`: where the pages are served.
     pub port: Option<u16>,
@@ -28,11 +31,14 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub fn from_environment() -> Result<Self, Failed> {
-        if settings::environment("DATABASE_URL").is_none_or(|url| url.is_empty()) {
+    /// The command's own `login` replaces that of `DATABASE_URL`, unless `DATABASE_TLS` overrules the URL.
+    pub fn from_environment(login: Option<Arc<dyn Source>>) -> Result<Self, Failed> {
+        let ways = ["DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER"];
+        if ways.iter().all(|way| settings::environment(way).is_none_or(|value| value.is_empty())) {
             return Err("DATABASE_URL is not set: export it as postgres://user:password@host/database".into());
         }
-        Ok(settings::read(Self::read)?)
+        let settings = settings::read(Self::read)?;
+        Ok(Self { login: login.filter(|_| settings.database.tls == Tls::AsUrl), ..settings })
     }
 
     /// Connects as `db` does, and adds nothing for the session, since it may lead to a pooler.
@@ -61,16 +67,24 @@ impl Settings {
         };
         let takes_over = env.is_set_to("TAILCAR_TAKE_OVER", "true", "false");
         let port = env.port("TAILCAR_PORT");
-        Self { database: env.database(), connect_options: None, consumer, port, takes_over }
+        let database = env.database_preferring_url();
+        Self { database, connect_options: None, login: None, consumer, port, takes_over }
     }
 
-    /// What handlers are built from. Calls nothing outside.
-    pub async fn start(&self) -> Result<Start, Failed> {
+    /// Returns what handlers are built from, and the keeper of its login. Calls nothing outside.
+    pub async fn start(&self) -> Result<(Start, Keeper), Failed> {
         let aws = aws::load_without_calls().await;
         let postgres = Postgres::new(&self.database, &aws)?;
         if let Some(options) = &self.connect_options {
             postgres.pool().set_connect_options(options.clone());
         }
-        Ok(Start::new(self.consumer.clone(), postgres.pools, &aws))
+        let pools = postgres.pools.clone();
+        let keeper = match &self.login {
+            Some(login) => {
+                Keeper::taking_over(pools, Arc::clone(login), self.database.sends_startup_options())
+            }
+            None => Keeper::of(pools, postgres.login),
+        };
+        Ok((Start::new(self.consumer.clone(), postgres.pools, &aws), keeper))
     }
 }

@@ -1,0 +1,211 @@
+//! Keeps the login of a process that runs for days: tokens expire, passwords change, and a failover moves the server.
+//!
+//! sqlx has no hook that runs before it connects. So a [`Keeper`] gives the pools a new login when the old one is due, and
+//! when a connection has failed. It leaves open connections alone, and opens none of its own while all is well.
+//!
+//! A process has one login, which comes from its environment. Failures and their cause are therefore recorded for the whole
+//! process, so that code which has only a `PgPool` can report the one and show the other.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use sqlx::postgres::PgConnectOptions;
+use sqlx::{ConnectOptions, Connection, PgConnection, PgPool};
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use super::pool::{self, Pools};
+use crate::job::Backoff;
+use crate::process::Failed;
+use crate::process::telemetry::Chain;
+
+const TICK: Duration = Duration::from_secs(1);
+/// How long a check waits for a connection. A server that has vanished never answers.
+const CHECK_TIME: Duration = Duration::from_secs(5);
+/// The pause between checks during an outage. Asking a source may take seconds of CPU, as when it imports Django.
+const PAUSES: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
+/// The pause after a check that found nothing wrong. A pool that is merely busy reports failures all the time.
+const QUIET_TIME: Duration = Duration::from_secs(4);
+
+static FAILURES: AtomicU64 = AtomicU64::new(0);
+static TROUBLE: Mutex<Option<String>> = Mutex::new(None);
+
+/// Has the keeper check the login, because a connection could not be opened or has led to a reader.
+pub fn report_failure() {
+    FAILURES.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Why this process cannot log in, for as long as that lasts. A mere outage does not count.
+pub(crate) fn trouble() -> Option<String> {
+    TROUBLE.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+/// Whether the server has refused the user or the password.
+pub fn is_refused(error: &sqlx::Error) -> bool {
+    let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
+    code.is_some_and(|code| code == "28P01" || code == "28000")
+}
+
+/// Where a login comes from.
+pub trait Source: Send + Sync {
+    /// What is known of the login before the first fetch.
+    fn initial(&self) -> PgConnectOptions;
+
+    /// How long a login that works is used before it is fetched again.
+    fn lifetime(&self) -> Duration;
+
+    /// Returns the current login, or `None` if it has not changed. `failure` is why the last one did not work.
+    fn fetch<'a>(
+        &'a self,
+        failure: Option<&'a sqlx::Error>,
+    ) -> BoxFuture<'a, Result<Option<PgConnectOptions>, Failed>>;
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The source has no login that works, and says why.
+    #[error(transparent)]
+    Source(Failed),
+    #[error(transparent)]
+    Connect(#[from] sqlx::Error),
+}
+
+/// Gives pools the current login of a [`Source`].
+pub struct Keeper {
+    pools: Pools,
+    source: Arc<dyn Source>,
+    /// Whether each session asks for [Tailcar's limits](pool::with_limits) when it starts.
+    asks_for_limits: bool,
+    has_fetched: OnceLock<()>,
+}
+
+impl Keeper {
+    pub fn new(pool: PgPool, source: Arc<dyn Source>) -> Self {
+        Self::of(Pools::of(pool), source)
+    }
+
+    pub(crate) fn of(pools: Pools, source: Arc<dyn Source>) -> Self {
+        Self { pools, source, asks_for_limits: false, has_fetched: OnceLock::new() }
+    }
+
+    /// For pools that were made with another login than that of `source`.
+    pub(crate) fn taking_over(pools: Pools, source: Arc<dyn Source>, asks_for_limits: bool) -> Self {
+        let keeper = Self { asks_for_limits, ..Self::of(pools, source) };
+        keeper.adopt(keeper.source.initial());
+        keeper
+    }
+
+    pub fn pool(&self) -> &PgPool {
+        &self.pools.main
+    }
+
+    /// Keeps the login of this pool too.
+    pub fn add(&self, pool: &PgPool) {
+        self.pools.add(pool);
+    }
+
+    /// Opens a connection, if necessary with a new login. It bypasses the pool, which would hide the reason behind a timeout.
+    pub async fn connect(&self, limit: Duration) -> Result<PgConnection, Error> {
+        if self.has_fetched.get().is_none() {
+            self.fetch(None).await.map_err(Error::Source)?;
+        }
+        let failure = match self.open(limit).await {
+            Ok(connection) => return Ok(connection),
+            Err(failure) => failure,
+        };
+        match self.fetch(Some(&failure)).await {
+            Ok(true) => Ok(self.open(limit).await?),
+            Err(cause) if is_refused(&failure) => Err(Error::Source(cause)),
+            // During an outage the source may fail too, which explains nothing.
+            Ok(false) | Err(_) => Err(failure.into()),
+        }
+    }
+
+    /// Tries the login, replaces it if it does not lead to a writer, and records the result for the health check.
+    pub async fn check(&self) -> Result<(), Error> {
+        let checked = self.reach_writer().await;
+        let trouble = match &checked {
+            Err(Error::Connect(error)) if !is_refused(error) => None,
+            checked => checked.as_ref().err().map(|error| format!("cannot log in: {}", Chain(error))),
+        };
+        *TROUBLE.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+        checked
+    }
+
+    /// Keeps the login for as long as this future is polled.
+    pub async fn run(&self) -> Infallible {
+        tokio::select! {
+            never = self.renew_when_due() => never,
+            never = self.check_after_failures() => never,
+        }
+    }
+
+    async fn renew_when_due(&self) -> Infallible {
+        loop {
+            sleep(self.source.lifetime()).await;
+            if let Err(error) = self.fetch(None).await {
+                warn!(error = %Chain(&*error), "the database's login was not renewed; the old one stays in use");
+                sleep(PAUSES.cap).await;
+            }
+        }
+    }
+
+    async fn check_after_failures(&self) -> Infallible {
+        let mut seen = FAILURES.load(Ordering::Relaxed);
+        loop {
+            sleep(TICK).await;
+            if seen == FAILURES.load(Ordering::Relaxed) {
+                continue;
+            }
+            let (began, mut tries) = (Instant::now(), 0);
+            while let Err(error) = self.check().await {
+                tries += 1;
+                warn!(error = %Chain(&error), "no connection to the database can be opened");
+                sleep(PAUSES.delay(tries, 1.0)).await;
+            }
+            seen = FAILURES.load(Ordering::Relaxed);
+            if tries > 0 {
+                info!(after_s = began.elapsed().as_secs(), "connections to the database can be opened again");
+            } else {
+                sleep(QUIET_TIME).await;
+            }
+        }
+    }
+
+    async fn reach_writer(&self) -> Result<(), Error> {
+        let mut connection = self.connect(CHECK_TIME).await?;
+        let ask = async {
+            let is_writable = pool::is_writable(&mut connection).await?;
+            connection.close().await.map(|()| is_writable)
+        };
+        if !timeout(CHECK_TIME, ask).await.map_err(timed_out)?? {
+            let reader = sqlx::Error::from(std::io::Error::other("the server is read-only"));
+            // While there is no writer the source may fail too.
+            drop(self.fetch(Some(&reader)).await);
+            return Err(reader.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the pools have got another login.
+    async fn fetch(&self, failure: Option<&sqlx::Error>) -> Result<bool, Failed> {
+        let fetched = self.source.fetch(failure).await?;
+        self.has_fetched.get_or_init(|| ());
+        Ok(fetched.map(|login| self.adopt(login)).is_some())
+    }
+
+    fn adopt(&self, login: PgConnectOptions) {
+        self.pools.connect_with(if self.asks_for_limits { pool::with_limits(login) } else { login });
+    }
+
+    async fn open(&self, limit: Duration) -> sqlx::Result<PgConnection> {
+        timeout(limit, self.pool().connect_options().connect()).await.map_err(timed_out)?
+    }
+}
+
+fn timed_out(elapsed: tokio::time::error::Elapsed) -> sqlx::Error {
+    std::io::Error::from(elapsed).into()
+}

@@ -1,0 +1,59 @@
+//! A pool for the user's own service, which logs in as the functions do.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sqlx::PgPool;
+use sqlx::postgres::PgPoolOptions;
+use tokio::time::sleep;
+
+use super::Login;
+use crate::database::login::{Keeper, Source};
+use crate::database::pool;
+use crate::lambda::aws;
+use crate::process::Failed;
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Connects a pool whose login stays valid: it signs IAM tokens, and follows a secret's rotation.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), tailcar::Failed> {
+/// let db = tailcar::connect(tailcar::sqlx::postgres::PgPoolOptions::new().max_connections(10)).await?;
+/// # Ok(()) }
+/// ```
+///
+/// It reads the variables of a stack's functions: `DATABASE_URL`, or else `DATABASE_SECRET_ARN`, or `DATABASE_IAM_USER` with
+/// `DATABASE_HOST` and `DATABASE_NAME`. It makes no settings for the session, so the pool suits your own statements and a
+/// [`Worker`](crate::Worker) alike.
+///
+/// A task renews the login and keeps one connection ready, until you [close](PgPool::close) the pool.
+///
+/// # Errors
+///
+/// The variables are wrong, or the first connection fails. The error names expired AWS credentials as the cause.
+pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
+    let login = Login::from_environment(&aws::load_without_calls().await)?;
+    let db = options.connect_lazy_with(login.initial());
+    let keeper = Keeper::new(db.clone(), Arc::new(login));
+    sqlx::Connection::close(keeper.connect(db.options().get_acquire_timeout()).await?).await?;
+    tokio::spawn(async move {
+        tokio::select! {
+            () = keeper.pool().close_event() => {}
+            never = keeper.run() => match never {},
+            never = notice_failures(keeper.pool()) => match never {},
+        }
+    });
+    Ok(db)
+}
+
+/// The service's own statements report no failure to the keeper. So this opens the connection that they would need next.
+async fn notice_failures(db: &PgPool) -> Infallible {
+    loop {
+        sleep(WATCH_INTERVAL).await;
+        if db.num_idle() == 0 && db.size() < db.options().get_max_connections() {
+            drop(pool::acquire(db).await);
+        }
+    }
+}
