@@ -111,10 +111,11 @@ struct Stack {
     parameters: List<Entry>,
 }
 
+/// A list in the XML of AWS's older APIs.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct List<T> {
-    member: Vec<T>,
+pub struct List<T> {
+    pub member: Vec<T>,
 }
 
 impl List<Entry> {

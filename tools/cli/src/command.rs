@@ -9,6 +9,7 @@ use clap_complete::Shell;
 use serde_json::json;
 use tailcar::lambda::telemetry::Chain;
 
+use crate::account::Account;
 use crate::action::Action;
 use crate::database::{Database, without_server_line};
 use crate::init::Init;
@@ -19,6 +20,9 @@ use crate::python::{self, App, bundle};
 use crate::stack::{NoStack, Stack};
 use crate::target::{DEFAULT_STACK, Target};
 use crate::{Error, database_url, smoke, spellings, status, table};
+
+const HANDLERS_ACCOUNT: &str =
+    "handlers would not see --region and --profile: set AWS_REGION and AWS_PROFILE in their place";
 
 /// Installs a Tailcar outbox, shows what it is doing, and acts on its jobs.
 ///
@@ -35,7 +39,9 @@ struct Arguments {
     /// The stack's name.
     #[arg(long, global = true, value_parser = NonEmptyStringValueParser::new())]
     stack: Option<String>,
-    /// Use the database in DATABASE_URL, never a stack.
+    #[command(flatten)]
+    account: Account,
+    /// Use the database in DATABASE_URL or of DATABASE_IAM_USER, never a stack.
     #[arg(long, global = true)]
     database: bool,
     /// Print JSON in place of tables, also on a terminal.
@@ -144,35 +150,38 @@ async fn serve(description: &str) -> Result<(), Error> {
 }
 
 /// Returns `false` for the exit code 1.
-async fn run(Arguments { stack, database, json, table, command }: Arguments) -> Result<bool, Error> {
+async fn run(Arguments { stack, account, database, json, table, command }: Arguments) -> Result<bool, Error> {
     match command {
         Command::Operate(operation) => {
             let format = Format::choose(json, table);
-            return operate(Target::choose(stack, database).await?, operation, format).await;
+            return operate(Target::choose(stack, database, &account).await?, operation, format).await;
         }
         Command::Init(init) => return init.run(stack),
         Command::Run { .. } if stack.is_some() => {
             return Err("run is for development; leave out --stack to use DATABASE_URL".into());
         }
+        Command::Run { .. } if account.is_chosen() => return Err(HANDLERS_ACCOUNT.into()),
         Command::Run { pipeline } => python::run(pipeline).await?,
         #[cfg(unix)]
         Command::Worker(_) if stack.is_some() => {
             return Err("a worker uses DATABASE_URL; beside a stack, give --queue in place of --stack".into());
         }
         #[cfg(unix)]
+        Command::Worker(_) if account.is_chosen() => return Err(HANDLERS_ACCOUNT.into()),
+        #[cfg(unix)]
         Command::Worker(options) => crate::worker::run(options).await?,
         Command::Bundle { pipeline, folder } => bundle::write(&pipeline, &folder)?,
         Command::Smoke if database => return Err("smoke tests a stack: give --stack, not --database".into()),
-        Command::Smoke => return smoke::run(&find(stack).await?).await,
+        Command::Smoke => return smoke::run(&find(stack, &account).await?).await,
         Command::DatabaseUrl if database => {
             return Err("database-url reads a stack: give --stack, not --database".into());
         }
-        Command::DatabaseUrl => output::line(database_url::sign(&find(stack).await?).await?)?,
+        Command::DatabaseUrl => output::line(database_url::sign(&find(stack, &account).await?).await?)?,
         Command::Migrate { .. } if stack.is_some() => {
             return Err("a stack has a migrator of its own; leave out --stack to migrate DATABASE_URL".into());
         }
         Command::Migrate { print: true } => output::write(tailcar::migration_sql())?,
-        Command::Migrate { print: false } => Database::from_environment()?.migrate().await?,
+        Command::Migrate { print: false } => Database::from_environment(&account).await?.migrate().await?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::parser(), "tailcar", &mut script);
@@ -182,8 +191,8 @@ async fn run(Arguments { stack, database, json, table, command }: Arguments) -> 
     Ok(true)
 }
 
-async fn find(stack: Option<String>) -> Result<Stack, Error> {
-    match Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK)).await {
+async fn find(stack: Option<String>, account: &Account) -> Result<Stack, Error> {
+    match Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK), account).await {
         Err(error) if stack.is_none() && error.is::<NoStack>() => {
             Err(format!("{error}. The default stack is {DEFAULT_STACK}; name yours with --stack").into())
         }

@@ -1,14 +1,33 @@
-//! The database in `DATABASE_URL`.
+//! The database in `DATABASE_URL`, or the one that the variables of a stack's functions describe.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`url_login`] | turns the URL into a login, and replaces that after a failure |
+//! | [`tls`] | reads the settings and files for TLS as libpq does |
+//! | [`verifier`], [`certificate`] | decide whether to trust a server |
+//! | [`tunnel`] | does TLS with that verifier on sqlx's behalf |
+
+mod certificate;
+mod tls;
+mod tunnel;
+mod url_login;
+mod verifier;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use sqlx::{ConnectOptions, PgConnection, PgPool, Row};
-use tailcar::database::{Layout, migrate, pool};
+use sqlx::{ConnectOptions, Connection, PgConnection, PgPool, Row};
+use tailcar::database::login::{self, Keeper, Source};
+use tailcar::database::{Layout, Login, migrate, pool};
 use tailcar::lambda::telemetry::Chain;
 
+use self::tunnel::{is_from_tunnel, is_misconfigured};
+pub use self::url_login::UrlLogin;
+use crate::account::Account;
+use crate::python::Django;
 use crate::{Error, output};
 
 /// Enough for a database that has to wake up.
@@ -18,47 +37,91 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const FLOAT_DIGITS: &str = "extra_float_digits";
 /// Enough to catch a pooler that picks among its sessions at random.
 const POOLER_PROBES: usize = 8;
+const EXPORT_URL: &str = "export it as postgres://user:password@host/database";
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-pub struct Database(PgPool);
+pub struct Database {
+    keeper: Arc<Keeper>,
+    /// The login of `DATABASE_URL`, if that is set.
+    url: Option<Arc<UrlLogin>>,
+}
 
 impl Database {
     /// Whether `DATABASE_URL` has a value, valid or not.
-    pub fn is_named() -> bool {
-        std::env::var_os("DATABASE_URL").is_some_and(|url| !url.is_empty())
+    pub fn has_url() -> bool {
+        is_set("DATABASE_URL")
     }
 
     /// Does not connect yet. Sets nothing for the session, which a pooler would refuse.
-    pub fn from_environment() -> Result<Self, Error> {
-        let url = std::env::var("DATABASE_URL").unwrap_or_default();
-        let options = pool::parse(&url).ok().filter(|_| url.starts_with("postgres"));
-        let wrong = if Self::is_named() { "not a URL of PostgreSQL" } else { "not set" };
-        let options = options
-            .ok_or(format!("DATABASE_URL is {wrong}: export it as postgres://user:password@host/database"))?;
-        Ok(Self(pool::lazy(options.extra_float_digits(None), 2)))
+    pub async fn from_environment(account: &Account) -> Result<Self, Error> {
+        let url = UrlLogin::from_environment()?.map(Arc::new);
+        let source: Arc<dyn Source> = match &url {
+            Some(url) => Arc::clone(url) as _,
+            None if is_set("DATABASE_IAM_USER") || is_set("DATABASE_SECRET_ARN") => {
+                Arc::new(Login::from_environment(&account.load().await)?)
+            }
+            None => return Err(format!("DATABASE_URL is not set: {EXPORT_URL}").into()),
+        };
+        Ok(Self { keeper: Arc::new(Keeper::new(pool::lazy(source.initial(), 2), source)), url })
+    }
+
+    fn pool(&self) -> &PgPool {
+        self.keeper.pool()
     }
 
     /// For a worker, which replaces bad connections itself. Checking each before its use would delay every claim.
     pub fn unchecked_pool(&self, connections: u32) -> PgPool {
-        let pool = self.0.options().clone().max_connections(connections);
+        let pool = self.pool().options().clone().max_connections(connections);
         let pool = pool.before_acquire(|_, _| Box::pin(async { Ok(true) }));
-        pool.connect_lazy_with((*self.0.connect_options()).clone())
+        let pool = pool.connect_lazy_with((*self.pool().connect_options()).clone());
+        self.keeper.add(&pool);
+        pool
+    }
+
+    /// Under `manage.py`, this is where the login comes from.
+    pub fn django(&self) -> Option<&Django> {
+        self.url.as_ref()?.django.as_ref()
+    }
+
+    /// Keeps the login of all pools current, until the process ends.
+    pub fn keep_login(&self) {
+        let keeper = Arc::clone(&self.keeper);
+        tokio::spawn(async move { keeper.run().await });
+    }
+
+    /// Waits out an outage, a password that is being changed, or expired credentials, and says so. Any other failure is final.
+    pub async fn wait_for_login(&self) -> Result<(), Error> {
+        while let Err(error) = self.keeper.check().await {
+            let explained = self.cannot_connect(&error);
+            if let login::Error::Connect(error) = error
+                && (is_misconfigured(&error) || !tailcar::Error::from(error).is_transient())
+            {
+                return Err(explained);
+            }
+            tracing::warn!(
+                error = without_server_line(&explained.to_string()),
+                "the worker waits for its database"
+            );
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
     }
 
     pub async fn migrate(&self) -> Result<(), Error> {
-        // A pooler gives itself away by refusing this parameter.
-        self.0.set_connect_options((*self.0.connect_options()).clone().extra_float_digits(2));
-        // The migrator deals with a server's refusal, such as for a database that does not exist yet.
-        let existed = match self.connect().await {
-            Err(error @ (sqlx::Error::Io(_) | sqlx::Error::Tls(_))) => {
-                return Err(self.cannot_connect(&error));
-            }
-            Err(sqlx::Error::Database(refusal)) if refusal.message().contains(FLOAT_DIGITS) => {
-                self.pass_session_pooler().await?;
-                true
-            }
-            connected => connected.is_ok(),
+        let existed = match self.keeper.connect(CONNECT_TIMEOUT).await {
+            Ok(connection) => connection.close().await.map(|()| true)?,
+            // The migrator deals with a server's refusal, such as for a database that does not exist yet.
+            Err(login::Error::Connect(error)) if is_from_server(&error) => false,
+            Err(error) => return Err(self.cannot_connect(&error)),
         };
-        let migrated = tailcar::migrate(&self.0).await?;
+        // A pooler gives itself away by refusing this parameter.
+        self.ask_for_float_digits(Some(2));
+        if let Err(sqlx::Error::Database(refusal)) = self.connect().await
+            && refusal.message().contains(FLOAT_DIGITS)
+        {
+            self.pass_session_pooler().await?;
+        }
+        let migrated = tailcar::migrate(self.pool()).await?;
         if !existed {
             eprintln!("warning: {self} did not exist, and was created");
         }
@@ -83,12 +146,16 @@ impl Database {
     /// Leaves out the parameter that a pooler has refused. In transaction mode the migrator's lock and settings would
     /// stay with the pooler's other clients, so that is an error.
     async fn pass_session_pooler(&self) -> Result<(), Error> {
-        self.0.set_connect_options((*self.0.connect_options()).clone().extra_float_digits(None));
+        self.ask_for_float_digits(None);
         if self.has_own_sessions().await.map_err(|error| self.cannot_connect(&error))? {
             return Ok(());
         }
         Err(format!("{self} is behind a pooler in transaction mode: migrate directly, or in session mode")
             .into())
+    }
+
+    fn ask_for_float_digits(&self, digits: Option<i8>) {
+        self.pool().set_connect_options((*self.pool().connect_options()).clone().extra_float_digits(digits));
     }
 
     /// A pooler does not tell its mode. But only in session mode does each client keep a server process to itself.
@@ -104,14 +171,14 @@ impl Database {
 
     /// `None` if it has no outbox.
     pub async fn layout(&self) -> Result<Option<Layout>, Error> {
-        let mut connection = self.connect().await.map_err(|error| self.cannot_connect(&error))?;
-        Ok(Layout::find(&mut connection).await?)
+        Ok(Layout::find(&mut self.log_in().await?).await?)
     }
 
     /// What a stack's functions `api` and `operator` serve.
     pub async fn pages(self) -> Result<Router, Error> {
-        self.connect().await.map_err(|error| self.cannot_connect(&error))?;
-        let required = migrate::require(&self.0).await;
+        self.log_in().await?;
+        self.keep_login();
+        let required = migrate::require(self.pool()).await;
         if required.is_err() && matches!(self.layout().await, Ok(None)) {
             let advice = "check DATABASE_URL, and if that is right, install one with `tailcar migrate`";
             return Err(format!("{self} has no outbox: {advice}").into());
@@ -121,19 +188,31 @@ impl Database {
     }
 
     /// For a worker, which may start before its database.
-    pub fn unchecked_pages(self) -> Router {
-        tailcar::api::direct(self.0)
+    pub fn unchecked_pages(&self) -> Router {
+        tailcar::api::direct(self.pool().clone())
     }
 
-    /// Not from the pool, which would hide the reason behind a timeout.
+    async fn log_in(&self) -> Result<PgConnection, Error> {
+        self.keeper.connect(CONNECT_TIMEOUT).await.map_err(|error| self.cannot_connect(&error))
+    }
+
+    /// Uses the pool's options as they are, so a refusal fetches no other login.
     async fn connect(&self) -> sqlx::Result<PgConnection> {
-        let options = self.0.connect_options();
+        let options = self.pool().connect_options();
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect()).await.map_err(std::io::Error::from)?
     }
 
-    fn cannot_connect(&self, error: &sqlx::Error) -> Error {
+    fn cannot_connect(&self, error: &(dyn std::error::Error + 'static)) -> Error {
         format!("cannot connect to {self}: {}", Chain(error)).into()
     }
+}
+
+fn is_set(variable: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|value| !value.is_empty())
+}
+
+fn is_from_server(error: &sqlx::Error) -> bool {
+    error.as_database_error().is_some() && !is_from_tunnel(error)
 }
 
 async fn server_processes(connection: &mut PgConnection) -> sqlx::Result<BTreeSet<i32>> {
@@ -148,7 +227,8 @@ async fn server_processes(connection: &mut PgConnection) -> sqlx::Result<BTreeSe
 /// Without the password.
 impl fmt::Display for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let options = self.0.connect_options();
+        let of_pool = self.pool().connect_options();
+        let options = self.url.as_ref().map_or(&*of_pool, |url| &url.address);
         let name = options.get_database().unwrap_or(options.get_username());
         write!(f, "the database {name} at {}:{}", options.get_host(), options.get_port())
     }

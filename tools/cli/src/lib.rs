@@ -1,5 +1,6 @@
 //! What the command `tailcar` is made of.
 
+mod account;
 mod action;
 mod cloudformation;
 mod command;
@@ -15,10 +16,12 @@ mod jobs;
 mod open;
 mod output;
 mod python;
+mod samconfig;
 mod smoke;
 mod spellings;
 mod stack;
 mod status;
+mod subscribers;
 mod table;
 mod target;
 #[cfg(unix)]

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::init::logical;
 use crate::stack::{Stack, checked};
-use crate::{Error, concurrency, output, table};
+use crate::{Error, concurrency, output, subscribers, table};
 
 /// A relay may take a minute to start, and a new queue's poller another.
 const PATIENCE: Duration = Duration::from_mins(3);
@@ -20,6 +20,7 @@ const OBSTACLES: [&str; 2] = ["paused", "cannot_start"];
 /// Returns whether all jobs succeeded, and the wake-up of a stack that has one.
 pub async fn run(stack: &Stack) -> Result<bool, Error> {
     concurrency::warn_if_too_low(stack).await;
+    subscribers::warn_if_none(stack).await;
     let wakes = stack.output("WakeUrl").is_err() || try_wake_up(stack).await?;
     let run = Uuid::new_v4().to_string();
     let destinations: Vec<&str> = stack.output("Destinations")?.split(',').collect();

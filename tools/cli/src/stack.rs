@@ -1,16 +1,19 @@
 //! A deployed stack: finds its functions, and asks them.
 
+use std::path::Path;
+
 use aws_config::SdkConfig;
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 use tailcar::lambda::telemetry::Chain;
 
-use crate::Error;
+use crate::account::Account;
 use crate::cloudformation::{self, Description, Values};
 use crate::endpoint::endpoint;
 use crate::function::{self, Function};
 use crate::signed::{Client, Request};
 use crate::table::plain;
+use crate::{Error, samconfig};
 
 /// There is no stack to be found, as opposed to one that cannot be reached.
 #[derive(Debug, thiserror::Error)]
@@ -31,12 +34,15 @@ pub struct Stack {
 
 impl Stack {
     /// Reads the stack's outputs, and names it and its database on standard error. `AWS_ENDPOINT_URL` selects a local stack.
-    pub async fn find(name: &str) -> Result<Self, Error> {
-        let config = tailcar::lambda::aws::defaults().load().await;
-        let region = config.region().ok_or(NoStack("no region: set AWS_REGION".to_owned()))?;
+    pub async fn find(name: &str, account: &Account) -> Result<Self, Error> {
+        let config = account.load().await;
+        let region =
+            config.region().ok_or(NoStack("no region: set AWS_REGION, or give --region".to_owned()))?;
         let Description { outputs, parameters } = match cloudformation::describe(&config, name).await {
             Ok(description) => description,
-            Err(cloudformation::Error::NoStack(message)) => return Err(NoStack(message).into()),
+            Err(cloudformation::Error::NoStack(message)) => {
+                return Err(NoStack(not_found(&message, region.as_ref(), account)).into());
+            }
             Err(error) => return Err(format!("cannot read the stack {name}: {}", Chain(&error)).into()),
         };
         let database = database(&outputs, &parameters);
@@ -111,6 +117,19 @@ impl Stack {
         Ok(identity
             .map_err(|error| format!("STS did not name you for the audit log: {}", Chain(&error)))?
             .arn)
+    }
+}
+
+/// `sam deploy` also reads its region and profile from a file, and so may have deployed the stack elsewhere.
+fn not_found(message: &str, region: &str, account: &Account) -> String {
+    let searched = [("region", Some(region.to_owned())), ("profile", account.profile())];
+    let flags = searched.into_iter().filter_map(|(name, searched)| {
+        let of_sam = samconfig::parameter(Path::new(samconfig::FILE), name)?;
+        (searched.as_ref() != Some(&of_sam)).then(|| format!("--{name} {of_sam}"))
+    });
+    match flags.collect::<Vec<_>>().join(" ") {
+        flags if flags.is_empty() => format!("{message} in {region}"),
+        flags => format!("{message} in {region}; to look where {} deploys, add {flags}", samconfig::FILE),
     }
 }
 

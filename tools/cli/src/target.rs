@@ -17,6 +17,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use crate::Error;
+use crate::account::Account;
 use crate::database::{Database, without_server_line};
 use crate::stack::{NoStack, Stack, checked};
 
@@ -28,38 +29,38 @@ pub enum Target {
 }
 
 impl Target {
-    pub async fn choose(stack: Option<String>, database: bool) -> Result<Self, Error> {
+    pub async fn choose(stack: Option<String>, database: bool, account: &Account) -> Result<Self, Error> {
         match (stack, database) {
             (Some(_), true) => Err("give either --stack or --database".into()),
-            (Some(name), false) => Self::stack(&name).await,
-            (None, true) => Self::database(Database::from_environment()?).await,
-            (None, false) => Self::by_default().await,
+            (Some(name), false) => Self::stack(&name, account).await,
+            (None, true) => Self::database(Database::from_environment(account).await?).await,
+            (None, false) => Self::by_default(account).await,
         }
     }
 
     /// Scripts that mean the default stack may have a `DATABASE_URL` for other reasons. So that counts only if its
     /// outbox cannot be the market's, or if there is no such stack. One that cannot be read might have been meant.
-    async fn by_default() -> Result<Self, Error> {
+    async fn by_default(account: &Account) -> Result<Self, Error> {
         let layout = async {
-            if !Database::is_named() {
+            if !Database::has_url() {
                 return Ok(None);
             }
-            Database::from_environment()?.layout().await
+            Database::from_environment(account).await?.layout().await
         };
         let layout = layout.await.map_err(|error: Error| {
             let error = without_server_line(&Chain(&*error).to_string()).to_owned();
             format!("{error}. Nothing was done; if you have a stack on AWS and mean that, add --stack {DEFAULT_STACK} or its name")
         })?;
         if layout == Some(Layout::Own) {
-            return Self::database(Database::from_environment()?).await;
+            return Self::database(Database::from_environment(account).await?).await;
         }
-        match Self::stack(DEFAULT_STACK).await {
+        match Self::stack(DEFAULT_STACK, account).await {
             Err(no_stack) if no_stack.is::<NoStack>() => {
-                let database = Database::from_environment();
+                let database = Database::from_environment(account).await;
                 Self::database(database.map_err(|error| format!("found no stack ({no_stack}), and {error}"))?)
                     .await
             }
-            Err(error) if layout.is_none() && Database::is_named() => {
+            Err(error) if layout.is_none() && Database::has_url() => {
                 let error = Chain(&*error);
                 Err(format!("DATABASE_URL has no outbox, which `tailcar migrate` installs; and {error}")
                     .into())
@@ -68,8 +69,8 @@ impl Target {
         }
     }
 
-    async fn stack(name: &str) -> Result<Self, Error> {
-        Ok(Self::Stack(Box::new(Stack::find(name).await?)))
+    async fn stack(name: &str, account: &Account) -> Result<Self, Error> {
+        Ok(Self::Stack(Box::new(Stack::find(name, account).await?)))
     }
 
     async fn database(database: Database) -> Result<Self, Error> {

@@ -21,7 +21,7 @@ pub use self::render::logical;
 use self::render::{Description, Kind};
 use self::template_file::TemplateFile;
 use crate::python::App;
-use crate::{Error, output};
+use crate::{Error, output, samconfig};
 
 /// Lambda's names have 64 characters: the stack's, a hyphen and the function's.
 const FUNCTION_NAME_MAX: usize = 64;
@@ -155,7 +155,7 @@ impl Init {
         project: &str,
         description: &Description,
     ) -> Result<(), Error> {
-        let path = self.template.with_file_name("samconfig.toml");
+        let path = self.template.with_file_name(samconfig::FILE);
         if path.exists() {
             let names = |stack: &String| {
                 fs::read_to_string(&path)

@@ -3,17 +3,22 @@
 //! They save no parameters: CloudFormation keeps a stack's, and a second stack must not inherit the first one's database.
 
 use std::path::Path;
-use std::{env, fmt, fs};
+use std::{env, fmt};
 
 use url::{Host, Url};
 use yaml_rust2::YamlLoader;
 
 use super::TEMPLATE;
 use super::template_file::TemplateFile;
+use crate::samconfig;
 
 const DEPLOY: &str = "sam deploy --no-confirm-changeset --parameter-overrides";
 const LOCAL: &str =
     ".\nThe present one is on this machine, so first export another, and give its name as DatabaseName";
+
+/// CloudFormation names a new cluster and its writer after the stack, and RDS refuses a longer name. The template cannot choose
+/// the cluster's name, since that would replace the clusters of deployed stacks.
+const AURORA_STACK_NAME_MAX: usize = 25;
 
 pub(super) struct NextSteps {
     build: String,
@@ -33,7 +38,8 @@ impl NextSteps {
         let url = env::var("DATABASE_URL").unwrap_or_default();
         Self {
             build: build_command(path, new.description().python.is_some()),
-            stack: stack_name(path).unwrap_or_else(|| new.description().name.clone()),
+            stack: samconfig::parameter(&path.with_file_name(samconfig::FILE), "stack_name")
+                .unwrap_or_else(|| new.description().name.clone()),
             database: database_name(&url),
             is_local: is_local(&url),
             required: required(new),
@@ -46,16 +52,22 @@ impl NextSteps {
         let new = stack.trim_end_matches("-jobs").replace('-', "_");
         let existing = self.database.as_deref().unwrap_or("…");
         let warning = if self.is_local { LOCAL } else { "" };
+        let aurora = if stack.len() > AURORA_STACK_NAME_MAX {
+            format!(
+                ". For that, first shorten stack_name in samconfig.toml\n\
+                 to {AURORA_STACK_NAME_MAX} characters, and run `tailcar init` again."
+            )
+        } else {
+            format!(":\n\n    {DEPLOY} NewDatabase=aurora DatabaseName={new}{others}")
+        };
         writeln!(
             f,
             "either on the database in DATABASE_URL, which Lambda must be able to reach{warning}:
 
-    SECRET=$(aws secretsmanager create-secret --name {stack}-database --secret-string \"$DATABASE_URL\" --query ARN --output text)
+    SECRET=$(printenv DATABASE_URL | aws secretsmanager create-secret --name {stack}-database --secret-string file:///dev/stdin --query ARN --output text)
     {DEPLOY} DatabaseSecretArn=\"$SECRET\" DatabaseName={existing}{others}
 
-or on a new Aurora cluster, which costs from $43 a month and outlives the stack:
-
-    {DEPLOY} NewDatabase=aurora DatabaseName={new}{others}
+or on a new Aurora cluster, which costs money even when idle and outlives the stack{aurora}
 
 Add AlarmEmail=you@example.com to get the alarms by email."
         )
@@ -76,13 +88,6 @@ impl fmt::Display for NextSteps {
         self.write_first_deploy(f)?;
         writeln!(f, "Then send a test job:\n\n    tailcar smoke --stack {}", self.stack)
     }
-}
-
-fn stack_name(template: &Path) -> Option<String> {
-    let config: toml::Table =
-        fs::read_to_string(template.with_file_name("samconfig.toml")).ok()?.parse().ok()?;
-    let name = |command| config.get("default")?.get(command)?.get("parameters")?.get("stack_name")?.as_str();
-    name("deploy").or_else(|| name("global")).map(str::to_owned)
 }
 
 /// Only a name that a shell takes as it is, and that cannot be a part of a badly encoded password.
@@ -174,6 +179,21 @@ mod tests {
         ] {
             let steps = NextSteps::new(Path::new(TEMPLATE), new, old).to_string();
             assert!(steps.contains(command), "{steps}");
+        }
+    }
+
+    #[test]
+    fn new_cluster_is_offered_only_under_a_name_that_rds_accepts() {
+        for (length, is_offered) in [(25, true), (26, false)] {
+            let description = serde_json::json!({
+                "kind": "pipeline", "name": "a".repeat(length), "code_uri": ".", "destinations": {},
+            });
+            let template = TemplateFile::new(&serde_json::from_value(description).unwrap()).unwrap();
+
+            let steps = NextSteps::new(Path::new(TEMPLATE), &template, None).to_string();
+
+            let said = (steps.contains("NewDatabase=aurora"), steps.contains("shorten stack_name"));
+            assert_eq!(said, (is_offered, !is_offered), "{steps}");
         }
     }
 

@@ -34,23 +34,36 @@ impl App {
     }
 
     pub(super) fn command(&self, task: &str) -> Command {
-        let mut command = Command::new(interpreter());
-        command.args(["-m", "tailcar._local", task, &self.0]);
+        let mut command = local_command(task);
+        command.arg(&self.0);
         command
     }
 }
 
+/// Runs a task of the library's half of this command.
+pub(super) fn local_command(task: &str) -> Command {
+    let mut command = Command::new(interpreter());
+    command.args(["-m", "tailcar._local", task]);
+    command
+}
+
 /// What this command reads of the variable that `manage.py tailcar` sets.
 #[derive(Deserialize)]
-struct Handover {
+pub(super) struct Handover {
     python: PathBuf,
+    /// A digest of the login in Django's settings. Without it, Django cannot be asked for its login.
+    pub settings: Option<String>,
+}
+
+impl Handover {
+    pub fn read() -> Option<Self> {
+        serde_json::from_str(&std::env::var("TAILCAR_MANAGE").ok()?).ok()
+    }
 }
 
 /// That of `manage.py`, of the active virtual environment, or else of the one that this command was installed in.
 pub(super) fn interpreter() -> PathBuf {
-    if let Ok(Handover { python }) =
-        serde_json::from_str(&std::env::var("TAILCAR_MANAGE").unwrap_or_default())
-    {
+    if let Some(Handover { python, .. }) = Handover::read() {
         return python;
     }
     let active = std::env::var_os("VIRTUAL_ENV").map(|folder| PathBuf::from(folder).join("bin/python3"));

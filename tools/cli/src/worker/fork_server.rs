@@ -2,6 +2,7 @@
 //!
 //! Each of those has its own socket, lifeline and process group. So no job notices when the fork server is replaced.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,8 +42,9 @@ impl ForkServer {
 async fn keep_running(mut requests: Requests, pool: Arc<Pool>, options: Arc<Options>) {
     let mut failures = 0;
     while !pool.is_over() {
+        let outdated = pool.until_outdated();
         if let Some(mut server) = slot::start(&pool, &options, None).await {
-            if let Err(fault) = serve(&mut server, &mut requests, &pool).await {
+            if let Err(fault) = serve(&mut server, &mut requests, &pool, outdated).await {
                 warn!("the fork server {fault}, and is replaced");
             }
             server.end().await;
@@ -53,11 +55,18 @@ async fn keep_running(mut requests: Requests, pool: Arc<Pool>, options: Arc<Opti
     }
 }
 
-async fn serve(server: &mut Process, requests: &mut Requests, pool: &Pool) -> Result<(), String> {
+async fn serve(
+    server: &mut Process,
+    requests: &mut Requests,
+    pool: &Pool,
+    outdated: impl Future<Output = ()>,
+) -> Result<(), String> {
+    let mut outdated = pin!(outdated);
     loop {
         let request = tokio::select! {
             biased;
             answer = server.receive() => return Err(fault(answer)),
+            () = &mut outdated => return Ok(()),
             request = requests.recv() => request,
         };
         let Some(reply) = request else { return Ok(()) };

@@ -42,8 +42,10 @@ pub use self::options::Options;
 use self::pool::{Kind, Pool};
 use self::protocol::Described;
 use crate::Error;
+use crate::account::Account;
 use crate::database::Database;
 use crate::open::Console;
+use crate::python::Django;
 use crate::target::Target;
 
 /// For claims, completions, the upkeep, health and metrics. No handler uses them.
@@ -57,7 +59,7 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
         return Err("--preload needs Linux".into());
     }
     let console = options.console.map(|address| Console::new(address, "--console", options.read_only));
-    let (console, database) = (console.transpose()?, Database::from_environment()?);
+    let (console, database) = (console.transpose()?, Database::from_environment(&Account::default()).await?);
     let db = database.unchecked_pool(CONNECTIONS);
     let description = options.pipeline.describe()?;
     let described = Described::read(&description, &options)?;
@@ -66,7 +68,9 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
         options.preload = false;
     }
     let (shutdown, running) = io::pipe()?;
-    let pool = Arc::new(Pool::new(described, options.processes.into(), options.threads.into(), shutdown));
+    let mut pool = Pool::new(described, options.processes.into(), options.threads.into(), shutdown);
+    pool.settings = database.django().map(Django::settings);
+    let pool = Arc::new(pool);
     let mut worker = foreign::worker(db, description, Arc::clone(&pool) as _);
     if pool.main_kind == Kind::Threaded {
         // More of their jobs would only wait for a solo process, while other workers may have one.
@@ -88,7 +92,7 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
 
     let options = Arc::new(options);
     let slots = start_processes(&pool, &options);
-    let ended = work(worker, &pool, &options, signal, running).await;
+    let ended = work(worker, &database, &pool, &options, signal, running).await;
     pool.end();
     slots.join_all().await;
     ended
@@ -115,16 +119,23 @@ fn start_processes(pool: &Arc<Pool>, options: &Arc<Options>) -> JoinSet<()> {
 
 async fn work(
     worker: Worker,
+    database: &Database,
     pool: &Arc<Pool>,
     options: &Options,
     signal: impl Future<Output = ()>,
     running: PipeWriter,
 ) -> Result<(), Error> {
     let mut signal = pin!(signal);
+    let logged_in = async {
+        database.wait_for_login().await?;
+        database.keep_login();
+        Ok::<(), Error>(())
+    };
+    let starting = async { tokio::try_join!(logged_in, async { Ok(pool.until_started().await?) }) };
     tokio::select! {
         biased;
         () = &mut signal => return Ok(()),
-        started = pool.until_started() => started?,
+        started = Box::pin(starting) => drop(started?),
     }
     let shutdown = async {
         signal.await;

@@ -57,6 +57,8 @@ pub(super) struct Pool {
     mistake: watch::Sender<Option<String>>,
     /// Every process inherits this pipe, whose other end is closed when the worker begins to shut down.
     pub shutdown: PipeReader,
+    /// Under `manage.py`, this changes with the login in Django's settings.
+    pub settings: Option<watch::Receiver<String>>,
     is_over: watch::Sender<bool>,
 }
 
@@ -72,6 +74,7 @@ impl Pool {
             substitutes: Semaphore::new(processes * threads),
             mistake: watch::Sender::default(),
             shutdown,
+            settings: None,
             is_over: watch::Sender::default(),
         }
     }
@@ -107,7 +110,19 @@ impl Pool {
         [error, if self.main_kind == Kind::Threaded { RUNS_ALONE } else { "" }].concat()
     }
 
+    /// Returns when a process that starts now has outdated settings. It reads them only once, so it then has to be replaced.
+    pub fn until_outdated(&self) -> impl Future<Output = ()> + use<> {
+        let settings = self.settings.as_ref().map(|settings| (settings.borrow().clone(), settings.clone()));
+        async move {
+            match settings {
+                Some((known, mut settings)) => drop(settings.wait_for(|now| *now != known).await),
+                None => std::future::pending().await,
+            }
+        }
+    }
+
     pub fn note(&self, refusal: &Refusal) {
+        refusal.report();
         let why = format!("a process cannot start: {}", refusal.error);
         if !refusal.is_passing {
             self.mistake.send_replace(Some(why.clone()));

@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tailcar::Failure;
+use tailcar::database::login;
 use tailcar::foreign::{Assignment, Excuse, Logged};
 
 use super::Options;
@@ -176,6 +177,15 @@ pub(super) struct Refusal {
     pub is_passing: bool,
 }
 
+impl Refusal {
+    /// The worker's own connections may outlive a login, so a child can be the first to notice its end.
+    pub fn report(&self) {
+        if self.is_passing {
+            login::report_failure();
+        }
+    }
+}
+
 /// Mostly the arguments of `tailcar_fail`.
 #[derive(Deserialize)]
 pub(super) struct Failed {
@@ -208,7 +218,11 @@ impl From<Failed> for Failure {
             Kind::Later => Self::later(wait, error),
             Kind::Busy => Self::busy(wait, error),
             Kind::GroupBusy => Self::group_busy(wait, error),
-            Kind::Blocked => Excuse::Blocked(error).into(),
+            Kind::Blocked => {
+                // The child may have lost the database, as after a refusal.
+                login::report_failure();
+                Excuse::Blocked(error).into()
+            }
         }
     }
 }

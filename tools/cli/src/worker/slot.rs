@@ -7,7 +7,7 @@ use tailcar::Backoff;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::Options;
 use super::fork_server::ForkServer;
@@ -39,6 +39,7 @@ pub(super) async fn keep_filled(
             break;
         }
         failures += 1;
+        let outdated = pool.until_outdated();
         if let Some(process) = start(&pool, &options, fork_server.as_ref()).await {
             let (link, inboxes, relay) = Link::new(process, turns.len());
             let mut tasks = JoinSet::new();
@@ -49,7 +50,13 @@ pub(super) async fn keep_filled(
                 tasks.spawn(thread.serve(Arc::clone(turn)));
             }
             processes.spawn(tasks.join_all());
-            link.until(Phase::Retired).await;
+            tokio::select! {
+                () = link.until(Phase::Retired) => {}
+                () = outdated => {
+                    link.advance(Phase::Retired);
+                    info!("a process is replaced after its running jobs, since Django's settings have another login");
+                }
+            }
             while processes.len() > retired_max {
                 processes.join_next().await;
             }

@@ -21,7 +21,7 @@ use super::Options;
 use super::link::{Inbox, KeepAlive, Link, Phase, UNEXPECTED_ANSWER};
 use super::pool::{Kind, Order, Outcome, Pool};
 use super::process::STOP_TIME;
-use super::protocol::{Answer, Instruction, Refusal, Stop, ToThread};
+use super::protocol::{Answer, Instruction, Stop, ToThread};
 
 /// For the end of a hook, after its job has ended.
 const HOOK_MAX: Duration = Duration::from_secs(30);
@@ -188,8 +188,9 @@ impl Thread {
             Some(Answer::Done {}) => return Some(Ok(())),
             Some(Answer::Failed(failed)) if !failed.was_stopped => return Some(Err(failed.into())),
             Some(Answer::Failed(failed)) => Some(Err(failed.into())),
-            Some(Answer::Refused(Refusal { error, .. })) => {
-                warn!(error, "a process cannot begin its job");
+            Some(Answer::Refused(refusal)) => {
+                refusal.report();
+                warn!(error = refusal.error, "a process cannot begin its job");
                 None
             }
             Some(Answer::Ready { .. } | Answer::Pong {}) | None => {

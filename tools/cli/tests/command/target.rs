@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::Router;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::routing::get;
 use serde_json::json;
 use sqlx::{ConnectOptions, PgPool};
@@ -200,6 +200,47 @@ async fn cloudformation_is_asked_at_its_own_endpoint_and_again_only_after_a_tran
 
         let request = "Action=DescribeStacks&Version=2010-05-15&StackName=a%26b";
         assert_eq!(stack.take_requests(), vec![request; attempts]);
+    }
+}
+
+#[tokio::test]
+async fn region_and_profile_override_the_environment_and_a_missing_stack_names_those_of_sam() {
+    // It has no stack, and answers with the key and the region that have signed the request.
+    let refuse = async |headers: HeaderMap| {
+        let signed: Vec<_> = headers["authorization"].to_str().unwrap().split(['=', '/']).collect();
+        let message = format!("<Message>for {} at {}, it does not exist</Message>", signed[1], signed[3]);
+        let error =
+            format!("<ErrorResponse><Error><Code>ValidationError</Code>{message}</Error></ErrorResponse>");
+        (StatusCode::BAD_REQUEST, error)
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(refuse)).into_future());
+    let folder = crate::folder("regions");
+    let keys = "aws_access_key_id = ops\naws_secret_access_key = ops";
+    std::fs::write(folder.join("config"), format!("[profile ops]\nregion = ap-south-1\n{keys}")).unwrap();
+    std::fs::write(folder.join("samconfig.toml"), "[default.deploy.parameters]\nregion = 'eu-west-1'")
+        .unwrap();
+    let hint = "to look where samconfig.toml deploys, add --region eu-west-1";
+
+    for (arguments, said) in [
+        ("smoke --stack a", format!("for own at us-east-1, it does not exist in us-east-1; {hint}\n")),
+        (
+            "status --stack a --region eu-west-1",
+            "for own at eu-west-1, it does not exist in eu-west-1\n".into(),
+        ),
+        ("--profile ops smoke --stack a", "for ops at ap-south-1".into()),
+        ("--profile ops --region eu-west-1 dead --stack a", "for ops at eu-west-1".into()),
+        ("worker jobs --profile ops", "set AWS_REGION and AWS_PROFILE".into()),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tailcar"));
+        command.args(arguments.split(' ')).current_dir(&folder).env_clear().env("AWS_CONFIG_FILE", "config");
+        command.envs([("AWS_ENDPOINT_URL", address.as_str()), ("AWS_EC2_METADATA_DISABLED", "true")]);
+        command.envs([("AWS_ACCESS_KEY_ID", "own"), ("AWS_SECRET_ACCESS_KEY", "own")]);
+        command.envs((!arguments.contains("--profile")).then_some(("AWS_REGION", "us-east-1")));
+        let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
+
+        assert_says((output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap()), 2, &said);
     }
 }
 

@@ -1,0 +1,167 @@
+//! What libpq makes of `sslmode`, the `ssl…` files of a URL, their `PGSSL…` variables, and the files in `~/.postgresql`.
+//!
+//! Like libpq, it reads the files for each connection, so a renewed certificate needs no restart.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::{env, fs};
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig};
+use sqlx::postgres::PgSslMode;
+use url::Url;
+
+use super::verifier::{Trust, Verifier};
+use crate::Error;
+
+/// The value of `sslrootcert` that stands for the operating system's authorities.
+const SYSTEM: &str = "system";
+
+/// Each file is a path, or its PEM text, which sqlx allows in the variables.
+pub(super) struct Tls {
+    pub mode: PgSslMode,
+    /// It is `None` if nothing is verified, or if only the public authorities are left to trust.
+    roots: Option<String>,
+    revocations: Vec<String>,
+    /// The client's certificate and its key.
+    identity: Option<(String, String)>,
+}
+
+impl Tls {
+    pub fn of(url: &Url, mode: PgSslMode) -> Self {
+        let given = |names: &[&str], variable| {
+            let in_url = url.query_pairs().filter(|(name, _)| names.contains(&&**name)).last();
+            in_url
+                .map(|(_, value)| value.into_owned())
+                .or(env::var(variable).ok())
+                .filter(|file| !file.is_empty())
+        };
+        let roots = given(&["sslrootcert", "ssl-root-cert", "ssl-ca"], "PGSSLROOTCERT");
+        let roots = roots.or(Some(at_home("root.crt")).filter(|file| exists(file)));
+        let (mode, roots) = match (mode, roots) {
+            (PgSslMode::Disable, _) => (mode, None),
+            (_, Some(roots)) if roots == SYSTEM => (PgSslMode::VerifyFull, Some(roots)),
+            // If libpq cannot verify in these modes, it connects without TLS. So roots would protect nothing.
+            (PgSslMode::Allow | PgSslMode::Prefer, _) => (mode, None),
+            (PgSslMode::Require, Some(roots)) if exists(&roots) => (PgSslMode::VerifyCa, Some(roots)),
+            (PgSslMode::Require, _) => (mode, None),
+            // libpq refuses this. Anybody can get a certificate from a public authority, so only its name proves anything.
+            (PgSslMode::VerifyCa | PgSslMode::VerifyFull, None) => (PgSslMode::VerifyFull, None),
+            (PgSslMode::VerifyCa | PgSslMode::VerifyFull, roots) => (mode, roots),
+        };
+        let revocations = match (given(&["sslcrl"], "PGSSLCRL"), given(&["sslcrldir"], "PGSSLCRLDIR")) {
+            (None, None) => vec![at_home("root.crl")],
+            (file, folder) => {
+                file.into_iter().chain(folder.as_deref().map(files_in).unwrap_or_default()).collect()
+            }
+        };
+        let certificate = given(&["sslcert", "ssl-cert"], "PGSSLCERT").unwrap_or(at_home("postgresql.crt"));
+        let key = given(&["sslkey", "ssl-key"], "PGSSLKEY").unwrap_or(at_home("postgresql.key"));
+        Self { mode, roots, revocations, identity: exists(&certificate).then_some((certificate, key)) }
+    }
+
+    /// Whether sqlx would go wrong: it trusts the public authorities beside any root, and knows no default files.
+    pub fn has_files(&self) -> bool {
+        !matches!(self.mode, PgSslMode::Disable) && (self.roots.is_some() || self.identity.is_some())
+    }
+
+    pub fn is_required(&self) -> bool {
+        matches!(self.mode, PgSslMode::Require | PgSslMode::VerifyCa | PgSslMode::VerifyFull)
+    }
+
+    pub fn config(&self) -> Result<ClientConfig, Error> {
+        #[allow(deprecated, reason = "for its lack of post-quantum algorithms, but sqlx uses it too")]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier = Verifier { provider: Arc::clone(&provider), trust: self.trust()? };
+        let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_safe_default_protocol_versions()?;
+        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let Some((certificate, key)) = &self.identity else { return Ok(config.with_no_client_auth()) };
+        let key = read::<PrivateKeyDer<'_>>("sslkey", key)?.pop();
+        let key =
+            key.ok_or("sslkey has no key in PEM without a passphrase: convert it with `openssl pkey`")?;
+        // rustls's shorter way would refuse a certificate of version 1.
+        let identity =
+            CertifiedKey::new(read("sslcert", certificate)?, provider.key_provider.load_private_key(key)?);
+        Ok(config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
+    }
+
+    fn trust(&self) -> Result<Option<Trust>, Error> {
+        if !matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull) {
+            return Ok(None);
+        }
+        let roots: Vec<CertificateDer<'_>> = match self.roots.as_deref() {
+            None | Some(SYSTEM) => rustls_native_certs::load_native_certs().certs,
+            Some(file) => read("sslrootcert", file)?,
+        };
+        let mut revocations = Vec::new();
+        for file in self.revocations.iter().filter(|file| exists(file)) {
+            revocations.extend(read("sslcrl", file)?);
+        }
+        Ok(Some(Trust { roots, revocations, checks_name: matches!(self.mode, PgSslMode::VerifyFull) }))
+    }
+
+    /// Says why a handshake has failed, and what to do.
+    pub fn explain(&self, error: &rustls::Error) -> String {
+        let roots = match self.roots.as_deref() {
+            None | Some(SYSTEM) => "this system's authorities",
+            Some(roots) if is_text(roots) => "PGSSLROOTCERT",
+            Some(file) => file,
+        };
+        let rustls::Error::InvalidCertificate(fault) = error else {
+            return format!(
+                "the TLS handshake failed ({error}): check that the server trusts the issuer of sslcert, and has TLS 1.2 or newer"
+            );
+        };
+        match fault {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
+                "the server's certificate is not from a valid root among {roots}: give the file of its authority as sslrootcert"
+            ),
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                "the server's certificate is for another host: connect by a name that it has, or use sslmode=verify-ca \
+                 with the file of its authority as sslrootcert"
+                    .to_owned()
+            }
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } | CertificateError::Revoked => {
+                "the server's certificate has expired, is revoked or is not valid yet: renew it".to_owned()
+            }
+            other => format!(
+                "the server's certificate cannot be verified with {roots} ({other}): put the certificate of its direct issuer \
+                 into sslrootcert, or give the server one of X.509 version 3, signed with SHA-256 or better"
+            ),
+        }
+    }
+}
+
+fn at_home(name: &str) -> String {
+    let folder = if cfg!(windows) {
+        env::var_os("APPDATA").map(|folder| Path::new(&folder).join("postgresql"))
+    } else {
+        env::home_dir().map(|home| home.join(".postgresql"))
+    };
+    folder.map(|folder| folder.join(name).to_string_lossy().into_owned()).unwrap_or_default()
+}
+
+fn files_in(folder: &str) -> Vec<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path().to_string_lossy().into_owned()).collect()
+}
+
+fn is_text(file: &str) -> bool {
+    file.trim_start().starts_with("-----BEGIN")
+}
+
+fn exists(file: &str) -> bool {
+    is_text(file) || Path::new(file).is_file()
+}
+
+/// No error quotes the content, which may be a key.
+fn read<T: PemObject>(parameter: &str, file: &str) -> Result<Vec<T>, Error> {
+    let text = if is_text(file) { Ok(file.into()) } else { fs::read(file) };
+    let text = text
+        .map_err(|error| format!("{parameter} names {file}, which cannot be read ({error}): correct it"))?;
+    let items: Result<_, _> = T::pem_slice_iter(&text).collect();
+    Ok(items.map_err(|_| format!("the file of {parameter} is not valid PEM: convert it with openssl"))?)
+}

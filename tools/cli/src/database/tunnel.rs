@@ -1,0 +1,211 @@
+//! Does TLS on sqlx's behalf, where that would trust more or fewer servers than libpq. sqlx takes no verifier of ours.
+//!
+//! ```text
+//! sqlx ── plain, on loopback, with a key ──▶ tunnel ── TLS ──▶ server
+//! ```
+//!
+//! The key keeps other users of this machine from borrowing the client's certificate. The tunnel has a thread of its own, so
+//! that nothing which blocks the command delays the renewal of a lease.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+use tokio::io::{
+    AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy_bidirectional,
+};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
+use uuid::Uuid;
+
+use super::tls::Tls;
+
+/// The tunnel reports its failures to sqlx as a server would, with SQLSTATEs of its own in the class of connection errors.
+const UNREACHABLE: &str = "08T00";
+/// This one is for a certificate or a setting that a person has to correct.
+const MISCONFIGURED: &str = "08T01";
+/// The name of the startup option that has the key.
+const KEY_OPTION: &str = "tailcar.tunnel";
+/// PostgreSQL's `SSLRequest`: its length, and the number 80877103.
+const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+/// PostgreSQL has the same limit for a startup message.
+const STARTUP_BYTES_MAX: u32 = 10_000;
+/// This is longer than any caller waits, and only frees what they have given up.
+const OPEN_TIME: Duration = Duration::from_secs(30);
+/// An accept fails while the process has no descriptor left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) fn is_from_tunnel(error: &sqlx::Error) -> bool {
+    has_code(error, UNREACHABLE) || is_misconfigured(error)
+}
+
+pub(super) fn is_misconfigured(error: &sqlx::Error) -> bool {
+    has_code(error, MISCONFIGURED)
+}
+
+fn has_code(error: &sqlx::Error, code: &str) -> bool {
+    error.as_database_error().is_some_and(|error| error.code().as_deref() == Some(code))
+}
+
+pub(super) struct Server {
+    /// The name that the certificate must have.
+    pub host: String,
+    /// Where to connect, which is `host` unless libpq's `hostaddr` is given.
+    pub address: String,
+    pub port: u16,
+    pub tls: Tls,
+}
+
+pub(super) struct Tunnel {
+    address: SocketAddr,
+    key: String,
+    server: watch::Sender<Arc<Server>>,
+}
+
+impl Tunnel {
+    /// The tunnel lasts as long as the process.
+    pub fn open(server: Arc<Server>) -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let (address, key) = (listener.local_addr()?, Uuid::new_v4().simple().to_string());
+        let listener = {
+            let _within = runtime.enter();
+            TcpListener::from_std(listener)?
+        };
+        let (server, current) = watch::channel(server);
+        let serving = serve(listener, format!("-c {KEY_OPTION}={key}"), current);
+        std::thread::Builder::new()
+            .name("tailcar-tls".to_owned())
+            .spawn(move || runtime.block_on(serving))?;
+        Ok(Self { address, key, server })
+    }
+
+    /// Leads new connections to `server`, and returns `login` with the tunnel's address.
+    pub fn lead_to(&self, server: Arc<Server>, login: PgConnectOptions) -> PgConnectOptions {
+        self.server.send_replace(server);
+        let login = login.hostaddr(self.address.ip()).port(self.address.port());
+        login.ssl_mode(PgSslMode::Disable).options([(KEY_OPTION, &self.key)])
+    }
+}
+
+async fn serve(listener: TcpListener, key: String, server: watch::Receiver<Arc<Server>>) {
+    loop {
+        match listener.accept().await {
+            Ok((client, _)) => drop(tokio::spawn(carry(client, key.clone(), Arc::clone(&server.borrow())))),
+            Err(_) => sleep(ACCEPT_PAUSE).await,
+        }
+    }
+}
+
+async fn carry(mut client: TcpStream, key: String, server: Arc<Server>) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let startup = timeout(OPEN_TIME, read_startup(&mut client, &key)).await??;
+    match timeout(OPEN_TIME, server.start(&startup)).await? {
+        Ok(mut server) => copy_bidirectional(&mut client, &mut server).await.map(drop),
+        Err(Failure { code, text }) => {
+            let fields = format!("SFATAL\0VFATAL\0C{code}\0M{text}\0\0");
+            client.write_all(&[b"E", &*with_length(fields.as_bytes())?].concat()).await
+        }
+    }
+}
+
+/// Returns the client's first message without the key, and fails if it has none.
+async fn read_startup(client: &mut TcpStream, key: &str) -> io::Result<Vec<u8>> {
+    let length = client.read_u32().await?.clamp(8, STARTUP_BYTES_MAX);
+    let (version, mut pairs) = (client.read_u32().await?, vec![0; length as usize - 8]);
+    client.read_exact(&mut pairs).await?;
+    let pairs = without_key(str::from_utf8(&pairs).map_err(io::Error::other)?, key);
+    with_length(&[&version.to_be_bytes(), pairs.ok_or(io::ErrorKind::PermissionDenied)?.as_bytes()].concat())
+}
+
+/// A pooler may refuse even empty `options`, so they are left out if they had only the key.
+fn without_key(pairs: &str, key: &str) -> Option<String> {
+    let rest = pairs.replacen(&format!("\0options\0{key}\0"), "\0", 1).replacen(key, "", 1);
+    (rest != pairs).then_some(rest)
+}
+
+fn with_length(body: &[u8]) -> io::Result<Vec<u8>> {
+    let length = u32::try_from(body.len() + 4).map_err(io::Error::other)?;
+    Ok([&length.to_be_bytes(), body].concat())
+}
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+struct Failure {
+    code: &'static str,
+    text: String,
+}
+
+fn misconfigured(text: String) -> Failure {
+    Failure { code: MISCONFIGURED, text }
+}
+
+impl Server {
+    /// Waits for the first response, since with TLS 1.3 only that shows whether the server takes the client's certificate.
+    async fn start(&self, startup: &[u8]) -> Result<impl Stream + use<>, Failure> {
+        let mut stream = BufReader::new(self.connect().await?);
+        let exchange = async {
+            stream.write_all(startup).await?;
+            stream.flush().await?;
+            stream.fill_buf().await.map(drop)
+        };
+        exchange.await.map_err(|error| self.failure(&error))?;
+        Ok(stream)
+    }
+
+    async fn connect(&self) -> Result<Box<dyn Stream>, Failure> {
+        let (stream, answer) = self.ask_for_tls().await.map_err(|error| self.failure(&error))?;
+        match answer {
+            b'S' => {
+                let config = self.tls.config().map_err(|error| misconfigured(error.to_string()))?;
+                let name = ServerName::try_from(self.host.clone());
+                let name = name.map_err(|_| misconfigured(format!("{} is not a host's name", self.host)))?;
+                let encrypted = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+                Ok(Box::new(encrypted.map_err(|error| self.failure(&error))?))
+            }
+            b'N' if self.tls.is_required() => Err(misconfigured(
+                "the server does not support TLS: turn that on, or lower sslmode".to_owned(),
+            )),
+            b'N' => Ok(Box::new(stream)),
+            _ => Err(self.failure(&io::Error::other("it has not answered the request for TLS"))),
+        }
+    }
+
+    fn failure(&self, error: &io::Error) -> Failure {
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(cause) => misconfigured(self.tls.explain(cause)),
+            None => Failure { code: UNREACHABLE, text: format!("the server cannot be reached: {error}") },
+        }
+    }
+
+    /// Reads exactly one byte, so that nothing which was sent in plain text counts as encrypted.
+    async fn ask_for_tls(&self) -> io::Result<(TcpStream, u8)> {
+        let mut stream = TcpStream::connect((&*self.address, self.port)).await?;
+        stream.set_nodelay(true)?;
+        stream.write_all(&TLS_REQUEST).await?;
+        let answer = stream.read_u8().await?;
+        Ok((stream, answer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_client_with_the_key_passes_and_the_server_never_sees_it() {
+        let passed = |options: &str| without_key(&format!("user\0ada\0options\0{options}\0\0"), "-c key=1");
+
+        assert_eq!(passed("-c key=1").unwrap(), "user\0ada\0\0");
+        assert_eq!(passed("-c jit=off -c key=1").unwrap(), "user\0ada\0options\0-c jit=off \0\0");
+        assert_eq!(passed("-c key=2"), None);
+    }
+}

@@ -1,0 +1,126 @@
+//! The login in `DATABASE_URL`. After a failure it asks Django for a new one, or lets [the tunnel](super::tunnel) do TLS.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+use tailcar::database::login::{Source, is_refused};
+use tailcar::database::pool;
+use url::Url;
+
+use super::tls::Tls;
+use super::tunnel::{Server, Tunnel};
+use crate::Error;
+use crate::python::Django;
+
+pub struct UrlLogin {
+    /// The login's first address, for messages. The tunnel hides it from the pool.
+    pub(super) address: PgConnectOptions,
+    pub(super) django: Option<Django>,
+    state: Mutex<State>,
+}
+
+struct State {
+    url: String,
+    /// Once a connection has needed the tunnel, all later ones take it.
+    tunnel: Option<Tunnel>,
+    login: PgConnectOptions,
+}
+
+impl UrlLogin {
+    /// Returns `None` if the variable is not set.
+    pub fn from_environment() -> Result<Option<Self>, Error> {
+        super::is_set("DATABASE_URL")
+            .then(|| Self::new(std::env::var("DATABASE_URL").unwrap_or_default()))
+            .transpose()
+    }
+
+    fn new(url: String) -> Result<Self, Error> {
+        let address = pool::parse(&url).ok().filter(|_| url.starts_with("postgres"));
+        let address =
+            address.ok_or(format!("DATABASE_URL is not a URL of PostgreSQL: {}", super::EXPORT_URL))?;
+        let mut state = State { url, tunnel: None, login: address.clone() };
+        state.route(None)?;
+        Ok(Self { address, django: Django::of_manage_py(), state: Mutex::new(state) })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn after(&self, failure: &sqlx::Error) -> Result<Option<PgConnectOptions>, Error> {
+        let url = match &self.django {
+            Some(django) => django.url().await?,
+            None => self.state().url.clone(),
+        };
+        let mut state = self.state();
+        let (old_url, had_tunnel) = (std::mem::replace(&mut state.url, url), state.tunnel.is_some());
+        state.route(Some(failure))?;
+        Ok((state.url != old_url || state.tunnel.is_some() != had_tunnel).then(|| state.login.clone()))
+    }
+}
+
+impl State {
+    /// Makes `login` from `url`. It sets nothing for the session, which a pooler would refuse.
+    fn route(&mut self, failure: Option<&sqlx::Error>) -> Result<(), Error> {
+        let (url, login) = (Url::parse(&self.url)?, pool::parse(&self.url)?.extra_float_digits(None));
+        if login.get_socket().is_some() || login.get_host().starts_with('/') {
+            // libpq never uses TLS on a Unix socket, whatever `sslmode` says.
+            self.login = login.ssl_mode(PgSslMode::Disable);
+            return Ok(());
+        }
+        let server = Arc::new(server(&url, &login));
+        let tls = &server.tls;
+        if self.tunnel.is_none()
+            && (tls.has_files() || failure.is_some_and(|failure| needs_tunnel(tls, failure)))
+        {
+            self.tunnel = Some(Tunnel::open(Arc::clone(&server))?);
+        }
+        self.login = match &self.tunnel {
+            Some(tunnel) if !matches!(tls.mode, PgSslMode::Disable) => tunnel.lead_to(server, login),
+            _ => login.ssl_mode(tls.mode),
+        };
+        Ok(())
+    }
+}
+
+fn server(url: &Url, login: &PgConnectOptions) -> Server {
+    let host = login.get_host().trim_matches(['[', ']']).to_owned();
+    let address = url.query_pairs().filter(|(name, _)| name == "hostaddr").last();
+    let address = address.map(|(_, address)| address.into_owned()).or(std::env::var("PGHOSTADDR").ok());
+    let address = address.filter(|address| !address.is_empty()).unwrap_or(host.clone());
+    Server { host, address, port: login.get_port(), tls: Tls::of(url, login.get_ssl_mode()) }
+}
+
+/// Whether libpq might have got further than sqlx. If not, the tunnel at least says why in words.
+fn needs_tunnel(tls: &Tls, failure: &sqlx::Error) -> bool {
+    match failure {
+        sqlx::Error::Tls(_) => true,
+        sqlx::Error::Io(error) => error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()),
+        // In this mode libpq tries TLS after a refusal, and sqlx never does.
+        refusal => matches!(tls.mode, PgSslMode::Allow) && is_refused(refusal),
+    }
+}
+
+impl Source for UrlLogin {
+    fn initial(&self) -> PgConnectOptions {
+        self.state().login.clone()
+    }
+
+    fn lifetime(&self) -> Duration {
+        Duration::MAX
+    }
+
+    fn fetch<'a>(
+        &'a self,
+        failure: Option<&'a sqlx::Error>,
+    ) -> Pin<Box<dyn Future<Output = Result<Option<PgConnectOptions>, Error>> + Send + 'a>> {
+        Box::pin(async move {
+            match failure {
+                Some(failure) => self.after(failure).await,
+                None => Ok(None),
+            }
+        })
+    }
+}
