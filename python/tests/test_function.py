@@ -14,7 +14,7 @@ import pytest
 from tailcar import Error, _roots
 from tailcar._database import Database
 from tailcar._driver import Psycopg
-from tailcar._login import Login, of_url
+from tailcar._login import Login, of_url, session_limits
 
 INVOKE = """
 import json, sys, types
@@ -91,8 +91,8 @@ def test_login_with_iam_signs_a_token_and_verifies_the_server(monkeypatch):
 
     assert login["password"].startswith("db.example:5432/?Action=connect&DBUser=consumer&")
     assert (login["sslmode"], login["sslrootcert"], login["dbname"]) == ("verify-full", _roots.default(), "shop")
-    assert "statement_timeout" in login["options"]
-    assert "options" not in Login(variables | {"DATABASE_POOLER": "transaction"}).parameters()
+    assert "options" not in login and "statement_timeout" in session_limits(login)
+    assert session_limits(Login(variables | {"DATABASE_POOLER": "transaction"}).parameters()) == {}
 
 
 def test_default_roots_have_lets_encrypt_and_each_region_that_the_manual_does_not_except(monkeypatch):

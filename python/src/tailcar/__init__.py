@@ -13,6 +13,7 @@ from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Perm
 from ._events import publish, publish_async
 from ._handler import Job
 from ._job_type import JobState, JobType
+from ._login import connection_parameters
 from ._pipeline import Pipeline
 from ._request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 from ._stop import StopSignal, stop_signal
@@ -35,6 +36,7 @@ __all__ = [
     "Pipeline",
     "SchemaTooOld",
     "StopSignal",
+    "connection_parameters",
     "enqueue_all",
     "enqueue_all_async",
     "publish",

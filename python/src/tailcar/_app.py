@@ -2,11 +2,12 @@
 
 import importlib
 import os
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._command import HANDOVER
 from ._errors import Error
 from ._libpq import libpq
+from ._login import Fetch, preferring_url
 from ._pipeline import Pipeline
 
 
@@ -21,18 +22,28 @@ def load(app: str) -> Pipeline[Any]:
     return pipeline
 
 
-def load_for_command(app: str) -> tuple[Pipeline[Any], dict[str, str]]:
-    """Also returns the variables that have the command's login."""
+class Loaded(NamedTuple):
+    pipeline: Pipeline[Any]
+    variables: dict[str, str]
+    """They describe the command's login."""
+    ask_django: Fetch | None = None
+    """Under `manage.py`, this returns the login that Django has now."""
+
+
+def load_for_command(app: str) -> Loaded:
     if HANDOVER not in os.environ:
-        return load(app), dict(os.environ)
+        return Loaded(load(app), preferring_url(os.environ))
     from ._django.handover import set_up_django
 
-    url = set_up_django()
+    url, asks_django = set_up_django()
 
-    from ._django.project import require_same_database
-    from .django import _import_project
+    from ._django.login import asker
+    from ._django.project import outbox_alias, require_same_database
+    from .django import Django, _import_project
 
     # Before the pipeline collects its tasks, since views may declare some.
     _import_project()
     require_same_database(pipeline := load(app))
-    return pipeline, os.environ | {"DATABASE_URL": url}
+    if isinstance(pipeline._driver, Django):
+        pipeline._driver._keeps_login = asks_django
+    return Loaded(pipeline, preferring_url(os.environ | {"DATABASE_URL": url}), asker(outbox_alias()) if asks_django else None)

@@ -10,7 +10,7 @@ from typing import Any
 
 from . import _app, _lifeline, _log, _memory, _output, _watchdog
 from ._failure import explain, is_obstacle
-from ._login import DEFAULTS, of_url
+from ._login import DEFAULTS, Fetch, Login, of_url
 from ._pipeline import WORKER_PROTOCOL, Pipeline
 from ._preload.fork_server import ForkServer
 from ._worker import solo, threads
@@ -30,11 +30,11 @@ def main(app: str) -> None:
         _lifeline.hold(start["lifeline"])
         lease, shutdown = timedelta(seconds=start["lease"]), Shutdown(start.get("shutdown"))
         fork_server = ForkServer(start["lifeline"]) if start.get("preload") else None
-        pipeline, variables = _app.load_for_command(app)
-        login = DEFAULTS | of_url(variables["DATABASE_URL"])
+        loaded = _app.load_for_command(app)
+        pipeline = loaded.pipeline
         # After the import, in which the user may have set logging and signals up.
         _output.start(app, as_json=start.get("logs_json", False))
-        pipeline._driver._log_in(login)
+        login = _log_in(loaded)
         if fork_server or start.get("threads", 1) > 1:
             _import_the_rest(pipeline)
         if fork_server:
@@ -65,6 +65,16 @@ def main(app: str) -> None:
             threads.serve(first, attempts, parent, start["threads"], ready)
         else:
             solo.serve(first, attempts, parent, clock, ready)
+
+
+def _log_in(loaded: _app.Loaded) -> Fetch:
+    """Tells the pipeline's driver how to log in, and returns the function that fetches a login. It opens no connection."""
+    url = loaded.variables.get("DATABASE_URL")
+    # A worker's URL has its own `sslmode`, whatever DATABASE_TLS says.
+    login = Login({"DATABASE_URL": url} if url else loaded.variables, loaded.ask_django)
+    loaded.pipeline._driver._follow(login)
+    loaded.pipeline._driver._log_in(DEFAULTS | of_url(url) if url else login.fetch())
+    return login.fetch
 
 
 def _import_the_rest(pipeline: Pipeline[Any]) -> None:

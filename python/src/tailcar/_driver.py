@@ -12,6 +12,7 @@ from ._errors import Error
 from ._fence import fenced
 from ._handler import Handler, Isolation, Job
 from ._libpq import Link, commits_at_once, connect, libpq
+from ._login import Login
 from ._loop import Awaiter, Loop
 
 Db = TypeVar("Db")
@@ -100,6 +101,10 @@ class Driver(ABC, Generic[Db]):
 
     def _log_in(self, parameters: Mapping[str, str]) -> None:
         """Gives an ORM that connects by itself the consumer's login, and imports what jobs need. It opens no connection."""
+        return
+
+    def _follow(self, login: Login) -> None:
+        """Has an ORM that connects by itself fetch `login` for each session, since a job may first connect after hours."""
         return
 
     def _start(self, set_up: Callable[[Any], None]) -> None:

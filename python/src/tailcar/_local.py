@@ -1,4 +1,4 @@
-"""The Python half of the command `tailcar`: describes a pipeline, or is a consumer of its local run."""
+"""The Python half of the command `tailcar`: describes a pipeline, is a consumer of its local run, or asks Django for its login."""
 
 import json
 import multiprocessing
@@ -22,7 +22,7 @@ LEASE_MARGIN_SECONDS = 1.0
 EXIT_SECONDS = 2.0
 
 
-def main(task: str, app: str) -> None:
+def main(task: str, app: str = "") -> None:
     # What the user's code prints goes to the terminal, not to the command.
     responses = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)
@@ -31,6 +31,10 @@ def main(task: str, app: str) -> None:
     try:
         if task == "describe":
             print(json.dumps(_describe(app)), file=responses)
+        elif task == "login":
+            from ._django.handover import current_login
+
+            print(json.dumps(current_login()), file=responses)
         else:
             _consume(app, responses)
         code = 0
@@ -50,7 +54,7 @@ def _describe(app: str) -> object:
     # This import shows what a fork server would be left with, and so whether the worker should have one.
     leftovers = Leftovers() if json.loads(os.environ.get(HANDOVER, "{}")).get("preloads_by_default") else None
     try:
-        description = _app.load_for_command(app)[0]._describe()
+        description = _app.load_for_command(app).pipeline._describe()
     except ModuleNotFoundError as error:
         # For an import inside the module, the traceback says where.
         if not f"{app.partition(':')[0]}.".startswith(f"{error.name}."):
@@ -69,10 +73,11 @@ def _consume(app: str, responses: TextIO) -> None:
     threading.Thread(target=_receive, args=(os.fdopen(os.dup(0)), requests), daemon=True).start()
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 
-    pipeline, variables = _app.load_for_command(app)
+    pipeline, variables, ask_django = _app.load_for_command(app)
     # After the import, in which the user may have set logging up.
     _output.start(app)
-    consumer = Consumer(pipeline, Login(variables).parameters)
+    pipeline._driver._follow(login := Login(variables, ask_django))
+    consumer = Consumer(pipeline, login.parameters)
     print("ready", file=responses)
     while True:
         request = requests.get()

@@ -1,10 +1,16 @@
-"""Where PostgreSQL is and how a consumer logs in. It reads the same variables as the stack's other functions."""
+"""Where PostgreSQL is and how a process logs in. It reads the same variables as the stack's other functions.
+
+Tokens expire and passwords change, so a login is fetched for each new connection.
+"""
 
 import importlib
 import json
 import logging
+import os
 import re
-from collections.abc import Mapping
+import threading
+import time
+from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
@@ -20,31 +26,64 @@ SESSION_LIMITS = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_in_tra
 DEFAULTS = {"application_name": "tailcar", "connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "2"}
 # So that a server which has gone without a word fails a statement well before the invocation ends. A worker has `_watchdog`.
 IN_LAMBDA = {"tcp_user_timeout": "5000"}
+# A process may connect for each request or job, and Secrets Manager charges for each call.
+SECRET_SECONDS = 30.0
+
+Fetch = Callable[[], dict[str, str]]
+
+
+def connection_parameters() -> dict[str, Any]:
+    """Returns the arguments for one call of `psycopg.connect`, from the variables that a worker reads.
+
+    With `DATABASE_IAM_USER` the password is a newly signed token, so call this for each connection that your service opens.
+    """
+    return _login_of_service().bare(SECRET_SECONDS)
+
+
+class _LimitedBySet(dict[str, str]):
+    """Parameters whose session gets its limits only by statements, since AWS's proxies may refuse startup options."""
 
 
 class Login:
-    def __init__(self, environment: Mapping[str, str]) -> None:
+    def __init__(self, environment: Mapping[str, str], ask_django: Fetch | None = None) -> None:
+        """Under `manage.py`, the result of `ask_django` replaces what DATABASE_URL has copied of Django's login."""
         self._variables = {name: value for name, value in environment.items() if value}
         if sum(way in self._variables for way in WAYS) != 1:
             raise Error(f"exactly one of {', '.join(WAYS)} must be set")
+        self._ask_django = ask_django
         self._secret: dict[str, str] | None = None
+        self._secret_read_at = 0.0
         # Lambda gives a start a whole core, and an invocation only its share.
         if "DATABASE_URL" not in self._variables:
             _client("secretsmanager" if "DATABASE_SECRET_ARN" in self._variables else "rds")
 
-    def parameters(self) -> dict[str, str]:
-        """libpq's, for one new connection."""
+    def can_change(self) -> bool:
+        return "DATABASE_URL" not in self._variables or self._ask_django is not None
+
+    def fetch(self) -> dict[str, str]:
+        """Returns libpq's parameters for one new connection of Tailcar's."""
+        return DEFAULTS | self.bare(SECRET_SECONDS)
+
+    def bare(self, secret_seconds: float) -> dict[str, str]:
+        """Returns only the address, the user and the settings for TLS. A secret is read again after `secret_seconds`."""
         variables = self._variables
         if "DATABASE_URL" in variables:
-            found = of_url(variables["DATABASE_URL"]) | (self._tls() if "DATABASE_TLS" in variables else {})
-        elif "DATABASE_SECRET_ARN" in variables:
-            found = self._tls() | self._read_secret() | self._address()
-        else:
-            found = self._tls() | self._with_token({"user": variables["DATABASE_IAM_USER"], "port": "5432"} | self._address())
+            found = of_url(variables["DATABASE_URL"]) | (self._ask_django() if self._ask_django else {})
+            return found | (self._tls() if "DATABASE_TLS" in variables else {})
+        if "DATABASE_SECRET_ARN" in variables:
+            return self._tls() | self._read_secret(secret_seconds) | self._address()
+        return self._tls() | self._with_token({"user": variables["DATABASE_IAM_USER"], "port": "5432"} | self._address())
+
+    def parameters(self) -> dict[str, str]:
+        """Like `fetch`, for a consumer in Lambda, whose sessions have limits. It asks only after a failure or after minutes."""
+        found = DEFAULTS | IN_LAMBDA | self.bare(secret_seconds=0)
         # A transaction pooler refuses them. There the login user has them.
-        if variables.get("DATABASE_POOLER") != "transaction":
-            found["options"] = "".join(f"-c {name}={value} " for name, value in SESSION_LIMITS.items()) + found.get("options", "")
-        return DEFAULTS | IN_LAMBDA | found
+        if self._variables.get("DATABASE_POOLER") == "transaction":
+            return found
+        if "DATABASE_IAM_USER" in self._variables:
+            return _LimitedBySet(found)
+        limits = "".join(f"-c {name}={value} " for name, value in SESSION_LIMITS.items())
+        return found | {"options": limits + found.get("options", "")}
 
     def _address(self) -> dict[str, str]:
         names = {"host": "DATABASE_HOST", "port": "DATABASE_PORT", "dbname": "DATABASE_NAME"}
@@ -56,13 +95,19 @@ class Login:
         return {"sslmode": "verify-full", "sslrootcert": self._variables.get("DATABASE_TLS_ROOT") or _roots.default()}
 
     def _with_token(self, login: dict[str, str]) -> dict[str, str]:
-        # Signing it needs no call.
-        token = _client("rds").generate_db_auth_token(DBHostname=login["host"], Port=int(login["port"]), DBUsername=login["user"])
-        return login | {"password": token}
+        where = {"DBHostname": login["host"], "Port": int(login["port"]), "DBUsername": login["user"]}
+        try:
+            # Signing needs no call, but renewing the credentials may.
+            return login | {"password": _client("rds").generate_db_auth_token(**where)}
+        except Exception as error:
+            # The driver's own error makes this an outage, which costs a job no attempt.
+            raise libpq().OperationalError(f"the AWS credentials are missing or have expired: {error}") from error
 
-    def _read_secret(self) -> dict[str, str]:
+    def _read_secret(self, max_age: float) -> dict[str, str]:
         """Keeps the last password while the secret cannot be read: it is probably still right."""
-        arn = self._variables["DATABASE_SECRET_ARN"]
+        if self._secret and time.monotonic() - self._secret_read_at < max_age:
+            return self._secret
+        arn, self._secret_read_at = self._variables["DATABASE_SECRET_ARN"], time.monotonic()
         try:
             text = _client("secretsmanager").get_secret_value(SecretId=arn).get("SecretString", "")
         except Exception as error:
@@ -74,8 +119,16 @@ class Login:
         return self._secret
 
 
+def preferring_url(variables: Mapping[str, str]) -> dict[str, str]:
+    """Outside Lambda a URL wins, since a developer exports it beside the settings for production."""
+    ignored = set(WAYS) - {"DATABASE_URL"} if variables.get("DATABASE_URL") else set()
+    return {name: value for name, value in variables.items() if name not in ignored}
+
+
 def session_limits(parameters: Mapping[str, str]) -> dict[str, str]:
     """Those that a session is to have for good, with the values of the URL where it has any."""
+    if isinstance(parameters, _LimitedBySet):
+        return SESSION_LIMITS
     options = dict(re.findall(r"(\w+)=(\S+)", parameters.get("options", "").replace("\\ ", "")))
     return {name: options[name] for name in SESSION_LIMITS} if SESSION_LIMITS.keys() <= options.keys() else {}
 
@@ -112,9 +165,29 @@ def _of_secret(arn: str, text: str, database: str | None) -> dict[str, str]:
 
 
 @cache
-def _client(service: str) -> Any:
-    # Lambda's runtime has it. It is slow to import, and nothing else needs it.
-    import boto3
-    from botocore.config import Config
+def _login_of_service() -> Login:
+    return Login(preferring_url(os.environ))
 
-    return boto3.client(service, config=Config(connect_timeout=2, read_timeout=2, retries={"total_max_attempts": 2}))
+
+# boto3's default session must not make two clients at once.
+_making_client = threading.Lock()
+
+
+@cache
+def _client(service: str) -> Any:
+    try:
+        # Lambda's runtime has it. It is slow to import, and nothing else needs it.
+        import boto3
+        from botocore.config import Config
+    except ImportError:
+        raise Error("a login by IAM or from a secret needs boto3: install it") from None
+
+    config = Config(connect_timeout=2, read_timeout=2, retries={"total_max_attempts": 2})
+    with _making_client:
+        # boto3 reads only AWS_DEFAULT_REGION, while the command prefers AWS_REGION.
+        return boto3.client(service, region_name=os.environ.get("AWS_REGION") or None, config=config)
+
+
+if hasattr(os, "register_at_fork"):
+    # Forked processes would share the client's connections, and read each other's responses.
+    os.register_at_fork(after_in_child=_client.cache_clear)

@@ -34,7 +34,9 @@ class _Function:
             # Before the service's import, the only handler is the runtime's, at the template's level INFO.
             for of_runtime in logging.getLogger().handlers:
                 of_runtime.addFilter(QuietLibraries(os.environ["TAILCAR_APP"]))
-            self._consumer = Consumer(_app.load(os.environ["TAILCAR_APP"]), Login(os.environ).parameters)
+            pipeline, login = _app.load(os.environ["TAILCAR_APP"]), Login(os.environ)
+            pipeline._driver._follow(login)
+            self._consumer = Consumer(pipeline, login.parameters)
         except (Exception, SystemExit) as error:
             self._report(error)
             raise

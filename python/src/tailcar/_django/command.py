@@ -66,7 +66,7 @@ class Command(BaseCommand):
             self._run_pipeline(program, arguments, self._url())
         else:
             # Without the flag, the command might choose a stack.
-            self._run([program, *["--database"] * ("--database" not in arguments), *arguments], {"DATABASE_URL": self._url()})
+            self._run([program, *["--database"] * ("--database" not in arguments), *arguments], self._variables(self._url()))
 
     def _work(self, program: str, arguments: list[str]) -> None:
         flags, arguments = _worker_flags().parse_known_args(arguments)
@@ -89,8 +89,11 @@ class Command(BaseCommand):
         if len(_positionals(arguments)) == 1:
             after_name = arguments.index(_positionals(arguments)[0]) + 1
             arguments = [*arguments[:after_name], DEFAULT_PIPELINE, *arguments[after_name:]]
-        variables = handover.variables(url, replays=self._is_whole_script(), preloads_by_default=preloads_by_default)
-        self._run([program, *arguments], variables)
+        self._run([program, *arguments], self._variables(url, preloads_by_default=preloads_by_default))
+
+    def _variables(self, url: str, *, preloads_by_default: bool = False) -> dict[str, str]:
+        database = connections[outbox_alias()]
+        return handover.variables(url, database, replays=self._is_whole_script(), preloads_by_default=preloads_by_default)
 
     def _run(self, command: list[str], variables: dict[str, str]) -> None:
         sys.stdout.flush()

@@ -9,28 +9,36 @@ from typing import Any
 
 import django
 from django.apps import apps
+from django.db import OperationalError, connections
 
 from .._command import HANDOVER
+from .login import digest_of_settings, direct_options, url_of
 
 _replaying = threading.Event()
 
 
-def variables(url: str, *, replays: bool, preloads_by_default: bool) -> dict[str, str]:
+def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bool) -> dict[str, str]:
     main = sys.modules["__main__"]
     script = {"module": main.__spec__ and main.__spec__.name, "file": getattr(main, "__file__", None), "argv": sys.argv}
+    replays = replays and bool(script["file"])
     handover = {
-        # The command reads this one.
+        # The command reads these two.
         "python": sys.executable,
+        # Only the same script leads to the same database. A caller of `call_command`, such as a test, may have chosen another.
+        "settings": digest_of_settings(database) if replays else None,
         "path": list(map(str, sys.path)),
-        "script": script if replays and script["file"] else None,
+        "script": script if replays else None,
         "preloads_by_default": preloads_by_default,
         "own_url": os.environ.get("DATABASE_URL"),
     }
     return {"DATABASE_URL": url, HANDOVER: json.dumps(handover)}
 
 
-def set_up_django() -> str:
-    """Returns the command's URL. DATABASE_URL is the service's own again, since its settings may read that."""
+def set_up_django() -> tuple[str, bool]:
+    """Returns the command's URL, and whether Django can be asked for a newer login.
+
+    Afterwards DATABASE_URL is the service's own again, since its settings may read that.
+    """
     handover, url = json.loads(os.environ.pop(HANDOVER)), os.environ.pop("DATABASE_URL")
     if handover["own_url"] is not None:
         os.environ["DATABASE_URL"] = handover["own_url"]
@@ -39,7 +47,21 @@ def set_up_django() -> str:
         _replay(handover["script"])
     if not apps.ready:
         django.setup()
-    return url
+    return url, bool(handover["settings"])
+
+
+def current_login() -> dict[str, str]:
+    """What the command asks a new process for when its login has stopped working."""
+    set_up_django()
+
+    from .project import outbox_alias
+
+    database = connections[outbox_alias()]
+    database.settings_dict["OPTIONS"] = direct_options(database)
+    try:
+        return {"url": url_of(database), "settings": digest_of_settings(database)}
+    except OperationalError as error:
+        return {"error": str(error)}
 
 
 def is_replaying() -> bool:

@@ -1,24 +1,65 @@
-"""Django's login as a URL for the command `tailcar`."""
+"""Django's login, for the command `tailcar` and for connections that bypass Django.
 
+It is read from an open connection, since settings may name a service, a password file or several hosts, and a backend may fetch
+tokens.
+"""
+
+import hashlib
+import os
+from contextlib import closing
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from django.db import connections
+
+from .._login import DEFAULTS, Fetch
+
 # Those of libpq's parameters that the command knows too.
-PASSED = ("sslmode", "sslrootcert", "sslcert", "sslkey", "options")
+PASSED = ("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "options")
+# libpq and the command trust this file unless `sslrootcert` is given.
+DEFAULT_ROOTS = "~/.postgresql/root.crt"
 
 
 def url_of(database: Any, application_name: str = "") -> str:
-    """Reads the open connection, since settings may name a service, a password file or several hosts."""
     with database.cursor() as cursor:
         cursor.execute("select current_setting('role')")
         [role] = cursor.fetchone()
     info = database.connection.info
     given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
-    login = {name: getattr(info, name) for name in ("host", "port", "dbname", "user", "password")}
-    # The command trusts the public authorities by default.
-    login |= {name: given[name] for name in PASSED if given.get(name) not in (None, "system")}
-    login["application_name"] = application_name
+    login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
+    if login["sslrootcert"] == "system" and not os.path.exists(os.path.expanduser(DEFAULT_ROOTS)):
+        # The command then trusts the public authorities anyway, and one before 0.1.4 would take the word for a file's name.
+        del login["sslrootcert"]
     if role != "none":
         escaped = role.replace("\\", "\\\\").replace(" ", "\\ ")
-        login["options"] = f"{login.get('options', '')} -c role={escaped}"
+        login["options"] = f"{login['options'] or ''} -c role={escaped}"
     return "postgres://?" + urlencode({name: value for name, value in login.items() if value}, quote_via=quote)
+
+
+def asker(alias: str) -> Fetch:
+    """Returns a function that finds out where and as whom Django would log in now. It sends none of Django's signals."""
+    database = connections[alias]
+    copy: Any = type(database)({**database.settings_dict, "OPTIONS": direct_options(database)}, alias)
+
+    def ask() -> dict[str, str]:
+        with closing(copy.get_new_connection(copy.get_connection_params())) as raw:
+            return _address_and_user(raw.info)
+
+    return ask
+
+
+def direct_options(database: Any) -> dict[str, Any]:
+    """Returns the database's OPTIONS without a pool, whose connections may stem from an older login."""
+    options = {name: value for name, value in database.settings_dict["OPTIONS"].items() if name != "pool"}
+    # Without a timeout, libpq would wait minutes for a host that has vanished before it tries the next.
+    return {"connect_timeout": DEFAULTS["connect_timeout"]} | options
+
+
+def digest_of_settings(database: Any) -> str:
+    """Changes with the login in Django's settings, which a process reads only once."""
+    settings = [database.settings_dict[name] for name in ("NAME", "USER", "PASSWORD", "HOST", "PORT")]
+    return hashlib.sha256(repr(settings).encode()).hexdigest()
+
+
+def _address_and_user(info: Any) -> dict[str, str]:
+    return {name: str(getattr(info, name) or "") for name in ("host", "port", "dbname", "user", "password")}

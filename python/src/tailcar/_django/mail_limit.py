@@ -7,7 +7,7 @@ The count is in the outbox, since a process may end with its job: the first proc
 import logging
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 
 from django.conf import settings
@@ -15,7 +15,6 @@ from django.utils.log import AdminEmailHandler
 
 from .._claim import Claim
 from .._driver import Psycopg
-from .._libpq import libpq
 from .._log import current_job
 
 HOUR_SECONDS = 3600
@@ -36,7 +35,7 @@ IS_MAILED = "_tailcar_is_mailed"
 class MailLimit(logging.Filter):
     def __init__(self) -> None:
         super().__init__()
-        self.login: Mapping[str, str] = {}
+        self.login: Callable[[], Mapping[str, str]] | None = None
         """Django's test database has none, so that one test's mail does not suppress another's."""
         self._quiet_until: dict[str, float] = {}
         # Jobs that fail together would otherwise each open a connection.
@@ -52,21 +51,21 @@ class MailLimit(logging.Filter):
         claim = current_job.get()
         if claim and self.login and settings.ADMINS and not hasattr(record, IS_MAILED):
             with self._deciding:
-                setattr(record, IS_MAILED, self._is_first(claim))
+                setattr(record, IS_MAILED, self._is_first(claim, self.login))
         return getattr(record, IS_MAILED, True)
 
-    def _is_first(self, claim: Claim) -> bool:
+    def _is_first(self, claim: Claim, login: Callable[[], Mapping[str, str]]) -> bool:
         # This uses the wall clock, since a monotonic one may stand still in a frozen sandbox.
         if time.time() < self._quiet_until.get(claim.job_type, 0):
             return False
         # An outage deserves its mail too. Each process then counts for itself.
-        is_first, seconds_left = self._take_key(claim) or (True, HOUR_SECONDS)
+        is_first, seconds_left = self._take_key(claim, login) or (True, HOUR_SECONDS)
         self._quiet_until[claim.job_type] = time.time() + seconds_left
         return is_first
 
-    def _take_key(self, claim: Claim) -> tuple[bool, float] | None:
+    def _take_key(self, claim: Claim, login: Callable[[], Mapping[str, str]]) -> tuple[bool, float] | None:
         """Opens a connection of its own, since the job's transaction may have failed or may still roll back."""
-        with suppress(libpq().Error), closing(Psycopg()._connect(self.login)) as db, db.transaction("read committed"):
+        with suppress(Exception), closing(Psycopg()._connect(login())) as db, db.transaction("read committed"):
             db.execute(LIMIT_WAIT)
             if taken := db.execute(TAKE_KEY, [claim.job_id]):
                 holder, is_first, seconds_left = taken

@@ -75,6 +75,19 @@ class Sessions:
                     database.close()
 
 
+def before_each_session(using: str, update: Callable[[dict[str, Any]], None]) -> None:
+    """Lets `update` change the database's settings. It wraps the backend's class, since each thread has an instance of its own."""
+    backend: Any = type(connections[using])
+    original = backend.get_connection_params
+
+    def get_connection_params(database: BaseDatabaseWrapper) -> Any:
+        if database.alias == using:
+            update(database.settings_dict)
+        return original(database)
+
+    backend.get_connection_params = get_connection_params
+
+
 def is_obsolete(database: BaseDatabaseWrapper) -> bool:
     return database.close_at is not None and time.monotonic() >= database.close_at
 

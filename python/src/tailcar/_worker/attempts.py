@@ -5,7 +5,6 @@ process runs those. For any other job this module keeps no state, so several thr
 """
 
 import time
-from collections.abc import Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -20,6 +19,7 @@ from .._errors import Later, causes, sqlstate
 from .._failure import Failure, explain, is_obstacle
 from .._handler import Handler, Isolation
 from .._hook import Seen
+from .._login import Fetch
 from .._loop import Awaiter
 from .._pipeline import Pipeline
 from .._runner import Clock, Runner
@@ -65,8 +65,8 @@ class Attempts(Runner):
     keep_seconds = 5.0
     """A connection that was idle for longer is closed. Opening one takes about a hundredth of this time."""
 
-    def __init__(self, pipeline: Pipeline[Any], login: Mapping[str, str], lease: timedelta, shutdown: Shutdown) -> None:
-        super().__init__(pipeline, lambda: login, checks_client=True)
+    def __init__(self, pipeline: Pipeline[Any], login: Fetch, lease: timedelta, shutdown: Shutdown) -> None:
+        super().__init__(pipeline, login, checks_client=True)
         self.lease, self._shutdown = lease, shutdown
         self._connection: Connection | None = None
         self._transaction_ended_at = 0.0

@@ -15,7 +15,7 @@ from .._django.connection import DjangoConnection
 from .._django.mail_limit import MailLimit
 from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
 from .._django.outages import mark_if_broken, watch_errors
-from .._django.sessions import Sessions, close_with_pool, is_obsolete
+from .._django.sessions import Sessions, before_each_session, close_with_pool, is_obsolete
 from .._django.strays import watch_connections
 from .._django.tenant import Tenant
 from .._driver import Connection, Driver
@@ -23,6 +23,7 @@ from .._errors import Error
 from .._failure import explain
 from .._handler import Handler, Job
 from .._libpq import required_options
+from .._login import Fetch, Login
 from .._loop import Awaiter
 
 __all__ = ["Django"]
@@ -38,7 +39,7 @@ REPLACED = {"pool", "assume_role", "service", "passfile", "hostaddr", *SETTINGS}
 class Django(Driver[BaseDatabaseWrapper]):
     """Runs each handler in `transaction.atomic(using)`, and gives it that connection.
 
-    In a consumer that database logs in as the consumer does, whatever `DATABASES` says.
+    In a consumer that database logs in as the consumer does, whatever `DATABASES` says. Under `manage.py` it keeps its login.
     """
 
     _tenant: Tenant
@@ -47,6 +48,9 @@ class Django(Driver[BaseDatabaseWrapper]):
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
         self._own_options: dict[str, Any] | None = None
+        self._keeps_login = False
+        """Whether Django's settings and backend decide how to log in, as they do under `manage.py`."""
+        self._fetch: Fetch | None = None
         self._sessions = Sessions(using)
         self._mail_limit = MailLimit()
 
@@ -58,15 +62,20 @@ class Django(Driver[BaseDatabaseWrapper]):
         self._sessions.start(set_up)
         self._mail_limit.install()
 
+    def _follow(self, login: Login) -> None:
+        self._fetch = login.fetch
+        if login.can_change() and not self._keeps_login:
+            before_each_session(self._using, lambda settings: _replace_login(settings, login.fetch()))
+
     def _log_in(self, parameters: Mapping[str, str]) -> None:
         database = connections[self._using]
         if database.vendor != "postgresql":
             raise TypeError(f"the ENGINE of Django's database {self._using!r} is not PostgreSQL's")
         self._sessions.has_pool |= bool(database.settings_dict["OPTIONS"].get("pool"))
-        self._mail_limit.login = parameters
+        self._mail_limit.login = (self._fetch or (lambda: parameters)) if parameters else None
         if parameters:
             close_with_pool(database)
-            self._replace_login(database.settings_dict, parameters)
+            self._adapt(database.settings_dict, parameters)
         # After the login is set, since an import may run a query.
         _import_project()
         self._sessions.listen()
@@ -128,15 +137,22 @@ class Django(Driver[BaseDatabaseWrapper]):
         found = database.connection.info
         return {"host": found.host, "port": str(found.port), "dbname": found.dbname, "user": found.user, "password": found.password}
 
-    def _replace_login(self, settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
+    def _adapt(self, settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
         if self._own_options is None:
-            self._own_options = {name: value for name, value in settings["OPTIONS"].items() if name not in REPLACED}
+            replaced = {"pool"} if self._keeps_login else REPLACED
+            self._own_options = {name: value for name, value in settings["OPTIONS"].items() if name not in replaced}
+        if not self._keeps_login:
+            _replace_login(settings, parameters)
         options = self._own_options | {name: value for name, value in parameters.items() if name not in SETTINGS}
         # Both count: the service's may set its search path.
         options["options"] = " ".join(each.get("options", "") for each in (parameters, self._own_options)).strip()
-        settings.update({setting: parameters.get(name, "") for name, setting in SETTINGS.items()}, OPTIONS=options, AUTOCOMMIT=True)
+        settings.update(OPTIONS=options, AUTOCOMMIT=True)
         # A session that is kept may be cut before a job's first query. Django then replaces it.
         settings["CONN_HEALTH_CHECKS"] = True
+
+
+def _replace_login(settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
+    settings.update({setting: parameters.get(name, "") for name, setting in SETTINGS.items()})
 
 
 @cache
