@@ -203,7 +203,8 @@ impl Migration<'_> {
     async fn migrate(&self, stack: Option<Stack<'_>>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.database.connectable().await?;
         let db = self.database.pool();
-        if migrate::create_database(db).await? {
+        // A cluster that the stack has just created has no database yet, so that is no sign of a misspelt name.
+        if migrate::create_database(db).await? && !self.is_stacks_cluster {
             warn!("the database {} {CREATED}", self.address());
             self.has_created.set(true);
         }
