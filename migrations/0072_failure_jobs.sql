@@ -264,6 +264,111 @@ begin
 end
 $$;
 
+-- Copying a thousand large payloads would outlast a statement's timeout, and so would every repetition. The two functions that end
+-- many jobs without a claim therefore stop after 32 MiB, and leave the rest to their next call.
+create or replace function tailcar_wake(queue text, name text, most integer, since timestamptz, moment timestamptz) returns integer
+language plpgsql
+as $$
+declare
+    bytes_max constant integer := 33554432;
+    woken     integer;
+begin
+    -- Writing the row has tailcar_line_up say what the job is now.
+    with written as (
+        update job
+           set (status, dead_reason, finished_at) = (
+                   select case when is_expired then 'DEAD' else status end,
+                          case when is_expired then 'EXPIRED' end,
+                          case when is_expired then moment end
+                     from (select enqueued_at + max_age <= moment) as age (is_expired))
+         where ctid = any(array(
+               select ctid
+                 from (select locked.ctid, sum(bytes) over (rows between unbounded preceding and 1 preceding) as bytes_before
+                         from ((select job_id
+                                  from tailcar_turn
+                                 where name is null and destination = queue and wake_at between since and moment
+                                 order by wake_at, place)
+                               union all
+                               (select job_id
+                                  from tailcar_turn
+                                 where destination = queue and group_name = name
+                                   and case when state <> 'waiting' then wake_at end between since and moment
+                                 order by case when state <> 'waiting' then wake_at end)) as turn
+                        cross join lateral (select ctid, case when enqueued_at + max_age <= moment then payload_bytes end as bytes
+                                              from job
+                                             where job_id = turn.job_id and ready_at is not null
+                                               for no key update skip locked) as locked
+                        limit most) as due
+                where coalesce(bytes_before, 0) < bytes_max))
+        returning case when status = 'DEAD' then payload_bytes end as bytes
+    )
+    select case when sum(bytes) >= bytes_max then most else count(*) end into woken from written;
+    return woken;
+end
+$$;
+comment on function tailcar_wake is
+    'Lines up parked jobs whose time has come, and ends those that have expired. With a name, only the due jobs of that group. It '
+    'returns how many, or most if it has stopped early because failure jobs may have had to copy 32 MiB of large payloads.';
+
+create or replace function tailcar_bury(event_ids text[], rounds integer[], reasons text[], errors text[], job_reason text)
+returns table (dead bigint, deferred bigint, jobs bigint)
+language plpgsql security definer set enable_seqscan = off
+as $$
+declare
+    refused record;
+    event   outbox_event;
+    its_job job;
+    bytes   bigint := 0;
+begin
+    select 0, 0, 0 into dead, deferred, jobs;
+    -- Jobs are locked before events, as everywhere.
+    perform from job
+      where job_id = any(array(select job_id from outbox_event where event_id = any(event_ids)))
+      order by job_id
+        for update;
+
+    for refused in select * from unnest(event_ids, rounds, reasons, errors) as u (id, round, reason, error) loop
+        select * into event from outbox_event where event_id = refused.id for no key update;
+        continue when (event.status, event.send_round) is distinct from ('NEW', refused.round);
+
+        -- An integration event has no job. It gets one, so that people find, redrive and dismiss it like any other.
+        if event.job_id is null then
+            event.job_id := event.event_id;
+            insert into job (job_id, job_type, destination, max_attempts, payload)
+            values (event.job_id, event.event_type, event.destination, 1, '{}');
+        end if;
+        select * into its_job from job where job_id = event.job_id and redrive_generation = event.redrive_generation;
+
+        if its_job.lease_until > now() then
+            update outbox_event set next_attempt_at = its_job.lease_until, last_error = refused.error where event_id = refused.id;
+            deferred := deferred + 1;
+            continue;
+        end if;
+
+        update outbox_event
+           set status = 'DEAD', dead_reason = refused.reason, last_error = refused.error, job_id = event.job_id
+         where event_id = refused.id;
+        dead := dead + 1;
+
+        if its_job.status not in ('SUCCEEDED', 'DEAD') then
+            update job
+               set status = 'DEAD',
+                   dead_reason = job_reason,
+                   last_error = refused.reason || ': ' || refused.error,
+                   claimed_by = null,
+                   lease_until = null,
+                   finished_at = now()
+             where job_id = event.job_id;
+            jobs := jobs + 1;
+            -- A failure job may have copied the payload. The events that are left stay NEW, and are found again.
+            bytes := bytes + coalesce(its_job.payload_bytes, 0);
+            exit when bytes >= 33554432;
+        end if;
+    end loop;
+    return next;
+end
+$$;
+
 -- The copy of a failure job is about the same death.
 create or replace function tailcar_copy_job(
     id text, payload jsonb, preview bigint, who text, why text, out action_id bigint, out result jsonb, out facts jsonb)
@@ -373,7 +478,7 @@ declare
     name text;
 begin
     foreach name in array array['tailcar_enqueue_failure_job', 'tailcar_was_redriven', 'tailcar_claim_new',
-                                'tailcar_claim_jobs', 'tailcar_claim', 'tailcar_copy_job']
+                                'tailcar_claim_jobs', 'tailcar_claim', 'tailcar_bury', 'tailcar_copy_job']
     loop
         execute format('alter function %I set search_path = pg_catalog, %I, pg_temp', name, current_schema());
     end loop;

@@ -13,6 +13,7 @@ declare
     refused record;
     event   outbox_event;
     its_job job;
+    bytes   bigint := 0;
 begin
     select 0, 0, 0 into dead, deferred, jobs;
     -- Jobs are locked before events, as everywhere.
@@ -54,6 +55,9 @@ begin
                    finished_at = now()
              where job_id = event.job_id;
             jobs := jobs + 1;
+            -- A failure job may have copied the payload. The events that are left stay NEW, and are found again.
+            bytes := bytes + coalesce(its_job.payload_bytes, 0);
+            exit when bytes >= 33554432;
         end if;
     end loop;
     return next;

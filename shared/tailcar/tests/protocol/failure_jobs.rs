@@ -201,6 +201,31 @@ async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) 
 }
 
 #[testkit::test(OwnSchema)]
+async fn statement_that_ends_large_jobs_without_a_claim_leaves_some_to_the_next(db: PgPool) {
+    declare(&db).await;
+    // Otherwise the parked jobs that are left would be admitted.
+    execute(&db, "insert into lane (destination, pause_count, paused_until) values ('news', 1, 'infinity')")
+        .await;
+    // Fifteen numbers of this length take little time to enqueue, and count as 1,965,000 bytes.
+    let expired = "truncate job cascade;
+                   select tailcar_enqueue_in_group('acme', 'news', jsonb_build_object('n', array_fill(1e131000, '{15}')), max_age => '1 min')
+                     from generate_series(1, 20);
+                   -- Naming finished_at has the trigger record the earlier expiry.
+                   update job set enqueued_at = now() - interval '1 hour', finished_at = null";
+    let bury = "select tailcar_bury(array_agg(event_id), array_agg(send_round), array_agg('NO_QUEUE'::text), array_agg('gone'::text),
+                                    'UNSENDABLE')
+                  from outbox_event where event_type = 'news' and status = 'NEW'";
+    for statement in ["select tailcar_admit('news')", bury] {
+        execute(&db, expired).await;
+
+        for failure_jobs in [18, 20] {
+            execute(&db, statement).await;
+            assert_eq!(whole(&db, "select count(death) from job").await, failure_jobs, "{statement}");
+        }
+    }
+}
+
+#[testkit::test(OwnSchema)]
 async fn declaration_ends_when_code_without_it_writes_the_job_type(db: PgPool) {
     let of_a_release = "update tailcar_job_type set digest = 'it knows no other column'";
     for statement in [Some(of_a_release), Some("select tailcar_forget_job_types()"), None] {
