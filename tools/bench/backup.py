@@ -9,9 +9,10 @@ from .chart import STYLE
 from .tables import table
 
 LINES = {
-    "backup/Tailcar without keys": ("Tailcar", "#2f6fb5"),
-    "backup-groups/Tailcar without keys": ("Tailcar in 200 groups", "#1a9c7c"),
-    "backup/River without keys": ("River", "#d1782c"),
+    "backup/Tailcar without keys/plain": ("Tailcar", "#2f6fb5"),
+    "backup/River without keys/plain": ("River", "#d1782c"),
+    "backup-groups/Tailcar without keys/in groups": ("Tailcar, half in 200 groups", "#1a9c7c"),
+    "backup-groups/Tailcar without keys/plain": ("the other half", "#8a63b8"),
 }
 SHARES = ("median", "99th percentile")
 WIDTH, HEIGHT, LEFT, TOP, PLOT_WIDTH, PLOT_HEIGHT = 960, 330, 70, 64, 390, 220

@@ -22,10 +22,15 @@ const STEP: Duration = Duration::from_secs(10);
 /// Autovacuum is off, so this stands in for it, at its usual pace.
 const VACUUM_SPACING: Duration = Duration::from_mins(1);
 
-/// When each job that has yet to start was offered, by its id.
-static OFFERED: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
-/// When each job started, and how long it had waited.
-static STARTS: Mutex<Vec<(Instant, Duration)>> = Mutex::new(Vec::new());
+/// The name of a kind of job whose waits are reported by themselves, as one line of the chart.
+pub type Kind = &'static str;
+pub const PLAIN: Kind = "plain";
+pub const IN_GROUPS: Kind = "in groups";
+
+/// The kind of each job that has yet to start and when it was offered, by its id.
+static OFFERED: Mutex<BTreeMap<String, (Kind, Instant)>> = Mutex::new(BTreeMap::new());
+/// For each kind, when each job started and how long it had waited.
+static STARTS: Mutex<BTreeMap<Kind, Vec<(Instant, Duration)>>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Copy)]
 pub struct Load {
@@ -41,26 +46,27 @@ impl Load {
 
 /// Every handler calls this. It ignores the jobs of other measurements.
 pub fn record_start(job: &Small) {
-    if let Some(offered) = OFFERED.lock().unwrap().remove(&job.item_id) {
-        STARTS.lock().unwrap().push((Instant::now(), offered.elapsed()));
+    if let Some((kind, offered)) = OFFERED.lock().unwrap().remove(&job.item_id) {
+        STARTS.lock().unwrap().entry(kind).or_default().push((Instant::now(), offered.elapsed()));
     }
 }
 
-/// `send` commits one job, and gets its number too.
+/// The `kinds` take turns, and so share the load. `send` commits one job, and gets its number within its kind too.
 pub async fn run<Q: Standing>(
     entrant: &Entrant<Q>,
     setup: Setup,
     load: Load,
-    send: impl AsyncFn(Small, usize),
+    kinds: &[Kind],
+    send: impl AsyncFn(Small, Kind, usize),
 ) {
     let stop = worker::start(entrant, setup).await;
     let began = Instant::now();
     let offer = async |number: usize| {
         let offered = began + Duration::from_secs_f64(number as f64 / load.jobs_a_second as f64);
         sleep_until(offered.into()).await;
-        let job = Small::new();
-        OFFERED.lock().unwrap().insert(job.item_id.clone(), offered);
-        send(job, number).await;
+        let (job, kind) = (Small::new(), kinds[number % kinds.len()]);
+        OFFERED.lock().unwrap().insert(job.item_id.clone(), (kind, offered));
+        send(job, kind, number / kinds.len()).await;
     };
     // One writer would wait for each commit, and could fall behind the rate by itself.
     let writers = async {
@@ -85,14 +91,17 @@ pub async fn run<Q: Standing>(
         () = vacuums => {}
     }
     stop().await;
-    entrant.meter.note("snapshot", [ALONE, ALONE + load.snapshot].map(|time| time.as_secs()));
-    entrant.meter.note("waits", waits(began));
+    for (kind, starts) in std::mem::take(&mut *STARTS.lock().unwrap()) {
+        let meter = entrant.meter.part(kind);
+        meter.note("snapshot", [ALONE, ALONE + load.snapshot].map(|time| time.as_secs()));
+        meter.note("waits", waits(began, starts));
+    }
 }
 
 /// For each step: the second at which it ends, and the median and 99th percentile of the waits that ended in it, in ms.
-fn waits(began: Instant) -> Vec<(u64, f64, f64)> {
+fn waits(began: Instant, starts: Vec<(Instant, Duration)>) -> Vec<(u64, f64, f64)> {
     let mut steps = BTreeMap::<_, Vec<_>>::new();
-    for (started, wait) in STARTS.lock().unwrap().drain(..) {
+    for (started, wait) in starts {
         let step = (started - began).as_secs() / STEP.as_secs() + 1;
         steps.entry(step * STEP.as_secs()).or_default().push(wait.as_secs_f64() * 1e3);
     }

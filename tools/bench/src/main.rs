@@ -37,7 +37,7 @@ async fn main() {
 
     let (mut lives, mut once) = (plan::lives(size("LIFE_HISTORY", 1_000_000)), plan::idle_stacks());
     let snapshot = Duration::from_mins(size("SNAPSHOT_MINUTES", 5) as u64);
-    once.extend(plan::backups(backup::Load { jobs_a_second: size("RATE", 170), snapshot }));
+    once.extend(plan::backups(backup::Load { jobs_a_second: size("RATE", 340), snapshot }));
 
     let is_of = |life: &life::Life, word: &str| life.name.to_lowercase().contains(&word.to_lowercase());
     let others = || groups.iter().flatten().chain(&once);

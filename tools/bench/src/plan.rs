@@ -58,12 +58,19 @@ pub fn backups(load: Load) -> Vec<Measurement> {
     const SETUP: Setup = Setup { concurrency: 32, ..Setup::PLAIN };
     fn plain<Q: Standing>(load: Load) -> Measurement {
         Measurement::new("backup", Plain, load.jobs(), async move |entrant: &Entrant<Q>| {
-            backup::run(entrant, SETUP, load, async |job, _| entrant.queue.announce(job).await).await;
+            let send = async |job, _, _| entrant.queue.announce(job).await;
+            backup::run(entrant, SETUP, load, &[backup::PLAIN], send).await;
         })
     }
+    // One worker runs both kinds, in two destinations.
     let in_groups = async move |entrant: &Entrant<Tailcar<false>>| {
-        let send = async |job, number| entrant.queue.send_in_group(job, number % backup::GROUPS).await;
-        backup::run(entrant, Setup { group_concurrency: Some(2), ..SETUP }, load, send).await;
+        let setup = Setup { group_concurrency: Some(2), destinations: 2, ..SETUP };
+        let other = setup.other_destinations().next().unwrap();
+        let send = async |job, kind, number| match kind {
+            backup::IN_GROUPS => entrant.queue.send_in_group(job, number % backup::GROUPS).await,
+            _ => entrant.queue.send_to(other, job).await,
+        };
+        backup::run(entrant, setup, load, &[backup::PLAIN, backup::IN_GROUPS], send).await;
     };
     vec![
         plain::<Tailcar<false>>(load),

@@ -29,7 +29,7 @@ pub struct Setup {
     pub transaction: Option<Transaction>,
     /// Tailcar has nothing to tune.
     pub is_tuned: bool,
-    /// All but one get no jobs.
+    /// Only the first gets the jobs of [`Standing::announce`].
     pub destinations: usize,
     /// Only Tailcar has groups.
     pub group_concurrency: Option<u32>,

@@ -106,6 +106,12 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
         job.group(group.to_string()).enqueue(&mut self.service.acquire().await.unwrap()).await.unwrap();
     }
 
+    /// Commits a job of the type that is named after `destination`.
+    pub async fn send_to(&self, destination: &'static str, job: Small) {
+        let send = sqlx::query("select tailcar_outbox.tailcar_enqueue_job($1, $2::jsonb)");
+        send.bind(destination).bind(json!(job).to_string()).execute(&self.service).await.unwrap();
+    }
+
     /// Its relay always knows a queue that is down. Only some measurements have events for it.
     pub fn relay(&self, lanes: &[&str], linger: Duration, queue: MemoryQueue) -> Relay<MemoryQueue> {
         let queues = lanes.iter().chain([&DOWN]).map(|&lane| (lane.to_owned(), lane.to_owned())).collect();
@@ -220,8 +226,9 @@ impl<const HAS_KEYS: bool> Standing for Tailcar<HAS_KEYS> {
                 .other_destinations()
                 .fold(first, |all, name| all.handler(NoRows(JobType::new(name), self.clone())))
         };
-        Worker::new(db, pipeline)
-            .concurrency(Small::TYPE.destination, setup.concurrency)
+        let destinations = setup.other_destinations().chain([Small::TYPE.destination]);
+        destinations
+            .fold(Worker::new(db, pipeline), |worker, name| worker.concurrency(name, setup.concurrency))
             .run_until(stop)
             .await
             .unwrap();
