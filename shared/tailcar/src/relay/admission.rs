@@ -1,6 +1,8 @@
-//! Admits the jobs that are parked in their groups, as the limits of their destination allow.
+//! Admits parked jobs, as far as the limits of their destination allow.
 //!
-//! An admitted job's event is due, and is then sent like any other. The rules are in `tailcar_look_at_groups`.
+//! A job is *parked* while a concurrency or rate limit may hold it back, and its event is then not due. Admitting the job makes
+//! its event due, and the event is then sent like any other. The rules are in `tailcar_look_at_groups`. This module calls the
+//! SQL functions, and its `Gate` decides how often.
 
 use std::time::{Duration, Instant};
 
@@ -11,26 +13,26 @@ use crate::fault::FaultPoint;
 use crate::job::EventId;
 use crate::job::values::{milliseconds, unsigned};
 
-/// How often a destination that uses neither groups nor limits is asked whether that has changed.
+/// How often admission runs for a destination that uses neither groups nor limits, to find out whether that has changed.
 const UNUSED_SPACING: Duration = Duration::from_secs(1);
-/// For how long a destination counts as using them, after it has.
+/// How long a destination still counts as using groups or limits after admission last saw it do so.
 const USE_LASTS: Duration = Duration::from_secs(10);
 
-/// What one call has done.
+/// The result of one call of [`admit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admission {
     pub admitted: u64,
-    /// After how long there is more to do, even if nothing changes.
+    /// The time after which admission has more to do, even if no job changes meanwhile.
     pub wait: Option<Duration>,
     /// `false` while jobs that a limit has to hold back still have due events.
     pub may_send: bool,
-    /// Events must pass [`hold_back`] before they are sent.
+    /// Whether the destination has a rate limit. If so, events must pass [`hold_back`] before they are sent.
     pub has_rate: bool,
-    /// The destination has a limit, or groups that have changed.
+    /// Whether the destination has a limit, or groups that have changed.
     pub is_used: bool,
 }
 
-/// Does a bounded part of what the groups of `destination` need. Of calls that overlap, only one does anything.
+/// Runs one bounded round of admission for `destination`. If several calls overlap, only one of them does anything.
 pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admission, Error> {
     let row = sqlx::query!(
         r#"
@@ -53,7 +55,8 @@ pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admissi
     })
 }
 
-/// Returns those of the events that must not be sent, since their jobs have not waited for their destination's rate.
+/// Parks the jobs of these events that have not yet waited for their destination's rate limit. Returns the events of those
+/// jobs, which must not be sent.
 pub async fn hold_back(db: impl PgExecutor<'_>, event_ids: &[&str]) -> Result<Vec<EventId>, Error> {
     let held = sqlx::query_scalar!(
         r#"
@@ -65,7 +68,8 @@ pub async fn hold_back(db: impl PgExecutor<'_>, event_ids: &[&str]) -> Result<Ve
     Ok(held.fetch_one(db).fault_point("admission::hold_back").await?)
 }
 
-/// Admits the jobs of destinations that are not `configured`, so that they die as those without a group do.
+/// Admits the parked jobs of destinations that are not `configured`. Their events then become due, and are made DEAD like any
+/// other event that no relay can send. Otherwise these jobs would stay parked for ever.
 pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -89,17 +93,19 @@ pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) ->
     Ok(())
 }
 
-/// Stands before each read of a destination's events, and costs one without groups next to nothing.
+/// Runs admission before each read of a destination's events. For a destination without groups or limits it does so only once a
+/// second, so that such a destination pays next to nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Gate {
     asked_at: Option<Instant>,
     used_at: Option<Instant>,
+    /// When admission has more to do, even if no job changes.
     due_at: Option<Instant>,
     has_rate: bool,
 }
 
 impl Gate {
-    /// Admits what it can; returns whether events may be read.
+    /// Runs admission unless it can be skipped. Returns whether events may be read.
     pub async fn open(&mut self, db: impl PgExecutor<'_>, destination: &str) -> Result<bool, Error> {
         let is_fresh = self.asked_at.is_some_and(|at| at.elapsed() < UNUSED_SPACING);
         if is_fresh && !self.is_used() && !self.has_work() {
@@ -116,7 +122,7 @@ impl Gate {
         Ok(admission.may_send)
     }
 
-    /// Removes from what was read the events that must not be sent.
+    /// Removes from `events` those that the destination's rate limit holds back.
     pub async fn sift<E>(
         &self,
         db: impl PgExecutor<'_>,
@@ -142,7 +148,7 @@ impl Gate {
         self.wait().is_zero()
     }
 
-    /// Until there is more to admit, unless something changes.
+    /// Returns the time until there is more to admit, unless a job changes before then.
     pub fn wait(&self) -> Duration {
         self.due_at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }

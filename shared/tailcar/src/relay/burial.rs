@@ -1,4 +1,5 @@
-//! Makes events DEAD that can never be sent, and finds events whose destination no relay drains.
+//! Makes events DEAD that can never be sent, which is called *burying* them. Also finds events whose destination no relay
+//! drains.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::job::values::{error_text, interval, unsigned};
 #[derive(Clone, Debug)]
 pub struct Unsendable {
     pub key: EventKey,
-    /// One word in capitals.
+    /// The event's `dead_reason`, such as `MESSAGE_TOO_LARGE`.
     pub reason: &'static str,
     /// The reason in a sentence.
     pub error: String,
@@ -23,10 +24,11 @@ pub struct Unsendable {
 /// What happened to events that can never be sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Burial {
-    /// Events that are DEAD now.
+    /// The number of events that are DEAD now.
     pub dead: u64,
+    /// The number of jobs that have died with their events.
     pub jobs: u64,
-    /// Events whose job is being worked on: still NEW, and due again when its lease ends.
+    /// The number of events whose job a consumer holds. They are still NEW, and are due again when the job's lease ends.
     pub deferred: u64,
 }
 

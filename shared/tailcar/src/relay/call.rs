@@ -1,4 +1,5 @@
-//! Makes one call to SQS and sorts its results: sent, try again, give up, or an error of the whole lane.
+//! Makes one call to SQS, and decides for each event whether it was sent, is tried again later, or can never be sent. An error
+//! that concerns the whole queue stops the pass instead, and the lane backs off.
 //!
 //! Entries are matched by id. An entry that is missing from the response was not sent. A call that is too
 //! long although each entry fits is split in two and repeated.
@@ -15,7 +16,7 @@ use super::lane::Stop;
 use super::outbox::{self, Postponed};
 use super::sender::{BatchEntry, Refused, SendError, SendReply, Sender};
 
-/// Attempts before an event that is refused for an unknown reason is given up: about an hour of back-off.
+/// How often SQS may refuse an event for an unknown reason before the event is given up. That takes about an hour of backoff.
 const ATTEMPTS_MAX: u32 = 25;
 
 impl<S: Sender> Pass<'_, S> {
@@ -39,7 +40,7 @@ impl<S: Sender> Pass<'_, S> {
         outcome
     }
 
-    /// Makes one call. After a timeout nobody knows whether it was carried out.
+    /// Makes one call. If it times out, SQS may or may not have accepted the messages.
     async fn attempt(&self, call: &[Outgoing]) -> Result<SendReply, SendError> {
         let entries: Vec<BatchEntry> = call.iter().map(|event| event.entry.clone()).collect();
         let timeout = self.lane.settings.send_timeout;
@@ -48,7 +49,8 @@ impl<S: Sender> Pass<'_, S> {
         tokio::time::timeout(timeout, sent).await.unwrap_or_else(late)
     }
 
-    /// Splits a failed call where that may help. Returns the second half first, since the caller pops the last.
+    /// Handles a call that has failed as a whole. If one of its events is to blame, returns the call's two halves to be sent
+    /// again. The second half comes first, because the caller pops from the end.
     fn sort_failure(
         &self,
         mut call: Vec<Outgoing>,
@@ -72,11 +74,12 @@ impl<S: Sender> Pass<'_, S> {
                 error: error.to_string(),
             })),
             Blame::Unclear if is_single => {
-                // If it is refused alone a second time, the event is at fault and not the lane.
+                // After the first refusal the queue may be at fault, so the lane backs off. If the same event is refused again,
+                // the event is the likelier cause, and the lane goes on.
                 if !call[0].was_postponed() {
                     self.stop(Stop::Unclear(error.to_string()));
                 }
-                // It is postponed, so that the next probe sends another event.
+                // The event is postponed, so that the next probe sends a different one.
                 outcome
                     .postponed
                     .extend(call.into_iter().map(|event| self.postpone(event, error.to_string())));
@@ -86,12 +89,16 @@ impl<S: Sender> Pass<'_, S> {
         Vec::new()
     }
 
-    /// While the lane probes, the queue may be refusing everything, and an outage must kill no job. A FIFO lane cannot
-    /// wait for another event to show that the queue works: all others may be behind this one.
+    /// Whether an event that SQS refuses for an unknown reason is now made DEAD.
+    ///
+    /// No event is given up during a probe, because the queue may be refusing everything, and an outage must not kill jobs. A
+    /// FIFO lane is the exception. It cannot wait for another event to show that the queue works, since all others may be
+    /// waiting behind this one.
     fn gives_up(&self, event: &Outgoing) -> bool {
         event.attempt_count >= ATTEMPTS_MAX - 1 && (!self.probes || self.lane.is_fifo())
     }
 
+    /// Handles a call that SQS has answered with a result for each entry.
     fn sort_answer(&self, call: Vec<Outgoing>, answer: SendReply, outcome: &mut SendOutcome) {
         let mut refused: HashMap<String, Refused> =
             answer.refused.into_iter().map(|refused| (refused.id.clone(), refused)).collect();
@@ -106,7 +113,7 @@ impl<S: Sender> Pass<'_, S> {
                     blame => self.stop_lane(blame, error),
                 }
             } else if answer.sent.contains(&event.entry.id) {
-                // Only first sends: when an event is sent again, its age includes the earlier waits.
+                // Only an event's first send is measured. When it is sent again, its age includes its job's earlier waits.
                 if event.key.send_round == 0 {
                     self.lane.update_report(|report| report.waits.add(event.age()));
                 }

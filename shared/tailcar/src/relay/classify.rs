@@ -1,34 +1,35 @@
-//! Decides who is responsible for a refusal, by its error code. The sender-fault flag decides only for
-//! unknown codes.
+//! Decides what is to blame when SQS refuses a message or a call: the event, the queue as a whole, or the relay.
 //!
-//! SQS sets that flag also for a missing permission or a disabled key, which must not make an event DEAD.
-//! `docs/reference.md` has the table; a test checks that it lists every code here.
+//! The error code decides. The flag `SenderFault` counts only for unknown codes, because SQS also sets it for a missing
+//! permission or a disabled key, and neither must make an event DEAD. `docs/reference.md` has the table of codes, and a test
+//! checks that it lists every code here.
 
+/// What is to blame for a refusal, which decides what the relay does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
-    /// The event can never be sent: DEAD with this reason. A refused call with several entries is split
-    /// first.
+    /// The event can never be sent, and becomes DEAD with this reason. A refused call with several entries is split first, to
+    /// find that event.
     Event(&'static str),
-    /// The event failed for now: tried again later, and counted as its attempt.
+    /// The event has failed for now. It is tried again later, and the failure counts as one of its attempts.
     Temporary,
-    /// The whole lane: every event waits, and no attempt is counted.
+    /// The queue cannot be used. The whole lane backs off, and no event loses an attempt.
     Lane,
-    /// The lane or one event: the queue refused a whole call for an unknown reason.
+    /// The queue has refused a whole call for an unknown reason, so either the queue or one event may be at fault.
     Unclear,
-    /// A bug of the relay. The lane waits meanwhile.
+    /// The relay has built an invalid request, which is a bug. The lane backs off.
     Bug,
 }
 
-/// Longer than the queue allows.
+/// The message is longer than the queue allows.
 pub const MESSAGE_TOO_LARGE: &str = "MESSAGE_TOO_LARGE";
-/// Contains characters that SQS does not allow.
+/// The message contains characters that SQS does not allow.
 pub const INVALID_CHARACTERS: &str = "INVALID_CHARACTERS";
 pub const EMPTY_BODY: &str = "EMPTY_BODY";
 /// SQS refuses something else about the message.
 pub const INVALID_MESSAGE: &str = "INVALID_MESSAGE";
 /// SQS blames the sender with a code that this release does not know.
 pub const REJECTED: &str = "REJECTED";
-/// No relay drains its destination.
+/// No relay drains the event's destination.
 pub const UNKNOWN_DESTINATION: &str = "UNKNOWN_DESTINATION";
 
 /// Codes that are matched exactly.
@@ -77,6 +78,7 @@ const LANE_PREFIXES: [&str; 23] = [
     "UnsupportedOperation",
 ];
 
+/// Classifies the refusal of one entry in a call that has otherwise succeeded.
 pub fn entry(code: &str, sender_fault: bool) -> Blame {
     known(code).unwrap_or(if sender_fault { Blame::Event(REJECTED) } else { Blame::Temporary })
 }
@@ -93,8 +95,10 @@ pub fn call(code: Option<&str>) -> Blame {
     }
 }
 
-/// The code to classify a failed call by. An unknown one gives way to a status that cannot be about the call's content,
-/// such as a proxy's 502.
+/// Returns the code by which a failed call is classified.
+///
+/// Only the statuses 400 and 413 can be about the content of a call. With any other status, such as a proxy's 502, an unknown
+/// code gets the prefix `HTTP`, so that the lane backs off and no event is blamed.
 pub fn code_of(status: u16, code: Option<&str>) -> String {
     let code = code.unwrap_or("Unknown");
     if matches!(status, 400 | 413) || known(code).is_some() {

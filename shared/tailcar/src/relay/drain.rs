@@ -1,9 +1,12 @@
-//! One pass over a lane: read, send and settle, with several batches at the same time.
+//! One *pass* over a lane: reads the due events in batches, sends them, and records the results.
 //!
-//! It reads on while calls are in flight. A batch is settled, that is marked in the database, when its last
-//! call has returned. A pass that must stop (an error, time, a lost lane) starts nothing new but waits for
-//! the calls in flight and settles them. So everything that was sent is marked, and no statement is
+//! The next batch is read while calls are in flight. When a batch's last call has returned, the batch is *settled*: its events
+//! are marked in the database. A pass may have to stop because of an error, the deadline or a lost lease. It then starts
+//! nothing new, but waits for the calls in flight and settles them. So everything that was sent is marked, and no statement is
 //! cancelled.
+//!
+//! After a lane has backed off, its next pass is a *probe*, which sends a single event to find out whether the queue works
+//! again.
 //!
 //! For a FIFO queue one batch follows the other, and one event of a key is in flight at a time. So whichever relay
 //! sends an event for the first time, the earlier ones of its key were accepted before, or are DEAD.
@@ -25,18 +28,20 @@ use super::outbox::{self, Bounds, Cursor, Event, EventKey, Postponed};
 use super::rhythm::PASS_MAX;
 use super::sender::Sender;
 
-/// Events and their bytes in one read. A lane needs up to ten times as much memory: for its batches, and their requests.
+/// The limits of one read. A lane needs up to ten times these bytes in memory, for its batches and their requests.
 const READ: Bounds = Bounds { events: 500, bytes: 2 * 1024 * 1024, body_bytes: CALL_BYTES_MAX };
 /// A probe sends one event, so that no other event can make it fail.
 const PROBE: Bounds = Bounds { events: 1, ..READ };
-/// Batches in progress at the same time: the next is read while calls of the last are in flight.
+/// How many batches are in progress at the same time, so that the next is read while calls of the last are in flight.
 const BATCHES: usize = 3;
 
 /// How far the lane was read, kept from pass to pass.
 pub(super) struct ReadPosition {
     cursor: Cursor,
-    /// The last key that was read for a FIFO queue. The next read goes on after it, and at the end from the start.
+    /// For a FIFO queue, the last ordering key that was read. The next read continues after this key, and starts over when it
+    /// reaches the end.
     key: String,
+    /// When the lane's lease was last renewed.
     renewed_at: Instant,
     /// How long the first read of the last pass took.
     pub first_read: Duration,
@@ -44,7 +49,7 @@ pub(super) struct ReadPosition {
 }
 
 impl ReadPosition {
-    /// The start of a lane that was just taken.
+    /// Returns the position for a lane that was just taken, which is the start.
     pub(super) fn new() -> Self {
         Self {
             cursor: Cursor::START,
@@ -60,8 +65,8 @@ impl ReadPosition {
     }
 }
 
-/// Makes one pass. Returns `None` when nothing was due, otherwise whether the queue accepted a call. Events
-/// that can never be sent need none.
+/// Makes one pass. Returns `None` if nothing was due, and otherwise whether the queue has answered a call. A pass that only
+/// finds events which can never be sent makes no call.
 pub(super) async fn pass<S: Sender>(
     lane: &Lane<'_, S>,
     lease: &Lease,
@@ -73,8 +78,8 @@ pub(super) async fn pass<S: Sender>(
     let pass = Pass { lane, lease, probes, started: Instant::now(), in_flight, state };
     let pass_ref = &pass;
 
-    // Do not buffer twice: a read might then not be polled while it holds the connection that a settlement
-    // waits for.
+    // The stream is buffered only once. With a second buffer, a read might not be polled while it holds a connection, and a
+    // batch that needs that connection to settle would wait for ever.
     stream::unfold(true, |more| pass_ref.read(more))
         .map(|events| pass_ref.send_and_settle(events))
         .buffer_unordered(if lane.is_fifo() { 1 } else { BATCHES })
@@ -82,6 +87,7 @@ pub(super) async fn pass<S: Sender>(
         .await;
 
     let state = pass.state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    // A probe reads only one event. If that was not sent, the cursor must not stay behind it.
     if probes {
         state.position.rewind();
     }
@@ -107,6 +113,7 @@ impl SendOutcome {
 pub(super) struct Pass<'a, S> {
     pub lane: &'a Lane<'a, S>,
     lease: &'a Lease,
+    /// Whether this pass is a probe, which sends only one event.
     pub probes: bool,
     started: Instant,
     /// Limits the calls in flight, over all batches of the pass.
@@ -114,10 +121,12 @@ pub(super) struct Pass<'a, S> {
     state: Mutex<PassState<'a>>,
 }
 
-/// Shared by reads and batches. Never held across an await.
+/// The state that the reads and the batches of a pass share. Its lock is never held across an await.
 pub(super) struct PassState<'a> {
     position: &'a mut ReadPosition,
+    /// Whether any read has returned an event.
     found: bool,
+    /// Whether any call has returned a result for each of its entries.
     pub answered: bool,
     stop: Option<Stop>,
 }
@@ -127,7 +136,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Only the first reason to stop is kept.
+    /// Stops the pass. If it has stopped already, the first reason is kept.
     pub(super) fn stop(&self, stop: Stop) {
         self.state().stop.get_or_insert(stop);
     }
@@ -139,7 +148,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         self.state().stop.is_some()
     }
 
-    /// The next read, and whether another one should follow; `None` ends the pass.
+    /// Reads the next batch, and returns it with whether another read should follow. `None` ends the pass.
     async fn read(&self, more: bool) -> Option<(Vec<Event>, bool)> {
         if !more || self.is_stopped() {
             return None;
@@ -180,10 +189,10 @@ impl<'a, S: Sender> Pass<'a, S> {
         Ok((batch.events, goes_on))
     }
 
-    /// Gives parked jobs their turn. Returns the lane's gate, if that is open.
+    /// Admits parked jobs. Returns the lane's gate if events may be read now.
     async fn admit(&self) -> Result<Option<Gate>, crate::Error> {
         let mut gate = self.state().position.gate;
-        // A FIFO queue has no jobs.
+        // A FIFO queue carries only integration events, so it has no jobs to admit.
         let is_open = self.lane.is_fifo() || gate.open(self.lane.db, self.lane.destination).await?;
         self.state().position.gate = gate;
         Ok(is_open.then_some(gate))
@@ -194,7 +203,8 @@ impl<'a, S: Sender> Pass<'a, S> {
     async fn keep_lane(&self) -> Result<(), Stop> {
         let lease = self.lane.settings.lease;
         {
-            // Set before the renewal, so that no other caller renews too. If it fails, the pass stops anyway.
+            // The time is set before the renewal, so that no concurrent caller renews too. If the renewal fails, the pass stops
+            // anyway.
             let position = &mut *self.state().position;
             if position.renewed_at.elapsed() < lease / 3 {
                 return Ok(());
@@ -235,7 +245,8 @@ impl<'a, S: Sender> Pass<'a, S> {
         self.settle(&outcome).await.map_err(Stop::Database)
     }
 
-    /// Sends the first event of each key, then the second, and so on. A key whose event was not accepted waits.
+    /// Sends the first event of each ordering key, then the second, and so on. If an event is not accepted, the later events of
+    /// its key are not sent, so that none of them overtakes it.
     async fn send_in_order(&self, outgoing: Vec<Outgoing>, outcome: &mut SendOutcome) {
         let mut left: Vec<_> = outgoing.into_iter().map(Outgoing::ordered).collect();
         while !left.is_empty() {

@@ -1,10 +1,13 @@
-//! Which relay is on duty with `Profile=on-demand`, and when it may leave.
+//! Decides which invocation of the relay keeps running with `Profile=on-demand`, and when it may exit. That invocation is *on
+//! duty*: it holds the lease in the only row of `tailcar_wake_up`.
 //!
-//! A writer sends a wake-up between its statement and its commit. So whatever it commits, the relay on duty finds in one of
-//! three places, which it checks in the order in which a job passes them: a recent wake-up, an open transaction, the
-//! outbox. A wake-up that comes during those checks changes a count, which the relay compares as it leaves.
+//! A writer sends a wake-up between its statement and its commit. So whatever the writer commits, the relay on duty finds a
+//! sign of it in one of three places: a recent wake-up, an open transaction, or the outbox. The relay checks them in that
+//! order, which is the order in which a job passes them. A wake-up that arrives during the checks raises a counter, and the
+//! relay exits only if that counter has not changed.
 //!
-//! The duty gives no right to send; lanes do that. A fault here can only delay a job until the next scheduled run.
+//! Being on duty gives no right to send; the lease of a lane does that. So a fault here can only delay a job until the next
+//! scheduled run.
 
 use std::time::Duration;
 
@@ -16,23 +19,28 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// A relay's next statement, or what it has decided. `received` is the count of wake-ups when its checks began.
+/// A relay's next statement, or what it has decided. It begins with `Arrive`, which counts its wake-up and tries to take the
+/// duty. `received` is the count of wake-ups when its checks began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Arrive,
+    /// Renew the lease, and check for a recent wake-up.
     Renew,
+    /// Check whether a writer has an open transaction.
     AskForWriters {
         received: i64,
     },
+    /// Check whether any job runs or is due soon.
     AskForWork {
         received: i64,
     },
+    /// Give the duty up, unless another wake-up has arrived.
     Leave {
         received: i64,
     },
-    /// It is needed, and renews after a pause.
+    /// The relay is still needed. It renews its lease after a pause.
     Stay,
-    /// Nothing needs it, or another relay is on duty.
+    /// The relay exits, because no work is expected or another relay is on duty.
     Exit,
 }
 
@@ -41,7 +49,7 @@ pub enum Step {
 pub struct Duty<'a> {
     settings: &'a OnDemand,
     destinations: &'a [String],
-    /// The ids of the messages that woke it; none in a scheduled run.
+    /// The ids of the messages that have started this invocation. A scheduled run has none.
     wake_ups: Vec<String>,
     holder: String,
 }
@@ -62,12 +70,16 @@ impl<'a> Duty<'a> {
             Step::Leave { received } => self.leave(db, received).await,
             Step::Exit => Ok(Step::Exit),
         };
-        // Where the default is above read committed, the second of two relays that meet at the row is refused.
+        // If the database's default isolation is above read committed, and two relays update the row at once, the second is
+        // refused. It then repeats its step.
         next.or_else(|error| if is_serialization_failure(&error) { Ok(step) } else { Err(error) })
     }
 
-    /// A scheduled run always takes over, so that no dead holder makes it skip its minute. So does a message that comes
-    /// back, since the relay which it woke has died.
+    /// Takes the duty if its lease has ended, and in two cases even if it has not:
+    ///
+    /// - A scheduled run always takes over. Otherwise a holder that has died would make it skip its minute.
+    /// - So does a run whose wake-up is the one that started the holder. SQS delivers that message again because the holder has
+    ///   died.
     async fn arrive(&self, db: &mut PgConnection, lease: Duration) -> Result<Step, Error> {
         let is_woken = !self.wake_ups.is_empty();
         let is_ours = sqlx::query_scalar!(

@@ -1,4 +1,6 @@
 //! One destination as the relay sees it during one invocation: its queue, its limits and its report.
+//!
+//! The loop that works on a `Lane` is in `work`.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -14,6 +16,7 @@ use super::settings::Settings;
 /// Why the work on a lane had to stop.
 pub(super) enum Stop {
     OutOfTime,
+    /// The queue has failed with this error, so the lane backs off.
     BackOff(String),
     /// The queue refused a single event for an unknown reason. The lane or the event may be at fault.
     Unclear(String),
@@ -29,7 +32,7 @@ pub(super) struct Lane<'a, S> {
     pub settings: &'a Settings,
     pub destination: &'a str,
     pub queue_url: &'a str,
-    /// After it nothing more is read or sent.
+    /// The time that the run has left. When it is over, nothing more is read or sent.
     pub time: &'a RunTime,
     /// The longest message the queue takes; read once, before the first send.
     pub message_bytes_max: OnceLock<usize>,
@@ -37,8 +40,8 @@ pub(super) struct Lane<'a, S> {
 }
 
 impl<S: Sender> Lane<'_, S> {
-    /// The longest message the queue takes. If the queue does not say, the maximum of SQS; if it cannot be
-    /// asked, the lane backs off.
+    /// Returns the size of the longest message that the queue takes. If the queue refuses to say, this is the maximum of SQS.
+    /// If the queue does not respond at all, the lane backs off.
     pub(super) async fn message_bytes_max(&self) -> Result<usize, Stop> {
         if let Some(&known) = self.message_bytes_max.get() {
             return Ok(known);
@@ -75,6 +78,7 @@ impl<S: Sender> Lane<'_, S> {
         change(&mut self.report.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
+    /// Whether the run ends as soon as nothing is due, and does not wait for new events.
     pub(super) fn is_one_shot(&self) -> bool {
         self.settings.linger.is_zero()
     }

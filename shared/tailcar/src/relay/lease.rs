@@ -1,8 +1,9 @@
-//! Lanes: which relay sends to a destination now, and how healthy the destination is.
+//! The statements on lanes. A lane is a destination's row, which says which relay sends to that destination now, and whether
+//! its queue works.
 //!
-//! A relay holds a lane by a lease on the database's clock. Each of its writes compares the lease's token, so
-//! a relay that was frozen for longer than its lease cannot change a lane that another one holds. A lane in
-//! trouble backs off as a whole; its events keep their attempts. Nothing here reads events.
+//! A relay holds a lane by a lease on the database's clock. Each of its writes compares the lease's token, so a relay that was
+//! frozen for longer than its lease cannot change a lane that another relay holds. If the queue fails, the lane backs off as a
+//! whole, and its events lose no attempts. Nothing here reads events.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ impl Lease {
         &self.destination
     }
 
-    /// Errors in a row before the lane was taken. Above 0 the next send is a probe.
+    /// Returns how often the queue had failed in a row when the lane was taken. If it had failed at all, the next send is a
+    /// probe: a single event that tests the queue.
     pub fn failures(&self) -> u32 {
         self.failures
     }
@@ -37,11 +39,11 @@ impl Lease {
 #[derive(Debug)]
 pub enum Taken {
     Ours(Lease),
-    /// Another relay drains it.
+    /// Another relay holds the lane.
     Held,
-    /// It backs off: nobody may try it yet.
+    /// The lane is backing off after an error, and no relay may take it yet.
     BackingOff {
-        /// Until the next probe.
+        /// The time until the lane may be tried again.
         wait: Duration,
         /// The error of the last probe.
         last_error: String,

@@ -1,9 +1,14 @@
 //! The relay: the only component that sends. It moves outbox events from NEW to PUBLISHED or DEAD.
 //!
-//! It drains all destinations side by side: take the lane, read what is due, send with several calls in
-//! flight, then mark. Because it *sends first and marks after*, a relay that dies in between repeats a
-//! message but never loses one: the next relay takes the lane when the lease ends, and sends what is not
-//! marked. No transaction is open while it sends.
+//! A *lane* is a destination's row in the database, which a relay leases before it sends to that destination. The relay drains
+//! all destinations concurrently. For each, it takes the lane, reads the events that are due, sends them with several calls in
+//! flight, and then marks them as published. Because it *sends first and marks after*, a relay that dies in between repeats a
+//! message but never loses one: the next relay takes the lane when the lease ends, and sends what is not marked. No transaction
+//! is open while it sends.
+//!
+//! [`Relay::run`] starts one loop for each lane, and one *watch* that wakes the loops whose lanes have work. All of them share
+//! a deadline (`run_time`) and the `settings`, and each loop fills in a `report`. The SQL statements are in `lease` (for
+//! lanes), `outbox` (for events) and `burial` (for events that can never be sent). These modules do the rest:
 //!
 //! ```text
 //! work    take a lane, drain it, give it back      rhythm    when to look again
@@ -54,7 +59,7 @@ pub use crate::relay::report::{Ending, LaneReport, RelayReport, count, count_fai
 pub use crate::relay::sender::Sender;
 pub use crate::relay::settings::Settings;
 
-/// The most events of unknown destinations that one invocation handles.
+/// The most events of unknown destinations that one invocation makes DEAD.
 const UNROUTABLE_MAX: u32 = 1_000;
 
 /// Drains outbox lanes into their queues.
@@ -74,7 +79,7 @@ impl<S: Sender> Relay<S> {
         &self.sender
     }
 
-    /// Drains every lane until the linger is over, but stops before `time_left` ends.
+    /// Drains every lane for as long as [`Settings::linger`] says, but stops before `time_left` ends.
     ///
     /// An error in one lane is in its report and does not affect the others.
     ///
@@ -85,8 +90,8 @@ impl<S: Sender> Relay<S> {
         self.run_for(&self.run_time(time_left)).await
     }
 
-    /// Like [`Self::run`], but ends when nothing needs it or another relay is on duty. `wake_ups` are the ids of the messages
-    /// that have invoked it.
+    /// Like [`Self::run`], but ends as soon as no work is expected, or another relay is on duty. `wake_ups` are the ids of the
+    /// messages that have invoked this run.
     pub async fn run_on_demand(
         &self,
         on_demand: &OnDemand,
@@ -96,7 +101,8 @@ impl<S: Sender> Relay<S> {
         let (time, destinations, is_woken) =
             (self.run_time(time_left), self.destinations(), !wake_ups.is_empty());
         let duty = Duty::new(on_demand, &destinations, wake_ups);
-        // Only a woken run waits to learn whether it is on duty. A scheduled one sends even if that statement fails.
+        // A run that a wake-up has started finds out first whether it is on duty, and exits if it is not. A scheduled run does
+        // not wait for that statement, so that it sends even if the statement fails.
         let mut step = Step::Arrive;
         while is_woken && step == Step::Arrive && !time.left().is_zero() {
             step = duty.advance(&mut *self.db.acquire().await?, step, on_demand::LEASE).await?;
@@ -113,6 +119,7 @@ impl<S: Sender> Relay<S> {
         report
     }
 
+    /// Returns how long this run may read and send. The end of the invocation is kept for the calls that are still in flight.
     fn run_time(&self, time_left: Duration) -> RunTime {
         let (usable, linger) = (time_left.saturating_sub(self.settings.margin()), self.settings.linger);
         RunTime::lasting(if linger.is_zero() { usable } else { usable.min(linger) })
@@ -135,7 +142,7 @@ impl<S: Sender> Relay<S> {
         let watch = OptionFuture::from(lingers.then(|| Watch::new(&self.db, &destinations, time).run(due)));
         let (reports, unknown, _) = join3(lanes, self.bury_unroutable(&destinations), watch).await;
 
-        // Only logged: the next invocation tries again.
+        // This error is only logged, because the next invocation tries again.
         let unknown_destination = unknown.unwrap_or_else(|error| {
             tracing::warn!(error = %Chain(&error), "events of unknown destinations could not be read");
             0
@@ -143,7 +150,7 @@ impl<S: Sender> Relay<S> {
         Ok(RelayReport { destinations: destinations.into_iter().zip(reports).collect(), unknown_destination })
     }
 
-    /// Makes events DEAD that no relay will ever send; returns how many.
+    /// Makes the events of unknown destinations DEAD, because no relay will ever send them. Returns how many have died.
     async fn bury_unroutable(&self, configured: &[String]) -> Result<u64, crate::Error> {
         admission::admit_unroutable(&self.db, configured).await?;
         let unroutable =

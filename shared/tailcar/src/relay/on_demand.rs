@@ -1,4 +1,7 @@
-//! Ends a run of the relay as soon as nothing needs it. If its time ends first, it wakes a successor.
+//! Ends a run of the relay as soon as no work is expected. If the run's time ends while it is still needed, it wakes a
+//! successor.
+//!
+//! The statements that decide this are in `duty`. This module repeats them every few seconds, beside the loops that send.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,25 +17,27 @@ use crate::Error;
 use crate::job::wake;
 use crate::process::telemetry::Chain;
 
-/// So long can a dead relay keep wake-ups from starting another.
+/// The length of the duty's lease. If the relay on duty dies, wake-ups start no other relay for up to this long.
 pub(super) const LEASE: Duration = Duration::from_secs(10);
-/// Time for a successor's cold start, during which this relay goes on.
+/// How long before its end a relay wakes its successor. It keeps sending during the successor's cold start.
 const HANDOVER_MAX: Duration = Duration::from_secs(10);
+/// The shortest pause between two checks of whether the relay is needed.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// Beside a large backlog, checks take about one twentieth of the time.
+/// The pause after a check, as a multiple of the time that the check took. A large backlog makes checks slow, and they then
+/// take about one twentieth of the time.
 const CHECK_SPACING: u32 = 20;
 
 /// What a relay with `Profile=on-demand` needs beyond its other settings.
 #[derive(Clone, Debug)]
 pub struct OnDemand {
-    /// Of the queue of wake-ups.
+    /// The URL of the queue of wake-ups.
     pub queue_url: String,
     /// The destinations that have no consumer function.
     pub for_workers: Vec<String>,
-    /// How long it stays after a wake-up.
+    /// How long the relay stays after a wake-up. A writer relies on that, and sends no further wake-up for a moment.
     pub grace: Duration,
-    /// It stays for what is due within this time.
+    /// The relay stays if any work is due within this time.
     pub horizon: Duration,
 }
 
@@ -42,12 +47,13 @@ impl OnDemand {
             queue_url,
             for_workers,
             grace: wake::LASTS + Duration::from_secs(1),
-            // Scheduler may start a run at any second of its minute.
+            // EventBridge Scheduler may start a run at any second of its minute, so two runs can be almost two minutes apart.
             horizon: Duration::from_mins(2),
         }
     }
 
-    /// Follows `duty` from `step` for as long as `time` lasts, or ends it. Returns how many statements have failed.
+    /// Keeps checking whether the relay is needed, beginning with `step`, and ends `time` early if it is not. Returns how many
+    /// statements have failed.
     pub(super) async fn attend(
         &self,
         db: &PgPool,
@@ -114,7 +120,8 @@ async fn decide(
     let mut connection = connection?;
     while !matches!(step, Step::Stay | Step::Exit) {
         let Ok(next) = timeout(time.left(), duty.advance(&mut connection, *step, lease)).await else {
-            // Until the server answered, it would keep its place in the pool from the next invocation.
+            // The connection is closed. Otherwise it would occupy the pool until the server answered, and the next invocation
+            // might find no connection.
             drop(connection.detach());
             break;
         };

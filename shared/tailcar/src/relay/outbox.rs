@@ -31,15 +31,15 @@ pub struct EventKey {
 /// An event that is due, as it was when it was read.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// Needed to move it after it was sent or refused.
+    /// The event's id and round, with which it is marked after it was sent or refused.
     pub key: EventKey,
     /// The message; `None` when it is longer than [`Bounds::body_bytes`].
     pub body: Option<String>,
-    /// Only an integration event has any: its own, `tailcar_event_id` and `tailcar_sequence`.
+    /// The message attributes. Only an integration event has any: its own, `tailcar_event_id` and `tailcar_sequence`.
     pub attributes: BTreeMap<String, String>,
-    /// Becomes the message group.
+    /// The key that becomes the message's group id.
     pub ordering_key: Option<String>,
-    /// Sent as `AWSTraceHeader`.
+    /// The trace header, which is sent as `AWSTraceHeader`.
     pub trace_header: Option<String>,
     /// How often sending this event failed.
     pub attempt_count: u32,
@@ -61,11 +61,11 @@ impl Cursor {
 /// The limits of one read.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// At least 1.
+    /// The most events in one read; at least 1.
     pub events: usize,
-    /// All bodies, attributes and ordering keys together. The first event is returned whatever its size.
+    /// The most bytes of all bodies, attributes and ordering keys together. The first event is returned whatever its size.
     pub bytes: usize,
-    /// One body; a longer one is not returned.
+    /// The most bytes of one body. An event with a longer body is returned without it.
     pub body_bytes: usize,
 }
 
@@ -164,10 +164,16 @@ pub async fn read_due(
     Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor, more })
 }
 
-/// Reads the next events of a FIFO queue: of each key after `key` the first 10, so that no backlog stops other keys.
+/// Reads the next events of a FIFO queue, for the ordering keys that sort after `key`. It takes at most 10 events of each key,
+/// so that one key's backlog does not hold up the other keys.
 ///
-/// No event overtakes an earlier NEW one of its key. One that waits after a failure holds the later ones back; those that
-/// wait for a redrive's rate go early when the key's newest is due. An event without a key is alone under its own id.
+/// No event overtakes an earlier NEW event of its key:
+///
+/// - An event that waits after a failure holds back the later ones.
+/// - Events that only wait because a redrive has spread them over time are sent early, as soon as their key's newest event is
+///   due.
+///
+/// An event without an ordering key uses its own id as the key.
 pub async fn read_ordered(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -194,6 +200,7 @@ pub async fn read_ordered(
     .fetch_all(db)
     .fault_point("outbox::read_ordered")
     .await?;
+    // An empty read that began after some key has not seen the keys before it, so another read has to start from the first.
     let more = !rows.is_empty() || !key.is_empty();
     Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor: Cursor::START, more })
 }
@@ -264,7 +271,8 @@ fn whole(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Ids and rounds, sorted, so that relays which mark the same events lock them in the same order.
+/// Returns the ids and the rounds, sorted. Relays that mark the same events then lock them in the same order, and cannot
+/// deadlock.
 fn in_key_order(keys: &[EventKey]) -> (Vec<EventId>, Vec<i32>) {
     let mut keys: Vec<_> = keys.iter().collect();
     keys.sort();

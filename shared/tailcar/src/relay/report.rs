@@ -23,9 +23,9 @@ pub enum Ending {
     #[default]
     Drained,
     OutOfTime,
-    /// Its queue refused or did not respond; see `last_error`.
+    /// The lane's queue has refused a call or did not respond; see `last_error`.
     BackingOff,
-    /// Another relay has it.
+    /// Another relay holds the lane.
     Held,
     /// A database statement failed; see `last_error`.
     Failed,
@@ -36,8 +36,8 @@ pub struct LaneReport {
     pub ending: Ending,
     /// Events sent and marked.
     pub published: u64,
-    /// Events that were sent but had been moved by somebody else meanwhile. Consumers tolerate the repeated
-    /// messages.
+    /// Events that were sent, but that somebody else had changed before this relay could mark them. Consumers tolerate the
+    /// repeated messages.
     pub repeated: u64,
     /// Entries that failed and will be tried again.
     pub transient: u64,
@@ -52,7 +52,7 @@ pub struct LaneReport {
     pub reads: u64,
     /// Reads that found nothing.
     pub empty_reads: u64,
-    /// Statements that moved events.
+    /// Statements that marked, postponed or buried events.
     pub writes: u64,
     /// Times the lane went into back-off.
     pub back_offs: u64,
@@ -67,7 +67,8 @@ pub struct LaneReport {
 
 impl LaneReport {
     pub(super) fn log(&self, destination: &str) {
-        // A local run has a report each second, and its consumers log each job.
+        // A local run makes a report each second, and its consumers already log each job. So it logs only the reports that show
+        // trouble.
         if !is_lambda() && self.dead == 0 && self.last_error.is_none() {
             return;
         }
@@ -89,7 +90,8 @@ impl LaneReport {
 }
 
 impl RelayReport {
-    /// Failed database statements. Errors of a queue do not count: its lane backs off.
+    /// Returns the number of failed database statements. Errors of a queue do not count, because its lane handles them by
+    /// backing off.
     pub fn errors(&self) -> u64 {
         self.destinations.values().map(|lane| lane.failures).sum()
     }
@@ -110,7 +112,7 @@ pub fn count(run: &Result<RelayReport, crate::Error>) {
     Line::stack().count("RelayErrors", report.errors()).emit();
 }
 
-/// Publishes that a run could not begin.
+/// Counts one error of the relay itself, such as a run that could not begin.
 pub fn count_failure() {
     Line::stack().count("RelayErrors", 1).emit();
 }

@@ -1,4 +1,7 @@
-//! When to read a lane again, and from where: often while it is active, seldom while it is idle.
+//! Decides when to poll a destination's events again: often while it is busy, and seldom while it is idle.
+//!
+//! Most reads continue after a cursor, and so miss an event whose transaction committed late. A *rescan* reads from the start
+//! to find such events. This module also decides how often that happens.
 
 use std::time::{Duration, Instant};
 
@@ -8,9 +11,10 @@ pub(crate) const PASS_MAX: Duration = Duration::from_secs(3);
 const ACTIVE: Duration = Duration::from_secs(1);
 /// The pause between reads of an active lane.
 const ACTIVE_POLL: Duration = Duration::from_millis(10);
-/// The longest pause between two looks at a lane.
+/// The longest pause between two polls of a lane.
 pub(crate) const IDLE_POLL: Duration = Duration::from_millis(180);
-/// Rescans take at most one twentieth of the time, as long as that keeps them within [`RESCAN_WAIT_MAX`].
+/// The time from one rescan to the next, as a multiple of the time that the rescan took. So rescans take at most one twentieth
+/// of the time, unless that would put them more than [`RESCAN_WAIT_MAX`] apart.
 const RESCAN_SPACING: u32 = 20;
 /// The longest time between two rescans, and so the longest wait of an event whose transaction was open for long.
 const RESCAN_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -34,7 +38,7 @@ impl Rhythm {
         self.active_until = Instant::now() + ACTIVE;
     }
 
-    /// The pause before the next read; it grows while the lane stays idle.
+    /// Returns the pause before the next read. It doubles while the lane stays idle.
     pub(crate) fn next_pause(&mut self) -> Duration {
         let pause = self.pause;
         if self.active_until <= Instant::now() {
@@ -51,8 +55,8 @@ impl Rhythm {
         self.rescan_at <= Instant::now()
     }
 
-    /// A read from the start is cheap, unless an old snapshot keeps published events in the index. So the
-    /// longer it takes, the longer we wait for the next one, up to a limit.
+    /// Records a rescan, and schedules the next one. A rescan is cheap, unless an old snapshot keeps published events in the
+    /// index. So the longer this one took, the later the next one comes, up to a limit.
     pub(crate) fn rescanned(&mut self, began: Instant, took: Duration) {
         self.rescan_at = began + (took * RESCAN_SPACING).min(RESCAN_WAIT_MAX);
     }

@@ -1,4 +1,4 @@
-//! How long one run of the relay goes on. All its parts share it, and one may end it early.
+//! The time that one run of the relay has left. All parts of the run share it, and any of them can end it early for all.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ impl RunTime {
         self.is_ended.send_replace(true);
     }
 
-    /// Returns `false` as soon as it is clear that the run ends first.
+    /// Sleeps for `pause`. Returns `false` as soon as it is clear that the run ends before the pause does.
     pub async fn sleep(&self, pause: Duration) -> bool {
         let mut is_ended = self.is_ended.subscribe();
         pause < self.left() && timeout(pause, is_ended.changed()).await.is_err()

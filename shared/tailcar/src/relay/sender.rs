@@ -17,12 +17,12 @@ pub struct BatchEntry {
     pub group_id: Option<String>,
     /// Only for a FIFO queue, which drops a second message with the same id for five minutes.
     pub deduplication_id: Option<String>,
-    /// Sent as the system attribute `AWSTraceHeader`, which does not count towards the message size.
+    /// The trace header. It is sent as the system attribute `AWSTraceHeader`, which does not count towards the message size.
     pub trace_header: Option<String>,
 }
 
 impl BatchEntry {
-    /// Its size as SQS counts it.
+    /// Returns the size of the message as SQS counts it.
     pub fn bytes(&self) -> usize {
         self.body.len() + bytes(&self.attributes)
     }

@@ -8,20 +8,21 @@ use crate::process::settings::Reader;
 
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// All destinations it drains, with the URLs of their queues.
+    /// The destinations that the relay drains, with the URLs of their queues.
     pub queues: BTreeMap<String, String>,
-    /// How long an invocation keeps looking for events, from its start. Zero: until nothing is due.
+    /// How long an invocation keeps polling for events, from its start. With zero, it ends as soon as nothing is due.
     pub linger: Duration,
-    /// Pauses of a lane or an entry after an error.
+    /// How long a lane or a single event waits after an error.
     pub backoff: Backoff,
-    /// Calls in flight for each lane.
+    /// The most calls in flight for each lane.
     pub in_flight: usize,
     /// How long one call may take.
     pub send_timeout: Duration,
-    /// How long a lane is taken for, and so how long a dead relay blocks it. A call may begin when a third of
-    /// it is over, so it must be at least twice as long as a call.
+    /// How long a lane is leased, and so how long a relay that has died blocks it. The lease is renewed only after a third of
+    /// it has passed, so it must be at least twice as long as `send_timeout` to outlast every call.
     pub lease: Duration,
-    /// How long an event of an unknown destination waits for a relay that knows it: longer than a deploy.
+    /// How long an event of an unknown destination waits for a relay that knows the destination, before it becomes DEAD. This
+    /// must be longer than a deploy.
     pub unknown_grace: Duration,
 }
 
@@ -51,7 +52,7 @@ impl Settings {
         Self { linger, ..default }
     }
 
-    /// Time at the end of an invocation that is reserved for the last calls and marks.
+    /// Returns the time at the end of an invocation that is reserved for the last calls, and for marking their events.
     pub fn margin(&self) -> Duration {
         self.send_timeout + Duration::from_secs(2)
     }

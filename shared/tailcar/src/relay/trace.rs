@@ -1,12 +1,13 @@
-//! Recognises the trace headers of X-Ray. SQS refuses a message that has any other.
+//! Checks and trims an event's trace header. SQS accepts only headers in the format of X-Ray, and refuses a message with any
+//! other.
 
-/// The limit that AWS documents for the header elsewhere; SQS names none.
+/// The longest header that is sent. SQS names no limit, so this is the one that AWS documents for the header elsewhere.
 const BYTES_MAX: usize = 256;
 
-/// The part of `header` that identifies the trace; `None` unless it is one of X-Ray.
+/// Returns the fields of `header` that identify the trace, or `None` if it is not a header of X-Ray.
 ///
-/// Lambda counts a chain of invocations in the field `Lineage`, and stops it at about 16. Each message of a job has
-/// the same header, so such a job would neither run nor die.
+/// The field `Lineage` is left out. Lambda counts a chain of invocations in it, and stops the chain at about 16. Every message
+/// of a job has the same header, so a job at the end of such a chain would neither run nor die.
 pub(super) fn to_send(header: &str) -> Option<String> {
     let is_kept = |field: &&str| matches!(field.split_once('='), Some(("Root" | "Parent" | "Sampled", _)));
     is_x_ray(header).then(|| header.split(';').filter(is_kept).collect::<Vec<_>>().join(";"))

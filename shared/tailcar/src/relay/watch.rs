@@ -1,6 +1,8 @@
-//! Asks in one statement which destinations have something to send, so that an idle lane costs none.
+//! The *watch* polls all destinations with one statement, and wakes the lanes that have something to do. So an idle lane runs
+//! no statement of its own.
 //!
-//! It only wakes lanes; they decide for themselves what to send. So when it gets no answer, it wakes them all.
+//! The watch only wakes lanes, and each lane decides for itself what to send. Waking a lane needlessly does no harm, so the
+//! watch wakes them all when its statement fails.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -18,14 +20,15 @@ use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::process::telemetry::Chain;
 
-/// The pause while a newer relay watches too, or the lanes look for themselves.
+/// The pause between polls while a newer relay watches too, or while the watch wakes all lanes after an error.
 const SLOW_POLL: Duration = Duration::from_secs(1);
-/// If it takes longer, the connection is lost, or one lane is full of dead rows and must not hold up the others.
+/// The timeout of a poll. If one takes longer, either the connection is lost, or one destination has so many dead rows that it
+/// would hold up the others.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// For how long the lanes look for themselves after an error.
+/// How long the watch stops polling after an error. Meanwhile it wakes every lane each second.
 const BREAK: Duration = Duration::from_secs(10);
 
-/// The destinations that had something to do at the last look.
+/// The destinations that had something to do at the last poll.
 pub(super) type Due = watch::Receiver<Vec<String>>;
 
 pub(super) struct Watch<'a> {
@@ -34,13 +37,14 @@ pub(super) struct Watch<'a> {
     time: &'a RunTime,
     rhythm: Rhythm,
     break_until: Instant,
-    /// Kept between looks, since the pool checks a connection with a statement of its own.
+    /// The connection of the last poll. It is kept, because the pool would test it with an extra statement each time.
     connection: Option<PoolConnection<Postgres>>,
 }
 
+/// The result of one poll.
 struct Look {
     due: Option<Vec<String>>,
-    /// Another relay watches all these destinations, and for longer.
+    /// Whether another relay watches all these destinations, and will go on for longer than this one.
     is_relieved: bool,
 }
 
@@ -49,7 +53,7 @@ impl<'a> Watch<'a> {
         Self { db, destinations, time, rhythm: Rhythm::new(), break_until: Instant::now(), connection: None }
     }
 
-    /// Tells `lanes` what it sees, until its time is over or they have all ended.
+    /// Polls, and sends the due destinations to `lanes`, until the run's time is over or all lanes have ended.
     pub async fn run(mut self, lanes: watch::Sender<Vec<String>>) {
         if let Err(error) = self.announce().await {
             warn!(error = %Chain(&error), "other relays and workers were not told that this relay runs");
@@ -68,9 +72,11 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// A lane that is locked is left out, so that it delays no other.
+    /// Records in each lane until when this relay watches it. Older relays then poll less often, and workers stand by. A lane
+    /// whose row is locked is skipped, so that it delays no other.
     async fn announce(&self) -> Result<(), Error> {
-        // First, so that the time for connecting is not added to its end.
+        // The connection is acquired before the time left is read. Otherwise the recorded end would be late by the time that
+        // connecting took.
         let mut connection = self.db.acquire().await?;
         sqlx::query!(
             r#"
@@ -109,6 +115,7 @@ impl<'a> Watch<'a> {
             None => self.db.acquire().await?,
         };
         let (began, rescans) = (Instant::now(), self.rhythm.is_rescan_due());
+        // Between rescans, a poll reads only the events that became due recently, which skips the dead rows before them.
         let recent = (!rescans).then_some(PASS_MAX);
         let Ok(look) = timeout(ANSWER_MAX, self.ask(&mut connection, recent)).await else {
             drop(connection.detach());
@@ -117,6 +124,7 @@ impl<'a> Watch<'a> {
         if rescans {
             self.rhythm.rescanned(began, began.elapsed());
         }
+        // The connection is kept only while no lane has work and the pool can spare it, so that no lane has to wait for it.
         let has_spare = self.db.num_idle() > 0 || self.db.size() < self.db.options().get_max_connections();
         if has_spare && look.as_ref().is_ok_and(|look| look.due.is_none()) {
             self.connection = Some(connection);

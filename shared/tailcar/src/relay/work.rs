@@ -1,8 +1,9 @@
-//! Works on one lane during one invocation: takes it, drains it, looks for more, and gives it back.
+//! The loop of one lane during one invocation: it takes the lane's lease, sends what is due, polls for more, and releases the
+//! lease.
 //!
-//! A lane is held only while it has work; in between it waits for the watch. One that backs off is tried again later.
-//! A relay whose time is up gives its lane back, so that the next one continues at once. Errors of a lane end in its
-//! report.
+//! The lease is held only while the lane has work. In between, the loop waits until `watch` wakes it. A lane that backs off is
+//! tried again after its delay. A relay whose time is up releases its lanes, so that the next relay can continue at once. An
+//! error is recorded in the lane's report, and affects no other lane.
 
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
@@ -24,6 +25,7 @@ const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 /// When the lane is taken again.
 #[derive(Clone, Copy)]
 enum Next {
+    /// When the watch reports that the destination has work.
     WhenDue,
     After(Duration),
     /// Not in this invocation.
@@ -36,6 +38,7 @@ impl<S: Sender> Lane<'_, S> {
         let mut goes_on = self.is_one_shot() || self.wait(Next::WhenDue, &mut due).await;
         while goes_on {
             let next = self.turn(&due).await.unwrap_or_else(|error| self.leave(&error));
+            // What the watch reported during this turn may have been sent by now, so only a later report wakes the lane.
             due.mark_unchanged();
             goes_on = !self.is_one_shot() && self.wait(next, &mut due).await;
         }
@@ -44,7 +47,7 @@ impl<S: Sender> Lane<'_, S> {
         report
     }
 
-    /// Returns `false` if the invocation ends first.
+    /// Waits until the lane should be taken again. Returns `false` if the invocation ends first.
     async fn wait(&self, next: Next, due: &mut Due) -> bool {
         match next {
             Next::WhenDue => {
@@ -64,6 +67,7 @@ impl<S: Sender> Lane<'_, S> {
         due.borrow().iter().any(|destination| destination == self.destination)
     }
 
+    /// Takes the lane if it is free, and drains it.
     async fn turn(&self, due: &Due) -> Result<Next, crate::Error> {
         match lease::take(self.db, self.destination, self.settings.lease).await? {
             Taken::Ours(lease) => self.drain(lease, due).await,
@@ -89,8 +93,8 @@ impl<S: Sender> Lane<'_, S> {
             match passed {
                 Ok(Some(answered)) => {
                     rhythm.found();
-                    // Events that were given up without a call say nothing about the queue: it still needs a
-                    // probe.
+                    // Only an answer from the queue ends the backoff. If the pass has buried its events without a call, the
+                    // queue still needs a probe.
                     if answered && lease.failures() > 0 {
                         lease::recover(self.db, &mut lease).await?;
                         info!(destination = self.destination, "lane {} has recovered", self.destination);
@@ -118,11 +122,12 @@ impl<S: Sender> Lane<'_, S> {
         match stop {
             Stop::OutOfTime => self.give_back(lease, Ending::OutOfTime, Next::Never).await,
             Stop::BackOff(error) => self.back_off(lease, error, self.delay(failures)).await,
-            // The next probe sends another event. It comes soon, since several bad ones may be at the front.
+            // The delay does not grow here. The next probe sends a different event, and should come soon, since several bad
+            // events may be at the front.
             Stop::Unclear(error) => self.back_off(lease, error, self.delay(1)).await,
             Stop::Lost => Ok(self.ended(Ending::Held, None, Next::WhenDue)),
             Stop::Database(error) => {
-                // The first error counts. If this fails too, the lease ends by itself.
+                // The first error is the one to report. If the release fails too, the lease ends by itself.
                 let _ = lease::release(self.db, lease).await;
                 Err(error)
             }
@@ -143,6 +148,7 @@ impl<S: Sender> Lane<'_, S> {
         Ok(self.ended(Ending::BackingOff, Some(error), Next::After(delay)))
     }
 
+    /// Reports a failed statement. The lane is tried again in this invocation only if the error is transient.
     fn leave(&self, error: &crate::Error) -> Next {
         let (destination, words) = (self.destination, Chain(error).to_string());
         warn!(destination, error = words, "lane {destination} stopped: a database statement failed");
