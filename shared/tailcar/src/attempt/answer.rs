@@ -1,4 +1,4 @@
-//! What the database says about a message's job, and what then happens to the message.
+//! The outcome of claiming a message's job, and what then happens to the message: it is deleted, or kept and delivered again.
 
 use std::time::{Duration, Instant};
 
@@ -8,37 +8,40 @@ use crate::job::words::words;
 /// How soon a message that matches no job comes back. With the queue's `maxReceiveCount` it then reaches the
 /// dead-letter queue within minutes.
 const UNMATCHED_WAIT: Duration = Duration::from_secs(10);
-/// The first wait for a turn, and the wait of a message whose job somebody else has claimed.
+/// The first wait of a message whose job could not be claimed now, and the wait after another consumer has taken the job over.
 const SOON: Duration = Duration::from_secs(1);
-/// The longest wait for a turn.
+/// The longest wait of a message whose job was locked, or for which there was no time.
 const TURN_MAX: Duration = Duration::from_mins(5);
-/// The longest wait for the database. Far below a visibility timeout, so that work resumes soon after an outage.
+/// The longest wait of a message while the database is unavailable. It is far below a visibility timeout, so that work resumes
+/// soon after an outage.
 const OUTAGE_MAX: Duration = Duration::from_mins(1);
 
 words! {
     /// The database's answer to one message. The claim statement tests the variants in order.
     Answer {
-        /// Unreadable, an unknown job, a job of another destination, or a redrive that has not happened.
+        /// The message is unreadable, or names an unknown job, a job of another destination, or a redrive that has not
+        /// happened.
         Unmatched = "unmatched",
         /// The message's generation is older than the job's.
         Superseded = "superseded",
-        /// The job is terminal.
+        /// The job has succeeded or is DEAD.
         Finished = "finished",
         /// Somebody holds the job: a live lease, or a lock on its row at this instant.
         Held = "held",
         /// The job waits for its time or its next attempt, or its whole destination is paused.
         Early = "early",
-        /// The same, for long or in a pause. Its event is NEW again, and brings another message when it is due.
+        /// Like `Early`, but the wait is spent in the outbox, for example because it is long or the destination is paused. The
+        /// job's event is NEW again, and brings another message when it is due.
         InOutbox = "in_outbox",
-        /// Its window was corrected, or it is the failure job of a job that has been redriven. The job is DEAD now.
+        /// The job's window was corrected, or this is the failure job of a job that has been redriven. The job is DEAD now.
         Stale = "stale",
-        /// It waited longer than its `max_age`. The job is DEAD now.
+        /// The job has waited longer than its `max_age`, and is DEAD now.
         Expired = "expired",
-        /// Its attempts are used up. The job is DEAD now.
+        /// The job's attempts are used up, and it is DEAD now.
         Exhausted = "exhausted",
-        /// May run, but only alone: it may have killed its last holder, or it has a single attempt left, which a
-        /// neighbour that kills the process must not use up. A job with a large payload gets this answer too, before the
-        /// three above, so that no batch holds many of them in memory.
+        /// The job may run, but only alone. Either it may have killed its last holder, or it has a single attempt left, which
+        /// another job must not use up by killing the process. A job with a large payload gets this answer too, even if it is
+        /// stale, expired or exhausted, so that no batch holds many such payloads in memory.
         Suspect = "suspect",
         /// The job is ours until the lease ends.
         Won = "won",
@@ -59,7 +62,7 @@ impl Answer {
         )
     }
 
-    /// What happens to a message with this answer that was delivered `receives` times.
+    /// Decides what happens to a message that has got this answer, and has been delivered `receives` times.
     ///
     /// Without a `wait` the job's row was locked. That is usually brief, but the lock of a frozen sandbox lasts
     /// until the server ends it.
@@ -80,7 +83,7 @@ impl Answer {
 pub(crate) enum MessageAction {
     Delete,
     KeepUntil(Instant),
-    /// Keep it until the queue's own visibility timeout ends.
+    /// Keep the message until the queue's own visibility timeout ends.
     Keep,
 }
 
@@ -93,7 +96,7 @@ impl MessageAction {
         Self::keep_for(Backoff { base: SOON, cap: TURN_MAX }.delay(receives, 1.0))
     }
 
-    /// Keeps the message of a job about which the database could not be asked or told.
+    /// Keeps the message of a job whose claim or outcome could not be written, because the database was unavailable.
     pub(crate) fn after_outage(receives: u32) -> Self {
         Self::keep_for(Backoff { base: SOON, cap: OUTAGE_MAX }.delay(receives, 1.0))
     }

@@ -1,4 +1,4 @@
-//! When the handlers of a batch are stopped, and whose fault that is.
+//! Decides when the handlers of a batch in Lambda are stopped, and whether a stopped job loses an attempt.
 //!
 //! If Lambda ended the invocation, every job that is still claimed would lose an attempt and wait for its
 //! message's visibility timeout. So handlers are stopped a moment earlier, and their jobs are given back.
@@ -9,17 +9,19 @@ use super::Unfinished;
 use crate::handler::Failure;
 use crate::process::time_left::TimeLeft;
 
-/// The end of an invocation is kept for giving jobs back.
+/// The time at the end of an invocation that is reserved for giving jobs back.
 const RESERVE: Duration = Duration::from_secs(1);
-/// A job that had this share of the batch's time is too slow by itself. With less, its neighbours may be why.
+/// A job that has run for this share of the batch's time is too slow by itself, and loses an attempt. With a smaller share, the
+/// other jobs of the batch may be why it did not finish.
 const OWN_SHARE: f64 = 0.9;
-/// A job may take this much longer than its neighbours.
+/// How many times as long as the slowest job before it a job is expected to take at most.
 const MARGIN: f64 = 1.5;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     /// The end of the invocation; `None` in a worker.
     end: Option<TimeLeft>,
+    /// The time that the handlers had when the batch began.
     length: Duration,
 }
 
@@ -39,12 +41,13 @@ impl Deadline {
         self.end.map_or(Duration::MAX, |end| end.remaining())
     }
 
-    /// Whether a job may start that perhaps gets no other attempt, if the slowest before it took `needed`.
+    /// Whether there is time to start a job that must run alone, if the slowest work before it took `needed`. This may be the
+    /// job's last attempt, so it also needs at least half of the batch's time.
     pub(crate) fn has_room_for(&self, needed: Duration) -> bool {
         self.remaining() >= needed.mul_f64(MARGIN).max(self.length / 2)
     }
 
-    /// Why a job is not done that was stopped in `stage`, after its handler had run for `worked` in all.
+    /// Returns the reason for a job that the deadline has stopped in `stage`, after its handler had run for `worked` in all.
     pub(crate) fn missed(&self, stage: &'static str, worked: Duration) -> Unfinished {
         let why = format!("{stage} was stopped: the function's time ran out after {worked:.1?} for this job");
         if worked >= self.length.mul_f64(OWN_SHARE) {

@@ -1,7 +1,8 @@
-//! An external handler that takes the [statement](crate::Job::finish_statement) completes its job itself.
+//! Handlers that complete their own job. An external handler can take the [finish statement](crate::Job::finish_statement), and
+//! run it in a transaction of its own, with any driver.
 //!
-//! From then on the engine never does, and what the handler returns proves nothing. The job is done if and only if the
-//! database says so.
+//! From then on Tailcar never completes that job, and the handler's result proves nothing: it may return `Ok` without a commit,
+//! or fail after one. The job is done if and only if the database says so.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,13 +17,14 @@ use super::{Attempt, Unfinished};
 use crate::process::telemetry::Chain;
 use crate::{Failure, Statement};
 
-/// The statement locks the job against any takeover, so a process that freezes before its commit must lose its transaction.
+/// The finish statement. It locks the job against any takeover, so it also sets an idle timeout. Otherwise a process that froze
+/// before its commit would block the job for ever.
 const FINISH: &str = "\
     select set_config('idle_in_transaction_session_timeout', '30s', true) \
       from tailcar_outbox.tailcar_finish(split_part($1::text, ' ', 1), \
                                          set_config('tailcar.claim', split_part($1::text, ' ', 2), true)::uuid)";
 
-/// A job with one attempt would die of a lock, so its statement waits.
+/// The finish statement of a job with a single attempt. A lock timeout would make such a job DEAD, so this one waits for locks.
 const FINISH_ONLY_ATTEMPT: &str = "\
     select set_config('idle_in_transaction_session_timeout', '30s', true) \
       from tailcar_outbox.tailcar_finish(split_part($1::text, ' ', 1), \
@@ -31,11 +33,12 @@ const FINISH_ONLY_ATTEMPT: &str = "\
 
 const NOT_COMMITTED: &str = "its handler took the finish statement, and returned without having committed it";
 
-/// PostgreSQL's messages, since only the text of another driver's error can be read.
+/// Parts of PostgreSQL's messages about conflicts between transactions. The handler may use any driver, so only the text of its
+/// error can be read.
 const CONTENTION: [&str; 3] = ["could not serialize access", "deadlock detected", "due to lock timeout"];
 const CONCURRENT_UPDATE: &str = "could not serialize access due to concurrent update";
 
-/// Whether the statement of a claim was taken. All copies of the claim share it.
+/// Records whether the handler has taken a claim's finish statement. All copies of the claim share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delegation(Arc<Flags>);
 
@@ -74,7 +77,8 @@ impl PartialEq for Delegation {
 
 impl Eq for Delegation {}
 
-/// How an attempt has ended whose handler took the statement. `unfinished` is why the handler did not return `Ok`.
+/// Asks the database whether a handler that took the finish statement has completed its job. `unfinished` is why the handler
+/// did not return `Ok`, if it did not.
 pub(super) async fn judge(
     host: &dyn Host,
     attempt: &Attempt,
@@ -83,7 +87,7 @@ pub(super) async fn judge(
     if attempt.claim.delegation().0.is_committed.load(Ordering::SeqCst) {
         return Ok(());
     }
-    // If the database does not say, the job is given back. That changes nothing if it is completed after all.
+    // If the database does not answer, the job is given back. That changes nothing if the job was completed after all.
     let is_done = host.finish(&attempt.claim, Step::Confirm).await;
     match (is_done.map_err(Unfinished::blocked)?, unfinished) {
         (true, None) => Ok(()),

@@ -1,7 +1,8 @@
-//! What becomes of a job that was not done, and of its message.
+//! Decides what becomes of a job that was not done, and of its message. `give_back` then records the decision.
 //!
-//! Only a failure of the job itself counts as an attempt. If something else was in the way, only every 20th time
-//! does. But a job with a single attempt is never started twice, so for it everything counts once it has begun.
+//! Only a failure of the job itself uses up an attempt. If something else was in the way, such as a lock or an outage, the job
+//! is *released*, and only every 20th release in a row counts as an attempt. A job with a single attempt is the exception: it
+//! must never be started twice, so any end counts once its external work may have begun.
 
 use std::error::Error;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::job::error::Obstacle;
 use crate::job::{Backoff, DeadReason};
 use crate::process::telemetry::Chain;
 
-/// The wait after a lock or a connection was in the way. Short, since that usually passes quickly.
+/// The backoff of a released job. It is short, since a lock or a lost connection usually passes quickly.
 const BLOCKED: Backoff = Backoff { base: Duration::from_secs(2), cap: Duration::from_mins(1) };
 
 /// A database that gives no connection in this time counts as unavailable.
@@ -97,7 +98,10 @@ impl Ending<'_> {
         }
     }
 
-    /// An error does not say which database it is from. Any but the job's is a service, whose outage uses attempts.
+    /// Whether trouble with the job's own database explains a handler's connection error.
+    ///
+    /// The error does not say which database it is from. If the job's own is fine, the handler was calling another database.
+    /// That counts as an external service, whose outage uses up attempts.
     async fn own_database_explains(&self, obstacle: Obstacle) -> bool {
         let (pools, limit) = (self.host.pools(), CONNECT_TIME.min(self.host.deadline().remaining()));
         (obstacle == Obstacle::PoolTimeout && pools.any_is_exhausted())
@@ -149,7 +153,8 @@ impl Ending<'_> {
             Failure::Busy { after, source } => {
                 let backoff = pause::backoff(after);
                 self.pause(backoff).await;
-                // Not until the pause ends, which may be an operator's: a resume would not free the job.
+                // The job does not wait for the end of the pause, which may be an operator's long one. Otherwise resuming the
+                // destination would not free the job.
                 self.defer(End::Defer(backoff.base), &with_causes(&*source)).await
             }
         }
@@ -218,7 +223,7 @@ impl Ending<'_> {
     }
 
     fn lost(&self) -> Outcome {
-        // Its commit may have been on its way when the handler was stopped.
+        // A handler that took the finish statement may have sent its commit just before it was stopped.
         let unless = if self.attempt.claim.delegation().is_taken() {
             ", unless its handler has just completed the job"
         } else {

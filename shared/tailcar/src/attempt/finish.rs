@@ -1,8 +1,8 @@
 //! The statements that complete jobs.
 //!
-//! The guards are the job's id, `claimed_by`, the status, the attempt and the redrive generation. So a claim
-//! that lost its job, to another claim after the lease or to a redrive, can no longer change the row. A claim
-//! whose lease ended but whose job nobody took over is still good: nobody else can have done the work.
+//! Each statement compares the job's id, `claimed_by`, the status, the attempt and the redrive generation, which are called the
+//! *guards*. So a claim that has lost its job, to a takeover or to a redrive, can no longer change the row. A claim whose lease
+//! has ended is still good as long as nobody has taken the job over, because nobody else can have done the work.
 
 use std::time::{Duration, Instant};
 
@@ -22,17 +22,18 @@ use crate::fault::FaultPoint;
 use crate::job::words::words;
 use crate::process::telemetry::Chain;
 
-/// The time for one completion. The shorter fits into what is left of an invocation after its deadline.
+/// The shortest and the longest timeout of one completion. The shortest fits into what is left of an invocation after its
+/// deadline.
 const COMPLETION_TIME: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(5));
 
 words! {
     /// What has become of one of several jobs that were to be completed.
     Completion {
-        /// It has succeeded in this attempt.
+        /// The job has succeeded in this attempt.
         Done = "done",
-        /// Somebody has locked it, perhaps to cancel it. It is still held.
+        /// Somebody has locked the job, perhaps to cancel it. The claim still holds it.
         Locked = "locked",
-        /// It was cancelled or taken over.
+        /// The job was cancelled or taken over.
         Lost = "lost",
     }
 }
@@ -64,10 +65,11 @@ impl<'a> Guards<'a> {
     }
 }
 
-/// Marks the jobs of `claims` SUCCEEDED, in the transaction that holds their effects; returns the
-/// `claimed_by` of those that still held their job. If one with effects is missing, roll back.
+/// Marks the jobs of `claims` SUCCEEDED, in the transaction that holds their effects. Returns the `claimed_by` of the claims
+/// that still held their job. If a claim is missing whose job has written rows, the caller must roll back.
 ///
-/// It makes the destination's next pause short again: a service that refuses some calls may still take others.
+/// A success also resets the length of the destination's next pause, since a service that refuses some calls may still take
+/// others.
 ///
 /// It fails within 50 ms if a writer has locked one of the jobs to cancel it, so that the two cannot deadlock.
 pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Uuid>, Error> {
@@ -90,7 +92,7 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
     Ok(done)
 }
 
-/// Completes jobs that write no rows, and answers each. One that is locked delays no other.
+/// Completes jobs that write no rows, and returns an outcome for each. A locked job is skipped, so that it delays no other.
 pub async fn complete_unlocked(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -111,7 +113,8 @@ pub async fn complete_unlocked(
     Completion::parse_all(&answers.fetch_one(db).fault_point("finish::complete_unlocked").await?)
 }
 
-/// The `claimed_by` of those `claims` that have completed their job. One that took a job over has a later attempt.
+/// Returns the `claimed_by` of those `claims` that have completed their job. If another claim has taken a job over and
+/// completed it, the job has a higher attempt count, and so does not match.
 pub(crate) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Uuid>, Error> {
     let guards = Guards::of(claims);
     let done = sqlx::query_scalar!(
@@ -134,7 +137,7 @@ pub(crate) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Resul
     Ok(done)
 }
 
-/// Completes a job that writes no rows, however many tries that takes until the deadline.
+/// Completes a job that writes no rows. While the database is unavailable it tries again, until the host's deadline.
 pub(crate) async fn record(host: &dyn Host, claim: &Claim) -> Result<(), Unfinished> {
     match host.finish(claim, Step::Complete).await {
         Ok(true) => Ok(()),
@@ -154,7 +157,8 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Whether `claim` has completed its job. It is repeated until the deadline while the database is unavailable.
+    /// Runs this step, and returns whether `claim` has completed its job. While the database is unavailable, the statement is
+    /// repeated until the deadline.
     pub(super) async fn patiently(
         self,
         db: &PgPool,
@@ -180,7 +184,7 @@ impl Step {
         self.within(db, claims, limit).await
     }
 
-    /// It gives up after `limit`, since a server that has died may never say so.
+    /// Runs this step once. It gives up after `limit`, since a connection to a server that has died may stay silent for ever.
     pub(crate) async fn within(
         self,
         db: &PgPool,

@@ -1,12 +1,13 @@
-//! Ends a claim whose job was not done: the job is claimed again later, or is DEAD.
+//! The statements that end a claim whose job was not done. The job then waits for another attempt, or is DEAD.
 //!
 //! Each end is one statement, that of `tailcar_give_back`, with the same guards as in [`finish`](super::finish).
 //!
-//! The claim has already counted the attempt. After a failure of the job itself [`retry`] leaves it counted;
-//! [`release`], [`defer`] and [`skip`] subtract it. So an attempt's number can repeat. `claimed_by` never does,
-//! so the guards still hold.
+//! The claim has already counted the attempt. After a failure of the job itself, [`retry`] leaves it counted, while
+//! [`release`], [`defer`] and [`skip`] subtract it again. So two claims of a job can have the same attempt number. They never
+//! have the same `claimed_by`, so the guards still tell them apart.
 //!
-//! A wait of over a minute, in a pause or in a group is spent in the outbox: the same statement makes the job's event NEW again.
+//! A job waits in the outbox, and not in the queue, if its wait is over a minute, its destination is paused, or it is in a
+//! group. The same statement then makes the job's event NEW again, and the message can be deleted.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{error_text, interval, milliseconds};
 
-/// The last moment of an invocation is kept for telling the queue what to do with the message.
+/// The time at the end of an invocation that is reserved for telling the queue what to do with the message.
 const RESERVE: Duration = Duration::from_millis(400);
 
 /// What happened when a job was given back.

@@ -1,4 +1,7 @@
-//! What an attempt needs of whoever runs it: a batch within an invocation, or a worker.
+//! What an attempt needs from its *host*, which is whatever runs it: a batch in a Lambda invocation, or a worker.
+//!
+//! The default methods are those of Lambda. A worker overrides most of them, because it has no deadline, can be interrupted,
+//! and records the outcomes of many jobs in one statement.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
@@ -23,7 +26,7 @@ pub(crate) trait Host: Sync {
         Deadline::NONE
     }
 
-    /// Returns when the handler has to be stopped, with the reason.
+    /// Resolves when the handler has to be stopped, with the reason.
     fn interruption(&self) -> BoxFuture<'_, Unfinished> {
         pending().boxed()
     }
@@ -33,12 +36,13 @@ pub(crate) trait Host: Sync {
         BoundedPool::whole(&self.pools().main)
     }
 
-    /// Runs `step`, and waits out an outage. Returns whether `claim` has completed its job.
+    /// Runs `step`, and retries while the database is unavailable. Returns whether `claim` has completed its job.
     fn finish<'a>(&'a self, claim: &'a Claim, step: Step) -> BoxFuture<'a, Result<bool, Error>> {
         step.patiently(&self.pools().main, self.deadline(), claim).boxed()
     }
 
-    /// Ends a claim whose job was not done, and waits out an outage: a claim that nobody ends counts as an attempt.
+    /// Ends a claim whose job was not done. It retries while the database is unavailable, because a claim that nobody ends
+    /// looks like a crash, and costs the job an attempt.
     fn give_back<'a>(
         &'a self,
         claim: &'a Claim,
@@ -48,12 +52,13 @@ pub(crate) trait Host: Sync {
         end.patiently(&self.pools().main, self.deadline(), claim, why).boxed()
     }
 
-    /// The handler's own transaction has met a concurrent update. Fails with the advice if the next attempt would too.
+    /// Tells the host that a handler's own transaction has failed on a concurrent update, which a renewal of the lease may have
+    /// caused. Returns advice for the user as an error if the next attempt would fail in the same way.
     fn avoid_conflict(&self) -> Result<(), &'static str> {
         Ok(())
     }
 
-    /// Counts a stage that has failed, or an obstacle.
+    /// Counts a failure in the stage `word`, or a release, for the host's metrics.
     fn count(&self, _word: &'static str) {}
 }
 

@@ -1,10 +1,26 @@
-//! One attempt at a claimed job, in any [host](host::Host).
+//! One attempt at a claimed job. The same code runs in Lambda and in a worker, and sees either of them as a [host](host::Host).
+//!
+//! The handler's `prepare` does the slow external work, outside any transaction. Its `apply` then writes the job's rows, in the
+//! transaction that also completes the job. If any step fails, the job is *given back*: its claim ends, and the job waits for
+//! another attempt or becomes DEAD.
 //!
 //! ```text
 //! claim ──▶ prepare ──▶ transaction: apply + complete ──▶ end
 //!              │    └─▶ without rows: finish ───────────▶ end
 //!              └─ unfinished ──▶ end: retry, release, defer or bury
 //! ```
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `claim`, `answer` | claim the jobs of messages, and decide what happens to a message whose job was not claimed |
+//! | `transaction` | runs `apply` and the completion in one transaction |
+//! | `session`, `own_commit` | lend a connection to `apply`, and notice if `apply` has ended the transaction itself |
+//! | `finish` | the statements that complete jobs |
+//! | `delegation` | handlers that complete their job in a transaction of their own |
+//! | `unfinished`, `ending` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
+//! | `give_back`, `pause` | the statements that record that decision |
+//! | `host`, `deadline` | what differs between Lambda and a worker |
+//! | `run_time` | measures how long the handler has run |
 
 #[doc(hidden)]
 pub mod answer;
@@ -60,14 +76,14 @@ pub(crate) struct Attempt {
     pub backoff: Backoff,
     /// The timeout of the job's type, or else [`Duration::MAX`].
     pub timeout: Duration,
-    /// The handler may have done work that no rollback undoes.
+    /// Whether the handler has a `prepare`, and so may have done external work that no rollback undoes.
     pub has_prepared: bool,
     /// Adds the job, the attempt and the message to every log line about it.
     pub span: Span,
     around: Around,
 }
 
-/// A job that only has to be applied.
+/// A job whose `prepare` has succeeded, so that only its transaction or its completion is left.
 pub(crate) struct Ready<'d> {
     pub attempt: Attempt,
     pub window: Option<WindowRef>,
@@ -97,7 +113,7 @@ impl Attempt {
         }
     }
 
-    /// Returns a job that only has to be applied, or how it has already ended.
+    /// Runs the handler's `prepare`. Returns the job ready for its transaction, or else the attempt with how it has ended.
     pub(crate) async fn prepare<'d>(
         self,
         handlers: &Arc<impl Dispatch + ?Sized + 'd>,
@@ -108,6 +124,7 @@ impl Attempt {
             let done = Box::pin(finish::record(host, &self.claim)).await;
             return Err((self, done));
         }
+        // If the handler has taken the finish statement, only the database knows whether the job is done.
         let (attempt, unfinished) = match self.run_handler(handlers, job, host).await {
             Ok(ready) if ready.attempt.claim.delegation().is_taken() => (ready.attempt, None),
             Err((attempt, unfinished)) if attempt.claim.delegation().is_taken() => {
@@ -119,7 +136,7 @@ impl Attempt {
         Err((attempt, done))
     }
 
-    /// Ends the claim, unless the job is `done`.
+    /// Ends the attempt: sets the stop signal, tells the hook, and gives the job back unless it is `done`.
     pub(crate) async fn end(&self, host: &dyn Host, done: Result<(), Unfinished>) -> Outcome {
         self.claim.stop().set();
         match done.map_err(Unfinished::or_its_excuse) {
@@ -157,7 +174,8 @@ impl Attempt {
             Ok(prepared) => prepared,
             Err(stopped) => return Err((self, stopped)),
         };
-        // The wait for a transaction does not count towards the type's timeout.
+        // The wait for a transaction does not count towards the type's timeout, so only the deadline can set the stop signal
+        // now.
         self.claim.stop().set_after(deadline.remaining());
         let prepared_in = began.elapsed();
         self.claim.run_time().set(prepared_in);
@@ -172,7 +190,8 @@ impl Attempt {
         Err((self, unfinished))
     }
 
-    /// Whether the handler has probably failed because the stop signal said that its time is over.
+    /// Whether the handler has probably failed because the stop signal said that its time is over. Such a failure is reported
+    /// as a timeout, just as if the handler had been dropped.
     fn has_obeyed(&self, failure: &Failure, is_late: bool) -> bool {
         is_late && self.claim.stop().is_watched() && matches!(failure, Failure::Transient(_))
     }
@@ -184,7 +203,7 @@ impl Attempt {
 }
 
 impl Ready<'_> {
-    /// What the type's timeout leaves for `apply`.
+    /// Returns how much of the type's timeout is left for `apply`.
     pub(crate) fn time_to_apply(&self) -> Duration {
         self.attempt.timeout.saturating_sub(self.prepared_in)
     }
@@ -192,7 +211,7 @@ impl Ready<'_> {
     /// Writes the job's effects into `tx`.
     pub(crate) async fn apply(&self, tx: &mut PgConnection) -> Result<(), Unfinished> {
         let (apply, began) = (self.attempt.around.run(caught(self.effects.apply(tx))), Instant::now());
-        // A handler that is stopped within its transaction has no run time, not that of `prepare`.
+        // If `apply` is dropped halfway, the run time must be unknown. The time of `prepare` alone would be too short.
         self.attempt.claim.run_time().clear();
         let applied = apply.instrument(self.attempt.span.clone()).await;
         self.attempt.claim.run_time().set(self.prepared_in + began.elapsed());
@@ -200,7 +219,7 @@ impl Ready<'_> {
     }
 }
 
-/// A panic counts as a failure of the job. The process and the other jobs go on.
+/// Turns a handler's panic into a failure of its job, so that the process and the other jobs go on.
 async fn caught<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let panicked = |panic| Failure::transient(format!("the handler panicked: {}", panic_message(&panic)));
     AssertUnwindSafe(work).catch_unwind().await.map_err(panicked)?

@@ -1,7 +1,8 @@
 //! Finds out whether a handler has itself committed or rolled back its job's transaction.
 //!
-//! Its rows may then be committed without the job's completion, so the job must not run again. A cursor that fails such a
-//! commit would be simpler, but RDS Proxy pins each connection that declares one.
+//! The handler's rows may then be committed without the job's completion, so the job must not run again. Each transaction
+//! begins with a savepoint, and if that is gone, the handler has ended the transaction. A cursor that makes such a commit fail
+//! would be simpler, but RDS Proxy pins each connection that declares one.
 
 use std::time::Duration;
 
@@ -14,10 +15,11 @@ use crate::fault::FaultPoint;
 
 /// A connection that has not answered after this time probably still runs a statement of the stopped handler.
 const BUSY_TIME: Duration = Duration::from_millis(100);
-/// Most of the time that a worker's shutdown has for releasing jobs.
+/// The timeout of the check on a stopped handler. It must fit into the time that a worker's shutdown has for releasing jobs.
 const CHECK_TIME: Duration = Duration::from_secs(3);
 
-/// Asks after a handler has returned. This works even after a failed statement, since it looks for the savepoint.
+/// Whether a handler that has returned has ended the transaction. The check rolls back to the savepoint, which works even after
+/// a failed statement.
 pub(super) async fn has_ended(tx: &mut PgConnection) -> sqlx::Result<bool> {
     const NO_TRANSACTION: &str = "25P01";
     const NO_SAVEPOINT: &str = "3B001";
@@ -32,9 +34,10 @@ pub(super) async fn has_ended(tx: &mut PgConnection) -> sqlx::Result<bool> {
     }
 }
 
-/// Asks after a handler was stopped, perhaps within a statement. Without an answer in time, the handler is not blamed.
+/// Whether a handler that was stopped has ended the transaction. Its connection may still be running a statement, so the server
+/// is also asked on another connection. Without an answer in time, the handler is not blamed.
 ///
-/// `expects_savepoint` is false if Tailcar may have released that itself.
+/// `expects_savepoint` is false if Tailcar may have released the savepoint itself.
 pub(super) async fn has_ended_before_stop(open: &mut Open, expects_savepoint: bool, host: &dyn Host) -> bool {
     let (backend, start, watchdog) = (open.backend, open.server_start, host.statements().watchdog);
     let from_outside = async {

@@ -14,7 +14,7 @@ use crate::job::values::{interval, milliseconds};
 /// The longest wait that a handler can ask for: enough for a daily quota, and a limit to a wrong `Retry-After`.
 const ASKED_MAX: Duration = Duration::from_hours(24);
 
-/// The pauses for a handler that asked to wait for `after`. None is shorter.
+/// Returns the backoff of the pauses for a handler that asked to wait for `after`. No pause is shorter than that, up to a day.
 pub(crate) fn backoff(after: Option<Duration>) -> Backoff {
     let base = after.unwrap_or_default().clamp(Backoff::DEFAULT.base, ASKED_MAX);
     Backoff { base, cap: base.max(Backoff::DEFAULT.cap) }

@@ -1,7 +1,7 @@
 //! How long the handler of a claim has run.
 //!
-//! The database knows only the time since the claim. That also has the wait for a connection, and in Lambda for the other jobs of
-//! the batch.
+//! The database knows only the time since the claim. That also includes the wait for a connection and, in Lambda, for the other
+//! jobs of the batch. So the run time is measured here, and passed to the statement that completes the job.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -11,7 +11,7 @@ use crate::job::values::milliseconds;
 
 const UNKNOWN: i64 = -1;
 
-/// All copies of a claim share it.
+/// A handler's run time in milliseconds. All copies of a claim share it.
 #[derive(Clone, Debug)]
 pub(crate) struct RunTime(Arc<AtomicI64>);
 
@@ -24,7 +24,7 @@ impl RunTime {
         self.0.store(UNKNOWN, Ordering::Relaxed);
     }
 
-    /// `None` until the handler has returned.
+    /// Returns `None` until the handler has returned.
     pub fn get(&self) -> Option<Duration> {
         Some(self.0.load(Ordering::Relaxed)).filter(|ms| *ms != UNKNOWN).map(milliseconds)
     }

@@ -1,4 +1,10 @@
-//! A connection that is lent to `apply`, with the two settings that Tailcar's own statements depend on.
+//! The connection that is lent to `apply`, together with its open transaction.
+//!
+//! A handler may change the session's role or search path. Tailcar's own statements depend on both, so this module reads them
+//! at the start, and restores them before the job is completed.
+//!
+//! A *message* here is one message of PostgreSQL's protocol. It can hold several statements, which then take a single round
+//! trip.
 
 use std::time::Instant;
 
@@ -13,14 +19,14 @@ use crate::database::backend::Backend;
 use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
 
-/// A transaction that a message begins has that message's time as its start. Asking within the transaction would take its
-/// snapshot, before which a handler may want to lock a table.
+/// Selects the start time of the transaction that the same message begins, which is the time of that message. Asking within the
+/// transaction would take its snapshot, and a handler may want to lock a table before that.
 pub(super) const NEXT_START: &str = "statement_timestamp() as next_start";
 
 type Begun<'c> = Option<PgTransaction<'c>>;
 
 self_cell!(
-    /// A transaction that owns its connection, as those of a pool do, but can also close it.
+    /// A transaction that owns its connection, like one from `Pool::begin`. Unlike that one, it can also close the connection.
     struct Lent {
         owner: MutBorrow<PoolConnection<Postgres>>,
         #[not_covariant]
@@ -46,12 +52,13 @@ impl Lent {
     }
 }
 
-/// A session within a transaction. It can pass from job to job: the message that commits one may begin the next.
+/// A connection with an open transaction. It can pass from job to job, since the message that commits one job may begin the
+/// transaction of the next.
 pub(crate) struct Open {
     lent: Lent,
     /// The settings as the pool gave them, which need not be the server's defaults.
     settings: Settings,
-    /// The statements with which its transaction has begun.
+    /// The statements with which the current transaction has begun.
     beginning: String,
     begun_at: Instant,
     pub backend: Backend,
@@ -60,7 +67,10 @@ pub(crate) struct Open {
 }
 
 impl Open {
-    /// The first transaction only binds the connection to one backend, also behind a pooler. The second is the job's.
+    /// Begins a job's transaction with the statements `beginning`.
+    ///
+    /// A short transaction comes first, which reads the backend's identity and the settings. The message that commits it also
+    /// begins the job's, so both run on the same backend, even behind a pooler.
     pub(crate) async fn begin(connection: PoolConnection<Postgres>, beginning: String) -> sqlx::Result<Self> {
         let (mut lent, begun_at) = (Lent::new(MutBorrow::new(connection), |_| None), Instant::now());
         let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
@@ -86,12 +96,12 @@ impl Open {
         }
     }
 
-    /// Panics after [`Self::commit_last`] or [`Self::roll_back`].
+    /// Returns the connection. Panics after [`Self::commit_last`] or [`Self::roll_back`].
     pub(crate) fn tx(&mut self) -> &mut PgConnection {
         self.lent.tx()
     }
 
-    /// Sets the role and the search path back, if they are not what `apply` has `left`.
+    /// Restores the role and the search path, unless the settings that `apply` has `left` are still the original ones.
     pub(crate) async fn restore(&mut self, left: &Settings) -> sqlx::Result<()> {
         if *left == self.settings { Ok(()) } else { self.settings.clone().restore(self.tx()).await }
     }
@@ -100,14 +110,14 @@ impl Open {
         self.beginning == beginning && self.begun_at >= not_before
     }
 
-    /// The one message that ends its transaction and begins another. The caller sends it at once.
+    /// Builds the one message that ends the current transaction and begins another. The caller must send it at once.
     pub(super) fn chain(&mut self, ending: &str, beginning: String) -> sqlx::RawSql {
         let message = format!("{ending}; {beginning}");
         (self.beginning, self.begun_at) = (beginning, Instant::now());
         sqlx::raw_sql(AssertSqlSafe(message))
     }
 
-    /// Replaces a transaction that has written nothing.
+    /// Rolls back a transaction that has written nothing, and begins another in the same round trip.
     pub(crate) async fn restart(mut self, beginning: String) -> sqlx::Result<Self> {
         let message = self.chain(&format!("-- session::restart\nselect {NEXT_START}; rollback"), beginning);
         let restart = message.fetch_all(self.tx()).fault_point("session::restart");
@@ -126,7 +136,7 @@ impl Open {
         commit.expect("the transaction has not ended").fault_point("transaction::commit").await
     }
 
-    /// Does nothing after a commit, even one that has failed.
+    /// Rolls the transaction back. It does nothing after [`Self::commit_last`], even if that has failed.
     pub(crate) async fn roll_back(&mut self) -> sqlx::Result<()> {
         match self.lent.with_dependent_mut(|_, tx| tx.take().map(|tx| tx.rollback().boxed())) {
             Some(rollback) => rollback.await,
@@ -160,7 +170,7 @@ impl Settings {
         Ok(Self { role: role.try_get(0)?, search_path: search_path.try_get(0)? })
     }
 
-    /// Restores the settings beyond the transaction, in case `apply` has left out `LOCAL`.
+    /// Restores the settings for the whole session, in case `apply` has changed them without `LOCAL`.
     async fn restore(&self, tx: &mut PgConnection) -> sqlx::Result<()> {
         sqlx::query!(
             r#"

@@ -1,4 +1,8 @@
 //! The transaction that commits the effects of a job, or of several that share it, with their completion.
+//!
+//! A transaction begins with a savepoint, runs `apply` for each job, completes the jobs, and commits. If a claim was lost
+//! meanwhile, it rolls back, so that a job's rows are never written twice. The host provides the connection (`session`), and
+//! decides whether a transaction that has failed is tried again.
 
 use std::time::{Duration, Instant};
 
@@ -22,19 +26,21 @@ use crate::process::telemetry::Chain;
 
 /// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
 pub(crate) const SHARED_TIME_MAX: Duration = Duration::from_secs(2);
-/// An older transaction takes no further job, so that it holds neither locks nor finished work for long.
+/// A shared transaction takes no further job after this time, so that it holds neither locks nor finished work for long.
 const AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The least time that a commit or a rollback gets, also at the deadline.
 const ENDING_TIME: Duration = Duration::from_secs(30);
-/// How long to wait for the final error of a backend. One that has ended sent it long before anybody missed it.
+/// How long to wait for the final error of a backend that has gone. If it sent one, it did so long before it was missed.
 const LAST_WORDS_TIME: Duration = Duration::from_secs(1);
 
 /// The statements that make a transaction fit for sharing.
 ///
-/// Its jobs take locks in no common order, so it gives up long before PostgreSQL would look for a deadlock
-/// (after 1 s) and abort somebody else. A commit has to read the cursor, which fails: while that is open, no
-/// `apply` can commit its neighbours' rows without their completion.
+/// The jobs of a shared transaction take their locks in no common order. So it has a short lock timeout, and gives up long
+/// before PostgreSQL would look for a deadlock (after 1 s) and perhaps abort somebody else.
+///
+/// The cursor keeps `apply` from committing. A commit has to read a cursor `with hold`, and reading this one fails. So while it
+/// is open, no `apply` can commit the other jobs' rows without their completion.
 const SHARE: &str = "
     set local lock_timeout = '100ms';
     set local statement_timeout = '2s';
@@ -42,18 +48,19 @@ const SHARE: &str = "
 
 /// Why a transaction was not committed.
 pub(crate) enum Aborted {
-    /// It was rolled back, or its commit was not confirmed.
+    /// The transaction was rolled back, or its commit was not confirmed.
     Unfinished(Unfinished),
-    /// The `apply` of the job at this position ended it. No rows of other jobs are committed.
+    /// The `apply` of the job at this position has ended the transaction. No rows of other jobs are committed.
     EndedBy(usize),
-    /// A statement may still be running: close the connection.
+    /// The time limit has passed. A statement may still be running, so the connection must be closed.
     TimedOut,
-    /// The host has stopped the handler, or the server is silent. Close the connection here too.
+    /// The handler was stopped, or the server is silent. The connection must be closed in this case too.
     Stopped(Unfinished),
 }
 
 impl Aborted {
-    /// `None` if the transaction has timed out, which means another thing in each host.
+    /// Returns why the job was not done, or `None` after a timeout. The host has to explain that: in Lambda it is the deadline,
+    /// and in a worker the limit for transactions above read committed.
     pub(crate) fn reason(self) -> Option<Unfinished> {
         match self {
             Self::Unfinished(unfinished) | Self::Stopped(unfinished) => Some(unfinished),
@@ -62,7 +69,8 @@ impl Aborted {
         }
     }
 
-    /// Closes the connection if nobody knows its state, or if its server may have become a reader.
+    /// Closes the connection if its state is unknown, or if its server may have become read-only, as after a failover.
+    /// Otherwise the connection goes back to the pool.
     pub(crate) fn dispose_of(&self, open: Open) {
         if !matches!(self, Self::Unfinished(unfinished) if unfinished.obstacle() != Some(Obstacle::Refusal)) {
             open.close();
@@ -85,19 +93,21 @@ enum Interruption {
     Timeout,
 }
 
+/// One try to apply and complete a job, or several jobs that share the transaction.
 pub(crate) struct Transaction<'a, 'd> {
     jobs: Vec<&'a Ready<'d>>,
     settings: &'a str,
     /// The position of the last job that was begun.
     last: usize,
     interruption: Option<Interruption>,
+    /// Whether the savepoint should still exist. Tailcar releases it itself after the last `apply`.
     expects_savepoint: bool,
     names_its_claim: bool,
     is_chained: bool,
 }
 
 impl<'a, 'd> Transaction<'a, 'd> {
-    /// `jobs` is not empty, and all have the same finish mode.
+    /// Creates the transaction of `jobs`. There must be at least one, and all must have the same finish mode.
     pub(crate) fn of(jobs: impl IntoIterator<Item = &'a Ready<'d>>) -> Self {
         Self {
             jobs: jobs.into_iter().collect(),
@@ -115,7 +125,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Self { settings, ..self }
     }
 
-    /// Keeps the handler from cancelling its own job. This is not the default, since RDS Proxy pins a connection for a `SET`.
+    /// Stores the claim's token in the setting `tailcar.claim`, which keeps the handler from cancelling its own job. This is
+    /// not the default, since RDS Proxy pins a connection for a `SET`.
     pub(crate) fn naming_its_claim(self) -> Self {
         Self { names_its_claim: true, ..self }
     }
@@ -135,7 +146,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.beginning_with(&self.preamble())
     }
 
-    /// Applies and completes the first jobs; returns how many. Their handler is stopped after `limit`.
+    /// Applies the jobs, completes them and commits. Returns how many jobs that was, since a shared transaction may leave out
+    /// the last ones. The handler is stopped after `limit`.
     pub(crate) async fn run(
         mut self,
         open: &mut Open,
@@ -159,7 +171,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Err(if has_ended { Aborted::EndedBy(self.last) } else { stopped })
     }
 
-    /// A commit that waits for a standby is waited for, unless the host has a deadline.
+    /// Ends the transaction, and gives up if the server has gone. A commit may wait long for a synchronous standby, so only a
+    /// host with a deadline limits that wait.
     async fn end_watched(
         &self,
         open: &mut Open,
@@ -173,7 +186,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         }
     }
 
-    /// Times the stop signal. Jobs that share a transaction get no signal, since each gets another try alone.
+    /// Sets the stop signal to fire after `time`. Jobs that share a transaction get no signal, since each gets another try
+    /// alone.
     fn signal_after(&self, time: Duration) {
         if let [only] = self.jobs[..] {
             only.attempt.claim.stop().set_after(time);
@@ -204,7 +218,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.jobs[0].effects.finish_mode()
     }
 
-    /// The savepoint is gone if an `apply` ends the transaction.
+    /// Returns the statements that begin the transaction. The savepoint later shows whether an `apply` has ended the
+    /// transaction.
     fn beginning_with(&self, preamble: &str) -> String {
         format!("{}; {} {preamble} savepoint tailcar_apply", self.mode().begin(), self.settings)
     }
@@ -223,7 +238,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.jobs.len() > 1
     }
 
-    /// Returns the settings that the handler has left.
+    /// Runs `apply` for each job, until all are applied or the transaction is too old. Returns the session's settings as the
+    /// handlers have left them.
     async fn apply(&mut self, tx: &mut PgConnection) -> Result<Settings, Unfinished> {
         let began = Instant::now();
         loop {
@@ -237,7 +253,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
             if self.last + 1 == self.jobs.len() || began.elapsed() >= AGE_MAX {
                 break;
             }
-            // Fails if the transaction has ended: the next job's statements would commit one by one.
+            // This statement fails if `apply` has ended the transaction. Otherwise the next job's statements would commit one
+            // by one.
             let still_open = sqlx::raw_sql("-- transaction::still_open\nmove 0 in tailcar_guard");
             still_open.execute(&mut *tx).fault_point("transaction::still_open").await?;
             self.last += 1;
@@ -267,7 +284,10 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Ok(open.commit_last().await?)
     }
 
-    /// Several statements in one message take no parameters. These values are only digits, letters and dashes.
+    /// Completes the job, commits, and begins the next transaction, all in one message.
+    ///
+    /// A message with several statements takes no parameters, so the values are written into the SQL. That is safe, since they
+    /// consist only of digits, letters and dashes.
     async fn commit_and_chain(&self, open: &mut Open) -> Result<(), Unfinished> {
         const CLAIM_LOST: &str = "TC001";
         let claim = &self.jobs[0].attempt.claim;
@@ -293,7 +313,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 }
 
-/// Why a backend has gone. If the handler had left its transaction idle for too long, that costs it an attempt.
+/// Reads the error with which the server has ended the transaction's backend, if it sent one. If the handler had left its
+/// transaction idle for too long, that error costs the job an attempt.
 async fn last_words(tx: &mut PgConnection) -> Unfinished {
     match timeout(LAST_WORDS_TIME, tx.ping()).await {
         Ok(Err(error)) => Unfinished::Failed("apply", Failure::transient(error)),

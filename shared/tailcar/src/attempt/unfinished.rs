@@ -1,4 +1,4 @@
-//! Why a job was not done.
+//! The reasons why an attempt can end without completing its job. `ending` decides what each of them means for the job.
 
 use crate::Failure;
 use crate::job::error::Obstacle;
@@ -8,33 +8,33 @@ use crate::process::telemetry::Chain;
 pub(crate) enum Unfinished {
     /// Something else was in the way, such as a lock or a lost connection. It says nothing about the job.
     Blocked(String),
-    /// It was stopped at the deadline, perhaps only because its neighbours had taken the time.
+    /// The handler was stopped at the deadline, perhaps only because the other jobs of its batch had taken the time.
     CutOff(String),
-    /// Its host has stopped it, for this reason.
+    /// The host has stopped the handler, for this reason.
     Stopped(String),
-    /// The server no longer has its transaction, and has not said so.
+    /// The server no longer has the job's transaction, and has sent no error.
     BackendGone,
-    /// It was not started, for this reason.
+    /// The handler was not started, for this reason.
     Skipped(&'static str),
-    /// Its work is done, but the database could not be told in time.
+    /// The job's work is done, but its completion could not be written in time.
     Unrecorded(String),
-    /// Its handler failed, in this stage.
+    /// The handler has failed in this stage.
     Failed(&'static str, Failure),
-    /// Its handler lacked a connection other than that of the job's transaction, perhaps to another database.
+    /// The handler has failed for want of a connection other than that of the job's transaction, perhaps to another database.
     Unconnected { stage: &'static str, obstacle: Obstacle, why: String },
-    /// Another claim holds the job. Nothing was written for it.
+    /// The job was cancelled or taken over. Nothing was written for it.
     Lost,
-    /// Its `apply` committed or rolled back the transaction itself. Rows of this job may be committed.
+    /// The handler's `apply` has committed or rolled back the transaction itself. Rows of this job may be committed.
     TransactionEnded,
 }
 
-/// With this as its failure, a process of a worker says that the job is not to blame.
+/// The error with which a worker's child process reports that the job is not to blame for its failed attempt.
 #[derive(Debug, thiserror::Error)]
 pub enum Excuse {
     /// A lock, a connection or a shutdown was in the way.
     #[error("{0}")]
     Blocked(String),
-    /// Its handler has not begun, for this reason.
+    /// The job's handler has not begun, for this reason.
     #[error("{0}")]
     NotStarted(&'static str),
 }
@@ -63,7 +63,8 @@ impl Unfinished {
         Self::Blocked(Chain(&error).to_string())
     }
 
-    /// Attributes a connection error to another connection. Call it if the job's own was good, or there was none.
+    /// Attributes a connection error to another connection than the job's. Call it only if the job's own connection worked, or
+    /// the job had none.
     pub(crate) fn of_other_connection(self) -> Self {
         let Self::Failed(stage, Failure::Transient(source)) = &self else { return self };
         match Obstacle::of(&**source) {
@@ -81,7 +82,7 @@ impl Unfinished {
         }
     }
 
-    /// Shows the reason to a hook, which knows only failures.
+    /// Passes this reason to `show` as a [`Failure`], since a hook knows only failures.
     pub(super) fn as_failure(&self, show: impl FnOnce(&Failure)) {
         let why = match self {
             Self::Failed(_, failure) => return show(failure),
@@ -114,7 +115,8 @@ impl Unfinished {
     }
 }
 
-/// A statement around `apply` has failed, perhaps because of what that wrote.
+/// Converts the error of one of Tailcar's own statements around `apply`. It counts as a failure of the job, since the rows that
+/// `apply` wrote may be the cause, as with a deferred constraint.
 impl<E: std::error::Error + Send + Sync + 'static> From<E> for Unfinished {
     fn from(error: E) -> Self {
         Self::Failed("complete", Failure::Transient(error.into()))

@@ -1,8 +1,9 @@
-//! Claim: one statement claims a whole batch and answers each message. A simpler one goes first, for new jobs.
+//! Claims the jobs that messages name. One statement claims a whole batch, and returns an [`Answer`] for each message. A
+//! simpler and cheaper statement goes first, for the jobs that have never run.
 //!
-//! Each locks rows and skips those that are locked. So overlapping batches neither wait nor deadlock, and only
-//! one of several rivals wins a job. A message may be deleted only if a row that was read under its lock says so.
-//! A window's row is the exception: its generation only rises, so a job that was stale a moment ago still is.
+//! Both statements lock the jobs' rows, and skip those that are locked already. So overlapping batches neither wait nor
+//! deadlock, and only one of several consumers wins a job. A message may be deleted only because of a row that was read under
+//! its lock. A window's row is the exception: its generation only rises, so a job that was stale a moment ago still is.
 
 mod row;
 
@@ -27,7 +28,7 @@ use crate::job::values::interval;
 use crate::job::{Death, JobId, Part, WindowRef};
 use crate::process::telemetry::Chain;
 
-/// A job that starts sooner after its claim is not looked up again.
+/// A job that starts within this time of its claim is not checked again for a cancellation or a pause.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// Proof that this process holds a job. Each statement that ends the claim compares `job_id`, `claimed_by`,
@@ -61,7 +62,7 @@ impl Claim {
         &self.job_id
     }
 
-    /// Unique for each claim.
+    /// The claim's token, which is unique for each claim.
     pub fn claimed_by(&self) -> Uuid {
         self.claimed_by
     }
@@ -91,7 +92,7 @@ impl Claim {
         self.job_age
     }
 
-    /// Whether the job has no other attempt.
+    /// Whether the job's type allows only a single attempt.
     pub(crate) fn is_only(&self) -> bool {
         self.is_only
     }
@@ -143,15 +144,15 @@ pub struct ClaimedJob {
     pub payload: String,
     /// The part of an object that the work reads.
     pub artifact: Option<Part>,
-    /// The window it belongs to; checked again when its effects are written.
+    /// The window that the job belongs to. It is checked again when the job's effects are written.
     pub window: Option<WindowRef>,
-    /// Attempts before it is given up.
+    /// The number of attempts after which the job is given up.
     pub max_attempts: i32,
-    /// When it was created or last redriven.
+    /// When the job was enqueued or last redriven.
     pub enqueued_at: DateTime<Utc>,
-    /// After this, another consumer may take the job over.
+    /// The end of the lease, after which another consumer may take the job over.
     pub lease_until: DateTime<Utc>,
-    /// The trace that caused it, as an `AWSTraceHeader`.
+    /// The trace that caused the job, as an `AWSTraceHeader`.
     pub trace_header: Option<String>,
 }
 
@@ -169,16 +170,20 @@ pub struct Answered {
     /// With [`Answer::Held`] and [`Answer::Early`]: when to ask again, in whole milliseconds. `None` if the
     /// row was locked: nobody knows for how long.
     pub wait: Option<Duration>,
-    /// With [`Answer::Won`].
+    /// The claimed job, if the answer is [`Answer::Won`].
     pub job: Option<ClaimedJob>,
 }
 
 /// Asks for a batch, and claims for `lease` those jobs that may run beside others.
 ///
-/// Returns the answers in the order of `asked`. Of several messages for one job at most one wins. A job that
-/// must run alone gets [`Answer::Suspect`] and is not changed. Stale, expired and exhausted jobs become DEAD, and
-/// one that has long to wait gets its event back.
-/// Do not call it in a longer transaction, where the database's `now()` stands still.
+/// Returns the answers in the order of `asked`:
+///
+/// - Of several messages for one job, at most one wins.
+/// - A job that must run alone gets [`Answer::Suspect`], and is not changed.
+/// - Stale, expired and exhausted jobs become DEAD.
+/// - If a job has long to wait, its event becomes NEW again.
+///
+/// Do not call this function in a longer transaction, where the database's `now()` stands still.
 ///
 /// # Errors
 ///
@@ -196,9 +201,10 @@ pub async fn claim_batch(
     claim(db, destination, asked, lease, false).await
 }
 
-/// Gives the answers of [`claim_batch`] for less work, by passing it only the messages whose job is not simply new.
+/// Gives the same answers as [`claim_batch`] for less work. A cheaper statement first claims the jobs that have never run, and
+/// only the remaining messages go to [`claim_batch`].
 ///
-/// If it then fails, those are [`Answer::Held`], so that the jobs which are already claimed still run.
+/// If that second statement fails, its messages get [`Answer::Held`], so that the jobs which are already claimed still run.
 pub async fn claim_new_first(
     db: &PgPool,
     destination: &str,
@@ -215,7 +221,8 @@ pub(crate) fn unanswered(asked: &[JobRef], answers: &[Option<Answered>]) -> Vec<
     asked.iter().zip(answers).filter(|(_, answer)| answer.is_none()).map(|(asked, _)| asked.clone()).collect()
 }
 
-/// Fills the gaps of `answers` with `others`, or after an error with [`Answer::Held`]. Fails if that would be all.
+/// Fills the gaps in `answers` with `others`, in order. If `others` is an error, the gaps get [`Answer::Held`]. The error is
+/// returned only if no message has an answer yet.
 pub(crate) fn fill_in(
     answers: Vec<Option<Answered>>,
     others: Result<Vec<Answered>, Error>,
@@ -249,7 +256,7 @@ pub async fn claim_suspect(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     Held,
-    /// Held, but its destination or its group is paused, or it has expired.
+    /// The claim still holds, but the job must not start: its destination or its group is paused, or it has expired.
     Paused,
     /// The job was cancelled or taken over.
     Lost,
@@ -302,7 +309,8 @@ async fn ask_standing(host: &dyn Host, claim: &Claim) -> Result<Standing, Error>
     host.run(async |db| standing(db, claim).await).await
 }
 
-/// Answers the first message of each job that has never run and may run now.
+/// Claims the jobs that have never run and may run now. Returns an answer for the first message of each such job, and `None`
+/// for all other messages.
 pub(crate) async fn claim_new(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -328,7 +336,7 @@ pub(crate) async fn claim_new(
     asked.iter().map(answer).map(Option::transpose).collect()
 }
 
-/// `alone` says whether a suspect may be claimed.
+/// Runs the general claim statement. `alone` says whether it may claim a job that must run alone.
 async fn claim(
     db: impl PgExecutor<'_>,
     destination: &str,

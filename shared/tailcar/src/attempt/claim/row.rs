@@ -117,7 +117,7 @@ impl Row {
     }
 }
 
-/// A bug: `tailcar_claim_jobs` and this module disagree.
+/// The error for a row that cannot be read. It means that `tailcar_claim_jobs` and this module disagree, which is a bug.
 fn unreadable() -> Error {
     Error::Database(sqlx::Error::Decode("the claim statement returned an answer without its job".into()))
 }
