@@ -1,7 +1,8 @@
-//! Jobs that must run alone: if one of them kills the process, no other job loses an attempt, and no other job can
-//! cost it its last. Jobs with large payloads run so too, and the function therefore holds only one of them at a time.
+//! Runs the jobs that must run alone, one after another, after the rest of their batch. If such a job kills the process, no
+//! other job loses an attempt. Nor can another job's crash use up its last attempt. Jobs with large payloads run alone too, so
+//! that the function holds only one of those payloads at a time.
 //!
-//! Each is claimed just before it runs, and only if it has time enough. The others wait for another delivery.
+//! Each job is claimed just before it runs, and only if there is enough time for it. The others wait for another delivery.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,7 +17,8 @@ use crate::attempt::host::Host;
 use crate::process::telemetry::Chain;
 
 impl<'d> Batch<'d> {
-    /// `needed` is the time that the rest of the batch has taken.
+    /// Runs the jobs of `deliveries` one by one. `needed` is the time that the rest of the batch has taken, which serves as an
+    /// estimate of how long each will take.
     pub(super) async fn run_each_alone(
         &self,
         deliveries: Vec<&'d Delivery>,

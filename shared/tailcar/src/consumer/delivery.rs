@@ -1,7 +1,7 @@
-//! Reads the messages in an event of SQS, each by itself.
+//! Reads the messages in an SQS event, and decides what to do with each once its job's claim is answered.
 //!
-//! The event crate's types would refuse the whole batch because of one odd attribute. So we read the JSON
-//! ourselves, and a bad record affects only itself.
+//! The types of Lambda's event crate would refuse the whole batch because of one odd attribute. So this module reads the JSON
+//! itself, and a bad record affects only itself.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use crate::job::Message;
 use crate::job::message::MessageError;
 use crate::process::telemetry::Chain;
 
-/// Why the whole invocation fails: no response could name the records one by one.
+/// Why an event cannot be read. The whole invocation then fails, because no response could name the records one by one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
-    /// It is not an event of SQS.
+    /// The event is not from SQS.
     #[error("the event has no list of records")]
     NoRecords,
-    /// Lambda takes an empty id in the response for the whole batch.
+    /// A record has no id. The response could not name it, since Lambda fails the whole batch for an empty id.
     #[error("record {0} has no message id")]
     Unnamed(usize),
 }
@@ -29,13 +29,13 @@ pub enum EventError {
 /// One delivered message.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// Identifies it in the response; never empty.
+    /// The id that names the message in the response; never empty.
     pub message_id: String,
-    /// Identifies this delivery. Without it the visibility cannot be changed.
+    /// The handle of this delivery. Without it, the message's visibility timeout cannot be changed.
     pub receipt_handle: Option<String>,
-    /// How often it was delivered, including this time; at least 1.
+    /// How often the message was delivered, including this time; at least 1.
     pub receives: u32,
-    /// The job that its body names.
+    /// The job that the message's body names.
     pub asked: Result<JobRef, MessageError>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Delivery {
 pub(crate) enum Next {
     Respond(MessageAction),
     Run(Box<ClaimedJob>),
-    /// Claim it again, alone and after the others.
+    /// The job is claimed again later, to run alone after the others.
     RunAlone,
 }
 
@@ -54,7 +54,8 @@ impl Delivery {
         Self { message_id, receipt_handle, receives, asked }
     }
 
-    /// One answer for each delivery, from those to the readable ones. An unreadable message matches no job.
+    /// Returns an answer for each delivery. `answers` has one for each readable message, and the unreadable ones get
+    /// [`Answer::Unmatched`].
     pub(crate) fn answers<'d>(
         deliveries: impl IntoIterator<Item = &'d Self>,
         answers: Vec<Answered>,
@@ -71,7 +72,7 @@ impl Delivery {
         answered.map(|answered| answered.unwrap_or_else(unmatched)).collect()
     }
 
-    /// Logs the answer to it; returns what to do.
+    /// Logs the answer to this message, and returns what to do next.
     pub(crate) fn next(&self, answered: Answered) -> Next {
         let (id, answer) = (&self.message_id, answered.answer.as_str());
         if answered.answer == Answer::Unmatched {
@@ -110,7 +111,7 @@ fn read(position: usize, record: &Value) -> Result<Delivery, EventError> {
     ))
 }
 
-/// SQS writes its numbers as text.
+/// Reads how often the message was delivered. SQS writes that number as a string.
 fn receives(record: &Value) -> Option<u32> {
     record
         .get("attributes")?

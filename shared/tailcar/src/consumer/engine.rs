@@ -1,4 +1,4 @@
-//! The engine of a consumer, and its limits.
+//! The engine of a consumer, which holds what lasts from one batch to the next, with its limits and its errors.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -11,7 +11,7 @@ use super::unrecorded::Unrecorded;
 use crate::database::pool::Pools;
 use crate::handler::dispatch::Dispatch;
 
-/// The invocation fails as a whole: the poller backs off, and every message comes back.
+/// Why an invocation fails as a whole. Lambda's poller then backs off, and every message is delivered again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The invocation is not a batch from SQS.
@@ -28,7 +28,7 @@ pub enum Error {
 /// Limits for the work on one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How much longer a claim lasts than the invocation; above zero.
+    /// How much longer a claim lasts than the invocation. It must be above zero.
     pub lease_margin: Duration,
     /// With less time left than this, no handler is started.
     pub start_time_min: Duration,
@@ -58,16 +58,17 @@ pub struct Engine<H, Q> {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) db: PgPool,
-    /// `db`, and those that handlers have been given.
+    /// `db`, and any other pools that handlers have been given.
     pub(super) pools: Pools,
     pub(super) limits: Limits,
     pub(super) unrecorded: Unrecorded,
-    /// A batch had no time for any job that must run alone, so the next such jobs go first.
+    /// Whether a batch has had no time for any of its jobs that must run alone. The next such jobs then go first.
     pub(super) owes_turn: AtomicBool,
 }
 
 impl<H: Dispatch, Q> Engine<H, Q> {
-    /// One for the life of the process, since it remembers completions that the database has yet to record.
+    /// Creates an engine. Keep one for the life of the process, since it remembers completions that the database has yet to
+    /// record.
     pub fn new(db: PgPool, queue: Q, handler: H, limits: Limits) -> Self {
         Self::with_pools(Pools::of(db), queue, handler, limits)
     }
@@ -83,12 +84,12 @@ impl<H: Dispatch, Q> Engine<H, Q> {
         Self { queue, handler: Arc::new(handler), state }
     }
 
-    /// The queue that it was made with.
+    /// The queue that the engine was made with.
     pub fn queue(&self) -> &Q {
         &self.queue
     }
 
-    /// The handler that it was made with.
+    /// The handler that the engine was made with.
     pub fn handler(&self) -> &H {
         &self.handler
     }

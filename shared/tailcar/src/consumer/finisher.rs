@@ -1,11 +1,11 @@
-//! Finishes the jobs that are ready, in the [mode](crate::FinishMode) that their handler has chosen.
+//! Finishes the jobs of a batch whose `prepare` has succeeded, in the [mode](crate::FinishMode) that their handler has chosen:
+//! each in its own transaction, several in a shared one, or in one statement if they write no rows.
 //!
-//! What fails for several jobs is repeated for each alone, so only a job's own failure is held against it. If
-//! a commit succeeded but its response was lost, the second try finds the job no longer CLAIMED and is rolled
-//! back.
+//! If finishing several jobs together fails, each is tried again alone, so that only a job's own failure is held against it. If
+//! the commit had succeeded and only its response was lost, the second try finds the job no longer CLAIMED, and is rolled back.
 //!
-//! A lock, a deadlock or an outage does not undo what `prepare` has done: the job is set aside, and its last step is
-//! repeated for as long as there is time.
+//! A lock, a deadlock or an outage must not waste the external work that `prepare` has done. Such a job is set aside, and its
+//! last step is repeated for as long as there is time.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ use crate::database::patience::Patience;
 use crate::database::pool;
 use crate::handler::mode::Writes;
 
-/// How many jobs are completed one by one at the same time. More would time out waiting for a connection.
+/// How many of the jobs that were set aside are retried at the same time. More would time out waiting for a connection.
 const ALONE_AT_ONCE: usize = 100;
 
 /// Finishes each group of jobs that became ready at the same time.
@@ -50,7 +50,8 @@ pub(super) async fn finish<'d>(
         .await;
 }
 
-/// Waits for an overtaken job. If it has begun a transaction for the next job, that one has gone ahead without it.
+/// Waits for a slow job that later jobs have overtaken. If it has begun a transaction for the next job, that transaction is
+/// rolled back, since the next job has gone ahead without it.
 async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
     if let Some(mut unused) = slow.await
         && unused.roll_back().await.is_err()
@@ -70,13 +71,14 @@ struct Finisher<'a, 'd, R> {
     report: R,
     /// Takes the jobs whose last step is to be repeated.
     aside: mpsc::UnboundedSender<Ready<'d>>,
-    /// Held during a repeated transaction, so that those do not block each other again.
+    /// A lock that is held during each repeated transaction, so that the repeats do not block each other again.
     turn: Mutex<()>,
 }
 
 impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, R> {
-    /// Transactions run one after another, so that they do not wait for each other's locks. But one that takes
-    /// half of the time left is overtaken, or the jobs behind it would have been prepared in vain.
+    /// Gives each job its first try. Transactions run one after another, so that they do not wait for each other's locks. But
+    /// if one takes half of the time left, the next starts beside it. Otherwise the jobs behind it would have been prepared in
+    /// vain.
     async fn try_all(&self, mut groups: impl Stream<Item = Vec<Ready<'d>>> + Unpin) {
         let (overtake, overtaken) = mpsc::unbounded();
         let in_turn = async move {
@@ -97,9 +99,9 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         join(in_turn, overtaken.for_each_concurrent(None, end_overtaken).boxed()).await;
     }
 
-    /// Finishes what their handlers allow together; returns the jobs that need a transaction of their own.
+    /// Finishes together the jobs whose handlers allow that. Returns the jobs that need a transaction of their own.
     async fn together(&self, mut jobs: Vec<Ready<'d>>) -> Vec<Ready<'d>> {
-        // Earlier windows first: the work on a later one may build on them.
+        // Earlier windows go first, because the work on a later one may build on them.
         jobs.sort_by(|one, other| one.window.cmp(&other.window));
         let mut alone = Vec::new();
         while let Some(mode) = jobs.first().map(|ready| ready.effects.finish_mode()) {
@@ -147,7 +149,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs the job's own transaction. If it `chains`, it leaves the next one in `begun`.
+    /// Runs the job's own transaction. With `chains`, its commit also begins the next job's transaction, which is left in
+    /// `begun`.
     async fn apply(
         &self,
         begun: &mut Option<Open>,
@@ -156,7 +159,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     ) -> Result<(), Unfinished> {
         let (began, jobs) = (Instant::now(), std::slice::from_ref(ready));
         let mut done = self.transact(begun, Transaction::of(jobs).chained(chains), Duration::MAX).await;
-        // The rollback has brought the claim back, so it was the handler that cancelled its own job.
+        // If the claim was lost within the transaction but is back after the rollback, the handler has cancelled its own job.
+        // The second try names the claim, so that the database refuses that cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
             && claim::is_held(self.host, &ready.attempt.claim).await
         {
@@ -170,11 +174,11 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     }
 
     async fn share(&self, jobs: &mut Vec<Ready<'d>>) {
-        // Only while there would be time to start over.
+        // A shared transaction is tried only while there would be time to repeat its jobs one by one.
         while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
             match self.transact(&mut None, Transaction::of(&*jobs), SHARED_TIME_MAX).await {
                 Ok(done) => jobs.drain(..done).for_each(|ready| (self.report)(ready.attempt, Ok(()))),
-                // Its own rows may be committed, so it must not be applied again.
+                // This job's rows may be committed, so it must not be applied again.
                 Err(Aborted::EndedBy(position)) => {
                     (self.report)(jobs.remove(position).attempt, Err(Unfinished::TransactionEnded));
                 }
@@ -199,7 +203,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs one transaction for at most `limit`. One that is chained leaves the next in `begun`.
+    /// Runs one transaction for at most `limit`. A chained transaction leaves the next one in `begun`.
     async fn transact(
         &self,
         begun: &mut Option<Open>,

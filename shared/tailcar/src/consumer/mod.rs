@@ -1,9 +1,9 @@
-//! The consumer: messages in, finished jobs out.
+//! The consumer: runs the jobs of a batch of SQS messages within one Lambda invocation.
 //!
-//! A message is only a hint. The database is asked about the whole batch at once. The claimed jobs are
-//! prepared side by side, and each job's effects are committed together with its completion. The response
-//! names exactly the messages to keep. So effects in PostgreSQL happen once, however often a message is
-//! delivered, and a bad message or job does not affect the others.
+//! A message is only a hint that a job may be due; the job's row decides. The jobs of the whole batch are claimed at once and
+//! prepared concurrently, and each job's effects are committed together with its completion. The response names exactly the
+//! messages to keep. So effects in PostgreSQL happen once, however often a message is delivered, and a bad message or job does
+//! not affect the others.
 //!
 //! ```text
 //! record ──▶ claim ───────┬─ Won ──▶ prepare ──▶ apply + complete ──▶ acknowledge
@@ -14,6 +14,11 @@
 //!                         ├─ early by more, or paused ──▶ event NEW again ──▶ acknowledge
 //!                         └─ unmatched ──▶ keep, until it goes to the dead-letter queue
 //! ```
+//!
+//! An [`Engine`] lives as long as its process, and makes a `batch` for each invocation. The batch reads the messages
+//! (`delivery`), claims and prepares their jobs, and hands those to the `finisher` for their transactions. Jobs that must run
+//! `alone` come last. The batch then tells the `queue` when to deliver the kept messages again, and logs its `tally`. The steps
+//! of a single job are in `attempt`, which a worker uses too.
 
 mod alone;
 mod batch;
@@ -31,7 +36,7 @@ pub use engine::{Engine, Error, Limits};
 pub use queue::{Queue, VisibilityChange};
 pub use settings::ConsumerSettings;
 
-// Releases have had these here.
+// These items are defined elsewhere, but earlier releases have exported them here.
 pub use crate::attempt::answer::{self, Answer};
 pub use crate::attempt::{claim, finish, give_back, pause};
 pub use crate::handler::{

@@ -1,7 +1,7 @@
 //! The queue of a consumer: sets when a kept message comes back.
 //!
-//! Changing the visibility timeout is a courtesy, never needed for correctness. If it fails, the message
-//! comes back after the queue's own timeout, and waits again if its job's row says so.
+//! Changing the visibility timeout is an optimisation, and never needed for correctness. If it fails, the message comes back
+//! after the queue's own timeout, and waits again if its job's row says so.
 
 use std::error::Error;
 use std::time::Duration;
@@ -13,18 +13,19 @@ use crate::process::telemetry::Chain;
 
 /// The most entries in one call (SQS `ChangeMessageVisibilityBatch`).
 const CHANGES_MAX: usize = 10;
-/// SQS allows 12 hours from the receive and refuses more. This leaves room for a batching window of 5 minutes
-/// and a function of 15 before the call.
+/// The longest visibility timeout that is set. SQS refuses more than 12 hours, counted from when the message was received.
+/// Before the call, a batching window may have taken 5 minutes of those, and the function 15.
 const VISIBILITY_MAX: Duration = Duration::from_mins(12 * 60 - 20);
-/// Zero would bring the message back at once and use up its receives within seconds.
+/// The shortest visibility timeout that is set. Zero would bring the message back at once, and use up its receives within
+/// seconds.
 const VISIBILITY_MIN: Duration = Duration::from_secs(1);
 
 /// A message that should come back later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VisibilityChange {
-    /// Identifies the delivery.
+    /// The handle of the message's delivery.
     pub receipt_handle: String,
-    /// From now.
+    /// The new visibility timeout, counted from now.
     pub seconds: i32,
 }
 

@@ -17,12 +17,12 @@ pub struct ConsumerSettings {
     pub queue_url: String,
     /// `FUNCTION_TIMEOUT_SECONDS`.
     pub function_timeout: Duration,
-    /// The bounds within which it runs the jobs of a batch.
+    /// The limits within which the consumer runs the jobs of a batch.
     pub limits: Limits,
 }
 
 impl ConsumerSettings {
-    /// Also requires that a lease ends before its message is visible again.
+    /// Reads the settings, and checks that a lease ends before its message is visible again.
     pub fn read(env: &mut Reader) -> Self {
         let function_timeout = env.timeout();
         let lease_margin = env.positive_seconds("LEASE_MARGIN_SECONDS");

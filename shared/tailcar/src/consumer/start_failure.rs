@@ -1,4 +1,4 @@
-//! Why a consumer cannot start, kept where the console and the monitor find it.
+//! Stores why a consumer cannot start, in a table where the console and the monitor find it.
 
 use sqlx::PgExecutor;
 
@@ -23,7 +23,7 @@ pub(crate) async fn record(db: impl PgExecutor<'_>, destination: &str, error: &s
     Ok(())
 }
 
-/// For a consumer that has started.
+/// Removes the stored error once the consumer has started.
 pub(crate) async fn clear(db: impl PgExecutor<'_>, destination: &str) -> Result<(), Error> {
     sqlx::query!(
         r#"

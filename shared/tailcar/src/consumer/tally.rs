@@ -18,7 +18,7 @@ pub(super) struct Tally(Mutex<Numbers>);
 
 #[derive(Debug, Default)]
 struct Numbers {
-    /// The number of each answer, of each end of a job, and of errors in each stage.
+    /// How often each claim answer, each outcome of a job, and a failure in each stage has occurred.
     counts: BTreeMap<&'static str, u64>,
     /// Time of each completed job from its claim to its commit.
     claim_to_done: Distribution,
@@ -35,12 +35,12 @@ impl Tally {
         *self.numbers().counts.entry(word).or_default() += 1;
     }
 
-    /// Notes how long a completed job has taken since its claim.
+    /// Records how long a completed job has taken since its claim.
     pub(super) fn done(&self, since_claim: Duration) {
         self.numbers().claim_to_done.add(since_claim);
     }
 
-    /// Adds the time that `work` spends in the database.
+    /// Runs `work`, and counts its duration as time spent in the database.
     pub(super) async fn timed<T>(&self, work: impl Future<Output = T>) -> T {
         let started = Instant::now();
         let done = work.await;
@@ -55,7 +55,7 @@ impl Tally {
     pub(super) fn write(&self, destination: &str, records: usize, took: Duration) -> usize {
         let numbers = self.numbers();
         let count = |word: &str| numbers.counts.get(word).copied().unwrap_or(0);
-        // Queries on a function's log need every field. On a terminal the zeros would hide the rest.
+        // Queries on a function's log need every field, so zeros are logged in Lambda. On a terminal they would hide the rest.
         let zero = is_lambda().then_some(0);
         let some = |word: &str| numbers.counts.get(word).copied().or(zero);
         info!(

@@ -1,7 +1,7 @@
-//! Jobs whose work is done, but whose invocation ended before the database came back.
+//! Remembers the jobs whose work is done, but whose completion could not be written before their invocation ended.
 //!
-//! A claim stays good until somebody takes its job over. So the next batch of this process completes them before it
-//! claims anything, and their calls are not made again.
+//! A claim stays good until somebody takes its job over. So the next batch of this process completes these jobs before it
+//! claims anything, and their external calls are not made again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -23,9 +23,11 @@ impl Unrecorded {
         self.claims().push(claim);
     }
 
-    /// Fails only if the database is still unavailable.
+    /// Completes the remembered jobs. One that is locked is kept for the next batch. Fails only if the database is still
+    /// unavailable.
     pub(super) async fn record(&self, db: &PgPool) -> Result<(), Error> {
-        // Not taken out, or a batch beside this one could claim them meanwhile.
+        // The claims stay in the list until they are completed. Otherwise a concurrent batch would not see them, and could
+        // claim their jobs again.
         let claims = self.claims().clone();
         for claim in claims {
             match Step::Complete.within(db, &[&claim], TRY_TIME).await {
