@@ -1,7 +1,7 @@
-//! The processes of a worker whose handlers are written in another language.
+//! Counts the child processes of a worker whose handlers are written in another language.
 //!
-//! Its destinations share them [fairly](super::fair_share). Each reserves processes before it claims jobs, so no claimed
-//! job waits for one.
+//! The worker's destinations share the processes [fairly](super::fair_share). A destination reserves processes before it claims
+//! jobs, so that no claimed job has to wait for one.
 
 use tokio::sync::watch;
 
@@ -16,7 +16,7 @@ struct State {
     processes: FairShare,
     /// How many processes there are once all have started.
     size: usize,
-    /// Why the last process has not started, unless one has become ready since.
+    /// Why the last process has failed to start, unless another has become ready since.
     trouble: Option<String>,
 }
 
@@ -30,7 +30,7 @@ pub(super) enum Advice {
 }
 
 impl Capacity {
-    /// For `size` processes, of which none is ready yet.
+    /// Creates the capacity of `size` processes, of which none is ready yet.
     pub fn of(size: usize) -> Self {
         Self(watch::Sender::new(State { size, ..State::default() }))
     }
@@ -67,7 +67,8 @@ impl Capacity {
         self.0.send_modify(|state| state.processes.usage_mut(destination).held = 0);
     }
 
-    /// Advises a destination that has `occupied` processes, and frees any others that it has reserved.
+    /// Returns what a destination should do that uses `occupied` processes and has room for `wanted` more jobs. Any other
+    /// processes that it has reserved are freed.
     pub(super) fn advise(&self, destination: &'static str, occupied: usize, wanted: usize) -> Advice {
         self.0.send_if_modified(|state| {
             let usage = state.processes.usage_mut(destination);
@@ -82,7 +83,7 @@ impl Capacity {
         drop(self.0.subscribe().wait_for(|state| state.advice(destination, wanted) != advice).await);
     }
 
-    /// Returns how many of the `wanted` processes the destination has got. With none, it counts as waiting.
+    /// Reserves up to `wanted` processes for the destination, and returns how many. If it gets none, it counts as waiting.
     pub(super) fn reserve(&self, destination: &'static str, occupied: usize, wanted: usize) -> usize {
         let mut granted = 0;
         self.0.send_modify(|State { processes, .. }| {
@@ -107,7 +108,7 @@ impl State {
     }
 }
 
-/// Its process counts towards the [`Capacity`] until this is dropped.
+/// A guard that makes one process count towards the [`Capacity`] until it is dropped.
 pub struct ReadyProcess(Capacity);
 
 impl Drop for ReadyProcess {

@@ -1,4 +1,4 @@
-//! What the destinations of one worker share.
+//! The state that all destinations of one worker share, and that each job's task can reach.
 
 use std::sync::Arc;
 

@@ -1,4 +1,6 @@
-//! The loop of one destination.
+//! The loop of one destination, which takes messages from its source and starts a task for each job.
+//!
+//! Each message occupies a [`Slot`], through which its task reports back to the loop. One round of the loop has four steps:
 //!
 //! ```text
 //! ┌─▶ wait      until a job has ended, or the source has something
@@ -34,13 +36,14 @@ use crate::pipeline::router::Router;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
-/// How long a completion waits for others to share its statement. It is short, since a crash repeats unrecorded calls.
+/// How long a completion waits for others to share its statement. It is short, because a crash repeats every job whose
+/// completion is not written yet.
 const GATHER_TIME: Duration = Duration::from_millis(2);
 /// How long the destination takes no jobs after an error.
 const TROUBLE: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
 const STALLED: &str = "a statement is waiting for the database";
 
-/// Messages that came without a claim, and the answer to each.
+/// The slots of messages that came without a claim, and the result of claiming each one's job.
 type Claimed = (Vec<Slot>, Result<Vec<Taken>, Error>);
 
 pub(super) struct Destination {
@@ -49,14 +52,15 @@ pub(super) struct Destination {
     runner: Arc<Runner>,
     source: Box<dyn Source>,
     concurrency: usize,
-    /// Set if all the destination's handlers do their work in transactions.
+    /// A further limit on the jobs that are taken. It is set if all the destination's handlers do their work in transactions.
     prefetch: Option<Prefetch>,
-    /// The slots that are not vacant.
+    /// The number of slots that are not vacant.
     occupied: usize,
     /// The jobs that wait for their completion.
     done: Vec<(Done, oneshot::Sender<Completion>)>,
-    /// How many messages the last exchange has given, and how many slots have become vacant since.
+    /// How many messages the last exchange has returned.
     taken: usize,
+    /// How many slots have become vacant since the last exchange.
     vacated: usize,
     claims: JoinSet<Claimed>,
     jobs: JoinSet<()>,
@@ -64,6 +68,7 @@ pub(super) struct Destination {
     reports: mpsc::UnboundedReceiver<Report>,
     /// How many exchanges or claims have failed in a row.
     errors: u32,
+    /// When the destination may take jobs again after an error.
     resume_at: Instant,
 }
 
@@ -108,7 +113,7 @@ impl Destination {
         }
     }
 
-    /// Returns `false` if there will be nothing more to exchange.
+    /// Waits until an exchange is due. Returns `false` once the worker is stopping and there will be nothing more to exchange.
     async fn wait(&mut self) -> bool {
         let mut phase = self.worker.status.subscribe();
         loop {
@@ -120,7 +125,8 @@ impl Destination {
             {
                 return false;
             }
-            // Read the waiters and the pause before the room, or a change between the two would wake nobody.
+            // The waiters for permits and the pause are read before `room`, which reads them again. In the other order, a change
+            // between the two reads would leave the loop without room, and with nothing to wake it.
             let (permits, is_paused) = (&self.worker.transactions.permits, Instant::now() < self.resume_at);
             let has_waiters = permits.has_waiters(self.name);
             let (room, capacity) = (self.room(), self.worker.status.capacity.as_ref());
@@ -184,7 +190,8 @@ impl Destination {
         }
     }
 
-    /// Jobs that are claimed during the exchange start at once: a rate counts them as started, so they must not pile up.
+    /// Runs the exchange, and meanwhile starts the jobs whose claims return. They must not pile up behind a slow exchange and
+    /// then start together, because a rate limit already counts them as started.
     async fn exchange_while_starting(&mut self, done: &[Done], room: Room) -> Result<Exchanged, Failed> {
         let (mut exchange, mut started) = (self.source.exchange(done, room), Vec::new());
         let exchanged = loop {
@@ -239,7 +246,8 @@ impl Destination {
         self.jobs.spawn(Arc::clone(&self.runner).follow(slot, taken));
     }
 
-    /// While jobs wait for a permit there is no room, which leaves the backlog to other workers.
+    /// Returns how many more jobs the destination can take. While any of its jobs waits for a permit it takes none, which
+    /// leaves the backlog to other workers.
     fn room(&self) -> Room {
         if !self.worker.status.is_running() || Instant::now() < self.resume_at {
             Room::Closed
@@ -254,7 +262,8 @@ impl Destination {
         }
     }
 
-    /// Handles all that is ready. The reports come last, so that none is left unread of a task that has ended.
+    /// Handles the claims, tasks and reports that are ready, without waiting. The reports come last, so that a task that has
+    /// ended leaves none unread.
     fn catch_up(&mut self) {
         while let Some(Ok(claimed)) = self.claims.try_join_next() {
             self.start_claimed(claimed);

@@ -1,7 +1,9 @@
-//! The rule by which a worker's destinations share connections for transactions, or processes.
+//! The rule by which a worker's destinations share a scarce resource. A *unit* of it is either a connection for transactions or
+//! a child process.
 //!
-//! A free unit goes to the waiting destination that holds the fewest, and among equals to the one that has waited longest.
-//! If several destinations compete, the last unit is only for one that holds none, so that a stuck one stops no other.
+//! A free unit goes to the waiting destination that holds the fewest, and among equals to the one whose last grant is the
+//! oldest. If the worker has several competing destinations, the last free unit goes only to one that holds none. So a
+//! destination whose jobs are stuck cannot stop all the others.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +11,7 @@ use std::collections::BTreeMap;
 pub(super) struct FairShare {
     pub total: usize,
     usage: BTreeMap<&'static str, Usage>,
+    /// How many grants there have been, which numbers them.
     grants: u64,
 }
 
@@ -25,7 +28,7 @@ impl FairShare {
         self.usage.get(destination).copied().unwrap_or_default()
     }
 
-    /// From the first call on, `destination` competes with the others.
+    /// Returns the usage of `destination`. From the first call on, that destination competes with the others.
     pub fn usage_mut(&mut self, destination: &'static str) -> &mut Usage {
         self.usage.entry(destination).or_default()
     }
@@ -65,6 +68,7 @@ impl FairShare {
         granted
     }
 
+    /// Returns how many units are kept for destinations that hold none.
     fn reserve(&self) -> usize {
         usize::from(self.usage.len() > 1)
     }

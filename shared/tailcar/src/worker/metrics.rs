@@ -1,6 +1,7 @@
 //! A worker's metrics, in the text format of Prometheus.
 //!
-//! Those without `worker` in their name are read from the outbox, so every worker reports the same.
+//! The metrics with `worker` in their name describe this process. The others are read from the outbox, so every worker reports
+//! the same values for them.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -25,7 +26,7 @@ const BUCKETS: [f64; 11] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0, 120.0, 600.0
 #[derive(Clone, Debug, Default)]
 pub(super) struct Attempts {
     by_outcome: BTreeMap<&'static str, u64>,
-    /// How many took no longer than each of [`BUCKETS`].
+    /// For each bound in [`BUCKETS`], how many attempts took no longer than that.
     within: [u64; BUCKETS.len()],
     run_time: Duration,
 }
@@ -211,7 +212,7 @@ fn gauge<'a>(
     Ok(())
 }
 
-/// A writer in SQL can name any destination.
+/// Escapes the value of a label. It may hold any character, since a writer in SQL can name any destination.
 fn escaped(label: &str) -> String {
     label.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }

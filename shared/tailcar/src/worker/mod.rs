@@ -1,4 +1,6 @@
-//! A pipeline in the service's own process, for production.
+//! A worker: runs a pipeline in the service's own process, with PostgreSQL as its queue.
+//!
+//! Its work is spread over three places:
 //!
 //! ```text
 //! the service's runtime   has a loop for each destination, and runs each job as a task
@@ -6,9 +8,26 @@
 //! another thread          renews the leases and writes the heartbeat on a connection of its own, whatever blocks the others
 //! ```
 //!
+//! # The parts
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `options`, `start` | check the settings and the database, and build the other parts |
+//! | `destination` | the loop of one destination. Each round is an *exchange*, which completes finished jobs and takes new ones
+//! |
+//! | `source` | where that loop gets its messages: the outbox, or an SQS queue |
+//! | `slot`, `runner` | the task of one job, which occupies a *slot* of its destination's concurrency |
+//! | `claims` | claims the jobs that the exchange has not, and takes over those of crashed workers |
+//! | `transactions` | runs the jobs' transactions on a limited share of the pool |
+//! | `recorder` | records failures, and any other outcomes that the exchange does not |
+//! | `leases` | renews the claims of running jobs, and writes the heartbeat |
+//! | `supervisor`, `upkeep` | own the pipeline, and run the reconciler, the schedules and the janitor |
+//! | `status`, `routes`, `metrics` | the health check, the console and the metrics |
+//! | `context` | what the destinations share |
+//!
 //! # What limits a destination
 //!
-//! Before each exchange, these decide in turn how many jobs the destination takes:
+//! Before each exchange, these limits decide in turn how many jobs the destination takes:
 //!
 //! | limit | effect | where |
 //! |---|---|---|
@@ -19,7 +38,7 @@
 //! | processes | if its handlers run in other processes, one for each that it can reserve | `capacity` |
 //! | pauses, groups and rates | only the jobs that the database has admitted | `tailcar_admit` |
 //!
-//! After that, a job that may have killed a worker and a job's last attempt wait for each other (`claims::suspects`).
+//! After that, a job that may have killed a worker is kept from running beside any job's last attempt (`claims::suspects`).
 //! Destinations share permits and processes by the same rule (`fair_share`).
 
 pub(crate) mod capacity;
@@ -132,7 +151,7 @@ impl Worker {
         }
     }
 
-    /// Limits the worker's jobs by its processes, in place of each destination's default concurrency.
+    /// Limits the worker's jobs by its child processes, in place of each destination's default concurrency.
     pub(crate) fn within(mut self, capacity: Capacity, stop_time: Duration) -> Self {
         self.options.stop_time = stop_time;
         self.options.default_concurrency = options::CONCURRENCY_MAX;
@@ -141,7 +160,8 @@ impl Worker {
 
     /// Runs only the jobs of these destinations, and makes only their handlers. By default it runs all.
     ///
-    /// Give every worker the whole pipeline all the same: each keeps all its schedules and limits.
+    /// Give every worker the whole pipeline all the same, because each worker maintains all of the pipeline's schedules and
+    /// limits.
     pub fn destinations(mut self, destinations: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.options.chosen = Some(destinations.into_iter().map(Into::into).collect());
         self
@@ -174,7 +194,7 @@ impl Worker {
         self
     }
 
-    /// Has it work beside a stack: it takes the jobs of `destination` from the SQS queue at `url`, which the stack
+    /// Makes the worker run beside a stack: it takes the jobs of `destination` from the SQS queue at `url`, which the stack
     /// [leaves to workers](Pipeline::leave_to_workers).
     ///
     /// Such a worker runs only the destinations that it has a queue for, and leaves all repair to the stack.
@@ -277,7 +297,7 @@ impl fmt::Debug for Worker {
 #[error("the worker cannot start: {0}")]
 pub struct StartError(String);
 
-/// A `main` that returns the error prints this.
+/// Prints the message itself, because a `main` that returns an error prints it with `Debug`.
 impl fmt::Debug for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

@@ -1,4 +1,4 @@
-//! What a service chooses for its worker, and which choices cannot work.
+//! The settings of a worker, and the checks that refuse those which cannot work.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl Options {
         names
     }
 
-    /// Fails with every mistake that needs no database to be found.
+    /// Checks all that can be checked without the database. The error lists every mistake.
     pub fn check(&self, pipeline: &Pipeline, connections: u32) -> Result<(), String> {
         let (mut mistakes, known) = (Vec::new(), destinations(&pipeline.job_types()));
         if connections < CONNECTIONS_MIN {

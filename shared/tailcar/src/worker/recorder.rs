@@ -25,12 +25,13 @@ use crate::job::Backoff;
 use crate::job::values::{error_text, interval};
 use crate::process::telemetry::Chain;
 
-/// With errors of 2,000 characters, a statement then has about a megabyte.
+/// The most claims that one statement ends. With errors of 2,000 characters, the statement then has about a megabyte.
 const BATCH_MAX: usize = 500;
-/// In a shutdown many jobs end at once, and their outcomes wait this long for each other. Otherwise a batch has those that
-/// came during the last statement.
+/// How long outcomes wait for each other during a shutdown, when many jobs end at once. At other times a batch simply holds the
+/// outcomes that arrived during the last statement.
 const GATHER_TIME: Duration = Duration::from_millis(100);
-/// The waits of locked jobs. The longest fits twice into the time that a shutdown has for releasing jobs.
+/// The backoff between tries for jobs whose rows are locked. The longest wait fits twice into the time that a shutdown has for
+/// releasing jobs.
 const LOCKED: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration::from_secs(2) };
 
 /// How a claim is to end, in the words of `tailcar_end_claims`.
@@ -76,7 +77,8 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Waits out locks and outages. `found_locked` is notified if the job has to wait for a lock.
+    /// Queues an outcome, and returns once it is recorded, however long a lock or an outage delays that. `found_locked` is
+    /// notified if the job's row is locked.
     pub async fn record(
         &self,
         claim: &Claim,
@@ -94,7 +96,8 @@ impl Recorder {
         recorded.await.map_err(|_| sqlx::Error::PoolClosed)?
     }
 
-    /// All locked jobs share one growing wait, so that their number does not multiply the statements.
+    /// Records the queued outcomes for as long as the worker runs. All locked jobs share one backoff and are tried again
+    /// together, so that their number does not multiply the statements.
     pub async fn run(&self, db: &BoundedPool, leases: &Leases, status: &Status) -> Infallible {
         let (mut locked, mut rounds, mut retry_at) = (Vec::new(), 0, None);
         let mut batches = Batches::new();
@@ -131,7 +134,8 @@ impl Recorder {
     }
 }
 
-/// After an error the next batch is half as large, until a job that causes errors is alone and fails no other.
+/// The size of the next batch, and the backoff after errors. Each error halves the size, so that a job which makes the
+/// statement fail ends up alone, and fails no other job.
 struct Batches {
     size: usize,
     patience: Patience,
@@ -149,7 +153,7 @@ impl Batches {
             return batch;
         }
         let outcomes = db.run(async |db| end_claims(db, &batch).await).await;
-        // Only a transient error is tried again, so only that one is sure to be cleared by a later success.
+        // The health check reports only transient errors. Those are tried again, so a later success is sure to clear them.
         let lasting = outcomes.as_ref().err().filter(|error| error.is_transient());
         status.set_recording_error(lasting.map(|error| Chain(error).to_string()));
         let error = match outcomes {
@@ -204,7 +208,8 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
         &reasons as &[Option<&str>],
     );
     let rows = rows.fetch_all(db).fault_point("recorder::end_claims").await?;
-    // A relay that runs on demand does not stay for a worker's job.
+    // The job's event has to be sent again. A relay that runs on demand does not stay for a worker's job, so it needs a
+    // wake-up.
     if rows.iter().any(|row| row.outcome == "in_outbox") {
         crate::job::wake::wake_in_background();
     }

@@ -1,4 +1,6 @@
-//! The routes that a service mounts for its worker. They have no fallback, and take no path that a service would want.
+//! The HTTP routes that a service mounts for its worker: the console, the health check and the metrics.
+//!
+//! They all lie under `/pipeline`, and have no fallback, so that they can be merged into the service's own router.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +28,8 @@ const PING_TIME: Duration = Duration::from_secs(2);
 const NO_CONNECTION: &str =
     "cannot reach the database: it is unavailable, or the pool has no free connection";
 
-/// Pages and scrapes wait behind a locked table, and more keep coming. So they get a tenth of the pool.
+/// Returns the share of the pool for the console and the metrics, which is a tenth. Behind a locked table their requests would
+/// otherwise pile up, and take every connection.
 pub(super) fn readers(db: &PgPool) -> BoundedPool {
     BoundedPool::whole(db).part(db.options().get_max_connections().div_ceil(10).try_into().unwrap_or(1))
 }
@@ -37,7 +40,7 @@ pub(super) fn console(readers: &BoundedPool) -> Router {
         .route("/pipeline/", get(async || api::to_pipeline()));
     let pages =
         api::framed(routes.route_layer(from_fn_with_state(readers.clone(), needs_database)), db.clone());
-    // The layers would otherwise also answer the service's own unknown paths.
+    // The fallback is reset, because the layers would otherwise also answer the service's own unknown paths.
     pages
         .layer(from_fn(outlast_client))
         .layer(from_fn_with_state(Caller::of_pool(db), admit))
@@ -58,7 +61,8 @@ pub(super) fn monitoring(readers: &BoundedPool, status: &Arc<Status>) -> Router 
 async fn health(State((readers, status)): State<(BoundedPool, Arc<Status>)>) -> (StatusCode, String) {
     let health = async {
         let line = status.health()?;
-        // The status is not enough: a full worker runs no statement, and one that waits for a connection has no error yet.
+        // The status alone would miss an outage. A worker without a free slot runs no statement, and one that waits for a
+        // connection has no error yet. So the check also pings the database.
         match timeout(PING_TIME, async { readers.db().acquire().await?.ping().await }).await {
             Ok(Ok(())) => Ok(line),
             Ok(Err(error)) => Err(format!("cannot reach the database: {}", Chain(&error))),
@@ -89,7 +93,8 @@ async fn metrics(State((readers, status)): State<(BoundedPool, Arc<Status>)>) ->
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.to_string())
 }
 
-/// The service's pool may wait half a minute for a connection, which somebody who looks into an outage will not.
+/// Answers with an error if no connection is available within a few seconds. The service's pool may wait half a minute for one,
+/// which is too long for somebody who is looking into an outage.
 async fn needs_database(
     State(readers): State<BoundedPool>,
     request: Request,
@@ -108,12 +113,14 @@ async fn needs_database(
     Ok(if only_reads { readers.watchdog.watch(next.run(request)).await? } else { next.run(request).await })
 }
 
-/// A page keeps its permit when its client goes away, since its statement keeps the connection.
+/// Runs the request in a task of its own, so that it keeps its permit if the client goes away. Its statement would still occupy
+/// a connection then.
 async fn outlast_client(request: Request, next: Next) -> Result<Response, StatusCode> {
     tokio::spawn(next.run(request).in_current_span()).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// Refuses the forms of other sites, which a browser would send with the cookie of the service's login.
+/// Refuses forms that are posted from other sites (CSRF), which a browser would send with the cookie of the service's login.
+/// Also names the caller for the audit log, unless the service has.
 async fn admit(State(user): State<Caller>, mut request: Request, next: Next) -> Response {
     if !request.method().is_safe() && is_from_elsewhere(request.headers()) {
         return (StatusCode::FORBIDDEN, "This form belongs to another site.").into_response();
@@ -124,7 +131,7 @@ async fn admit(State(user): State<Caller>, mut request: Request, next: Next) -> 
 
 fn is_from_elsewhere(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost. Other clients send neither.
+    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost, so `Origin` is the fallback. Other clients send neither.
     match (text("sec-fetch-site"), text("origin")) {
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
         (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, host)| Some(host) != text("host")),

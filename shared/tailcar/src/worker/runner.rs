@@ -1,4 +1,5 @@
-//! The task of one message: runs its job, and says what becomes of the message.
+//! The task that a worker spawns for each message: it runs the message's job, and tells the destination's loop what to do with
+//! the message.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -32,6 +33,7 @@ impl Runner {
         Self { claims: Claims::new(worker, &router, slots), worker: Arc::clone(worker), router }
     }
 
+    /// Handles one message, and keeps it hidden from other workers until its job has ended.
     pub async fn follow(self: Arc<Self>, slot: Slot, taken: Taken) {
         tokio::select! {
             biased;
@@ -62,7 +64,8 @@ impl Runner {
             Taken::Unclaimed(_) => return,
         };
         let (status, destination) = (&self.worker.status, self.router.destination);
-        // Writers can name any type, and each would be a label of its own.
+        // Unknown types share one label. Writers can name any type, and the number of time series would otherwise have no
+        // limit.
         let job_type = self.router.known(&job.job_type).unwrap_or("(other)");
         let (run_time, began) = (job.claim.run_time().clone(), Instant::now());
         status.update(destination, |activity| activity.running += 1);
@@ -104,6 +107,8 @@ impl Runner {
     }
 }
 
+/// Completes a job that writes no rows. The next exchange does that, unless it fails or finds the job locked. The recorder then
+/// takes over.
 async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinished> {
     match slot.complete(claim).await {
         Some(Completion::Done) => Ok(()),
@@ -112,7 +117,8 @@ async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinis
     }
 }
 
-/// A job whose outcome only waits for a lock gives up its slot, or a few locked jobs would stop their destination.
+/// Waits for `recording`, and frees the job's slot if the job's row turns out to be locked. Otherwise a few locked jobs would
+/// stop their destination.
 async fn vacating_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<Output = T>) -> T {
     let mut recording = std::pin::pin!(recording);
     tokio::select! {

@@ -1,4 +1,5 @@
-//! One unit of a destination's concurrency, which a message occupies, and what its task tells [the loop](super::destination).
+//! A *slot* is one unit of a destination's concurrency, and each message that the worker has taken occupies one. The message's
+//! task uses its slot to send reports to [the destination's loop](super::destination).
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,15 +15,17 @@ use crate::attempt::finish::Completion;
 use crate::consumer::delivery::Delivery;
 
 pub(super) enum Report {
-    /// A job without rows has done its work. If the exchange fails, the loop drops the sender.
+    /// A job that writes no rows has done its work, and the next exchange should complete it. If the exchange fails, the loop
+    /// drops the sender.
     Complete(Box<Done>, oneshot::Sender<Completion>),
     /// What to do with the message that has this receipt.
     Settle(String, MessageAction),
-    /// The job of the message with this receipt and this many deliveries is locked.
+    /// The job's row is locked. The fields are the message's receipt and the number of its deliveries.
     Locked(String, u32),
     /// There is room for another message.
     Vacant,
-    /// The slot is occupied again: its completion has failed, and more jobs would add to the work that a crash repeats.
+    /// The slot is occupied again, because its job's completion has failed. Taking more jobs now would add to the work that a
+    /// crash repeats.
     Occupied,
 }
 
@@ -30,7 +33,7 @@ pub(super) struct Slot {
     pub delivery: Delivery,
     reports: mpsc::UnboundedSender<Report>,
     is_vacant: AtomicBool,
-    /// The statement that completed the job has deleted the message too.
+    /// Whether the exchange that completed the job has deleted the message too.
     is_deleted: AtomicBool,
 }
 
@@ -39,7 +42,9 @@ impl Slot {
         Self { delivery, reports, is_vacant: false.into(), is_deleted: false.into() }
     }
 
-    /// Has the job completed together with others. The same statement can claim its successor.
+    /// Asks the loop to complete the job in its next exchange. Returns `None` if that exchange fails.
+    ///
+    /// The slot is vacated at once, so that the same exchange can take the next job for it.
     pub async fn complete(&self, claim: &Claim) -> Option<Completion> {
         let (reply, completion) = oneshot::channel();
         let done = Done { claim: claim.clone(), receipt: self.delivery.receipt_handle.clone()? };
@@ -68,7 +73,8 @@ impl Slot {
         }
     }
 
-    /// Hides the message while its job runs. A failure does no harm: whoever gets the message finds the job held.
+    /// Keeps the message hidden while its job runs. If that fails, no harm is done: whoever gets the message finds the job
+    /// held.
     pub async fn keep_hidden(&self, leases: &Leases) -> Infallible {
         loop {
             sleep(leases.until_hiding()).await;
@@ -82,7 +88,8 @@ impl Slot {
         }
     }
 
-    /// The loop outlives its tasks, unless the whole worker is dropped.
+    /// Sends a report to the loop. That fails only if the whole worker was dropped, since the loop otherwise outlives its
+    /// tasks.
     fn tell(&self, report: Report) {
         drop(self.reports.send(report));
     }

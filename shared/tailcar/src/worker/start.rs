@@ -1,4 +1,4 @@
-//! Starts a worker: checks its database, and makes its handlers.
+//! Starts a worker: checks its settings and its database, makes its handlers, and divides its pool.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,20 +26,20 @@ use crate::process::telemetry::Chain;
 use crate::relay::lease;
 use crate::{Error, Pipeline};
 
-/// A worker has no function, but a handler may ask for its timeout.
+/// The function timeout that handlers are told in a worker. A worker has none, but a handler may ask for it.
 const NO_TIMEOUT: Duration = Duration::from_hours(365 * 24);
-/// The connections for the worker's own statements. More would add little, since each statement serves many jobs.
+/// The most connections for the worker's own statements. More would add little, since each statement serves many jobs.
 const STATEMENTS_MAX: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The components whose work a worker does. Beside a stack it is only a consumer.
+/// The components whose work a worker does, and whose permissions it needs. Beside a stack it is only a consumer.
 const COMPONENTS: [&str; 4] = ["consumer", "relay", "reconciler", "janitor"];
 
-/// What the service's runtime runs.
+/// The parts of a started worker, which the supervisor's thread hands over to the service's runtime.
 pub(super) struct Started {
     pub destinations: Vec<Destination>,
     pub context: Arc<Context>,
     pub renewer: Renewer,
-    /// Upkeep leaves one of the worker's connections to the jobs, if there are several.
+    /// The connections for upkeep. If the worker has several for its own statements, one of them is left to the jobs.
     pub upkeep_pool: BoundedPool,
 }
 
@@ -103,7 +103,8 @@ pub(super) async fn start(
     })
 }
 
-/// The part of the pool for the worker's own statements, and the part of that for upkeep. One connection stays the service's.
+/// Returns the part of the pool for the worker's own statements, and the part of that for upkeep. At least one connection is
+/// left to the service.
 fn own_connections(db: &PgPool, has_transactions: bool) -> Result<(BoundedPool, BoundedPool), Failed> {
     let size = usize::try_from(db.options().get_max_connections())?;
     let for_transactions = if has_transactions { size / 2 } else { 0 };
@@ -133,7 +134,7 @@ fn source(
 
 async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Result<(), Failed> {
     let schema = patiently(db, status, async || migrate::require(db).await).await;
-    // A user who may not read the schema's version is told which grant it lacks.
+    // If the user may not read the schema's version, the check goes on, so that the error can name the missing grant.
     if schema.as_ref().is_err_and(|error| !matches!(error, Error::Database(error) if is_denied(error))) {
         return Ok(schema?);
     }

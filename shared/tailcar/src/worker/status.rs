@@ -16,9 +16,11 @@ pub(super) enum Phase {
     /// The text says what the worker waits for, if anything.
     Starting(String),
     Running,
+    /// The worker takes no jobs, because the relay of a stack runs on its outbox.
     StandingBy,
     Stopping,
     Stopped,
+    /// The worker has refused to start, for this reason.
     Refused(String),
 }
 
@@ -32,11 +34,11 @@ impl Phase {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
     pub running: u64,
-    /// Since when the destination has had no room for a job, and none has ended.
+    /// Since when the destination has had no room for a job, without any job ending.
     pub full_since: Option<Instant>,
-    /// When it was last seen to have no room.
+    /// When the destination was last seen to have no room.
     last_full_at: Option<Instant>,
-    /// By job type.
+    /// The attempts that have ended, by job type.
     pub attempts: BTreeMap<&'static str, Attempts>,
     /// Why the destination could not take jobs when it last tried.
     pub trouble: Option<String>,
@@ -50,8 +52,8 @@ impl Activity {
         self.full_since = is_full.then(|| self.full_since.unwrap_or_else(Instant::now));
     }
 
-    /// Whether the destination has had no room at some time within `span`. With short jobs, a single look would often find a
-    /// slot that is just being filled again.
+    /// Whether the destination has had no room at some time within `span`. With short jobs, a check of the present moment would
+    /// often find a slot that is just being filled again.
     pub fn was_full_within(&self, span: Duration) -> bool {
         self.full_since.is_some() || self.last_full_at.is_some_and(|at| at.elapsed() < span)
     }
@@ -82,7 +84,8 @@ impl Status {
         Self { capacity: Some(capacity), ..Self::default() }
     }
 
-    /// Changes the phase, unless the worker is ending: it must not resume, and a refusal has to stay readable.
+    /// Changes the phase, unless the worker is ending. A worker that stops must not resume, and the reason for a refusal has to
+    /// stay readable.
     pub fn set(&self, next: Phase) {
         self.phase.send_if_modified(|phase| {
             let may_change = !phase.is_ending() || *phase == Phase::Stopping && next == Phase::Stopped;
@@ -129,7 +132,7 @@ impl Status {
         if state == WorkerState::Running { Ok(sentence) } else { Err(sentence) }
     }
 
-    /// What the worker's row says about it, with the line of its health check.
+    /// Returns the state that the heartbeat stores in the worker's row, and the line of the health check.
     pub fn state(&self) -> (WorkerState, String) {
         if let Some(why) = login::trouble().or_else(|| self.capacity.as_ref().and_then(Capacity::trouble)) {
             return (WorkerState::InTrouble, why);

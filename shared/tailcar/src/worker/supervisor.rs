@@ -1,6 +1,7 @@
-//! The thread that has a worker's pipeline. It starts the worker, and then does what a stack does on schedules.
+//! The thread that owns a worker's pipeline, which is not `Send`. It starts the worker, and then runs the maintenance that a
+//! stack does on schedules (`upkeep`). It also makes the worker stand by while a stack runs on the same outbox.
 //!
-//! It runs on the service's runtime, so that clients and connections which it opens outlive it.
+//! The thread uses the service's runtime, so that the clients and connections which it opens outlive it.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -33,9 +34,10 @@ use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 
 const TICK: Duration = Duration::from_secs(3);
-/// A stack counts as running for this long after its relay, which starts each minute.
+/// A stack counts as running for this long after its relay was last seen. The relay starts each minute.
 const STAND_BY: Duration = Duration::from_mins(5);
-/// The janitor waits this long after a relay: a stack that is only out of order may have a longer retention.
+/// The worker's janitor waits this long after a stack's relay was last seen. The stack may only be out of order, and may have a
+/// longer retention than the worker.
 const STACK_GONE: Duration = Duration::from_hours(24);
 /// The thread's stack is as large as that of a main thread, on which `main` would have made the handlers.
 const THREAD_STACK_BYTES: usize = 8 << 20;
@@ -62,7 +64,8 @@ impl Supervisor {
             std::thread::Builder::new().name("tailcar-pipeline".to_owned()).stack_size(THREAD_STACK_BYTES);
         let thread = thread.spawn(move || {
             let work = Box::pin(live(Pools::of(db), pipeline, &options, &status, report));
-            // Poll the signal first: a runtime that shuts down drops its sender before the timers begin to panic.
+            // The signal to stop is polled first. A runtime that shuts down drops the signal's sender before its timers begin
+            // to panic.
             runtime.block_on(select(stopping, work).map(drop));
             drop(is_running);
         });
@@ -117,6 +120,7 @@ async fn live(
     }
 }
 
+/// Whether a stack runs on the worker's outbox, judging by when its relay was last seen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stack {
     Running,
@@ -133,6 +137,7 @@ impl Stack {
         }
     }
 
+    /// Polls until the stack's state differs from this one, and returns the new state.
     async fn next(self, db: &BoundedPool) -> Self {
         loop {
             sleep(TICK).await;
@@ -171,7 +176,8 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
     }
 }
 
-/// A worker loses no message. Its reconciler is for events that were deleted, or sent by a stack that has gone.
+/// Runs the reconciler whenever this worker is the one chosen for that. A worker itself loses no message, so its reconciler is
+/// for events that were deleted, or that a stack sent before it was removed.
 async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
     let (pause, position) = (options.lease.min(STEP), Mutex::default());

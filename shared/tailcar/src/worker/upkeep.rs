@@ -1,6 +1,7 @@
-//! What a stack does on schedules, in loops, for a worker and for a local run.
+//! The maintenance that a stack does on schedules, as loops for a worker and for a local run: the reconciler, periodic jobs,
+//! the record of job types and limits, the counts for the charts, and the janitor.
 //!
-//! An error is logged and the loop goes on, so both outlast a restart of their database.
+//! An error is logged and the loop goes on, so that the process outlasts a restart of its database.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -20,7 +21,7 @@ use crate::process::time_left::TimeLeft;
 use crate::repair::janitor::{self, Retention};
 use crate::repair::reconciler::{self, Pace, Position};
 
-/// A step begins no further statement after this time.
+/// The time limit of one round of the reconciler or the janitor. No further statement begins after it.
 pub(crate) const STEP: Duration = Duration::from_mins(1);
 /// How long a newer version gets to come back after an outage, before this one restores its own limits and types.
 const ROLLBACK_TIME: Duration = Duration::from_secs(30);
@@ -34,9 +35,9 @@ pub(crate) struct Upkeep {
     pub db: BoundedPool,
     pub periodic: PeriodicJobs,
     pub declarations: Declarations,
-    /// The pause of the quickest loop.
+    /// The pause of the quickest loop. Most of the others wait a multiple of it.
     pub tick: Duration,
-    /// `None` in a local run, which waits for no newer version.
+    /// The record of the worker's heartbeats. It is `None` in a local run, which waits for no newer version.
     pub contact: Option<Arc<Contact>>,
 }
 
@@ -72,7 +73,11 @@ impl Upkeep {
         }
     }
 
-    /// What a newer version has replaced returns only if this one has watched it stay silent, from `since` on.
+    /// Writes this version's job types and limits.
+    ///
+    /// If a newer version has replaced them, they are restored only after this worker has been in contact with the database for
+    /// [`ROLLBACK_TIME`], counted from `since` at the earliest. Otherwise an outage that silenced the newer version would look
+    /// like a rollback.
     async fn keep(&self, since: Instant) -> Result<(), crate::Error> {
         let has_watched =
             |contact: &Contact| contact.unbroken(3 * self.tick).min(since.elapsed()) >= ROLLBACK_TIME;
@@ -96,7 +101,8 @@ impl Upkeep {
         }
     }
 
-    /// Counts only while this process `is_reconciler`, since each further one would count the same jobs again.
+    /// Records the counts for the console's charts. It does so only while this process `is_reconciler`, since each further
+    /// process would count the same jobs again.
     pub async fn record_throughput(&self, is_reconciler: impl Fn() -> bool) -> Infallible {
         loop {
             sleep(5 * self.tick).await;

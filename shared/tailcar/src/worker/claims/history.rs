@@ -1,4 +1,4 @@
-//! What a worker has to know of a job that is not new, before it claims it.
+//! Reads what a worker has to know before it claims a job that is not new: its lease, its crashes and its remaining attempts.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ const CULPRIT: &str = "it kills its process: its last attempt never ended either
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub job_type: String,
-    /// `None` if the job is not claimed.
+    /// The state of the job's lease, or `None` if the job is not claimed.
     pub lease: Option<Lease>,
-    /// How many attempts in a row have never ended, including the one that is claimed.
+    /// How many attempts in a row have never ended, including the current one if the job is claimed.
     pub crashes: u32,
     pub attempts_left: u32,
     /// The size of its payload if that is large, and otherwise zero.
@@ -26,7 +26,9 @@ pub(super) struct History {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Lease {
+    /// The lease lasts for this much longer.
     Lasts(Duration),
+    /// The lease ended this long ago.
     Ended(Duration),
     /// The lease has ended, but a lock on the job may have kept its holder from renewing it.
     Locked,
@@ -68,7 +70,8 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
     Ok(histories.collect())
 }
 
-/// Replaces the error of a job that has died of its crashes, which is the same as that of its victims.
+/// Replaces the error of a job that has died because it kept killing its process. Otherwise it would have the same error as the
+/// jobs that merely crashed with it.
 pub(super) async fn blame(db: &mut PgConnection, culprit: &JobRef) -> Result<(), Error> {
     tracing::warn!(job.id = %culprit.job_id, "{CULPRIT}");
     sqlx::query!(

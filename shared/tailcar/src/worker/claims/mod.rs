@@ -1,4 +1,9 @@
-//! Claims the jobs of messages that came without a claim: those from SQS, and those that are not simply new.
+//! Claims the jobs of messages that came without a claim. Those are all messages from SQS, and those from the outbox whose job
+//! the exchange could not claim, such as a retry.
+//!
+//! Most such jobs are claimed in a batch, by [`Claims::claim`]. A job that may have crashed a worker, or that has one attempt
+//! left, is claimed later in its own task, by [`Claims::claim_alone`]. `history` reads what has happened to a job so far, and
+//! `suspects` decides from that how long the job waits, and beside which others it may run.
 
 mod history;
 mod suspects;
@@ -34,7 +39,8 @@ pub(super) struct Claims {
     worker: Arc<Context>,
     destination: &'static str,
     router: Arc<Router>,
-    /// The slots in which crashed jobs may wait for a new worker's first takeover. New jobs get the rest.
+    /// The slots in which crashed jobs may wait until a worker that has just started may take them over. That is half of the
+    /// slots, and new jobs get the rest.
     takeover_slots: Semaphore,
     /// The bytes that are left of [`LARGE_BYTES_MAX`]. The database gives a large job only to a claim for it alone.
     large_bytes: Semaphore,
@@ -46,11 +52,11 @@ pub(super) enum Taken {
     Claimed(Box<ClaimedJob>, Arc<Hold>),
     /// Somebody has locked the job, and nobody knows for how long.
     Locked,
-    /// The job may have to wait for its last holder, or for others to end.
+    /// The job is to be claimed in its own task, since it may have to wait for its last holder, or for other jobs to end.
     Unclaimed(JobRef),
 }
 
-/// What a job has waited for before its claim, and keeps while it runs.
+/// The locks and the permit that a job has waited for before its claim, and keeps while it runs.
 #[derive(Default)]
 pub(super) struct Reserved<'a> {
     pub exclusion: ExclusionGuard<'a>,
@@ -69,7 +75,7 @@ impl Claims {
         }
     }
 
-    /// Renews the job's lease from now on, however late its task first runs.
+    /// Registers a claimed job. Its lease is renewed from now on, however late its task first runs.
     pub fn hold(&self, job: ClaimedJob, since: Instant) -> Taken {
         let hold = Hold::new(&self.worker, self.destination, &job, since);
         Taken::Claimed(Box::new(job), Arc::new(hold))
@@ -92,7 +98,10 @@ impl Claims {
         claim::fill_in(won, others)
     }
 
-    /// The general claim would end a job as soon as its lease has, so it gets none that is claimed.
+    /// Answers the messages whose jobs are not new.
+    ///
+    /// The general claim statement takes a job over, or makes it DEAD, as soon as its lease has ended. A worker must first give
+    /// the holder time to renew. So jobs that are still claimed are kept from that statement, and so are suspects.
     async fn answer_others(&self, db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<Answered>, Error> {
         let set_aside = |history: History| {
             let is_aside = history.lease.is_some() || suspects::is_suspect(&history);
@@ -121,7 +130,7 @@ impl Claims {
         }
     }
 
-    /// The answer for a job that may not be taken over yet.
+    /// Returns the answer for a job that may not be taken over yet, and `None` for any other job.
     fn held(&self, history: &History) -> Option<Answered> {
         let wait = match history.lease {
             Some(Lease::Locked) => None,
@@ -148,13 +157,14 @@ impl Claims {
             reserved = self.reserve(asked, &history) => reserved,
         };
         let Some(reserved) = reserved else {
-            // Jobs that were turned away together come back one by one.
+            // The wait is random, so that jobs which were turned away together come back one by one.
             let spread = (leases.length / 3).mul_f64(0.5 + fastrand::f64());
             return later(MessageAction::next_turn(delivery.receives).wait().unwrap_or_default().max(spread));
         };
         let since = Instant::now();
         let claim = async |db: &mut PgConnection| {
-            // During a longer wait there may have been a stall, or another holder.
+            // If the job has waited for a while, its history is read again. Meanwhile the database may have stalled, or another
+            // worker may have claimed the job.
             if read_at.elapsed() > leases.interval()
                 && let Some(held) = self.held(&history_of(db, asked).await?)
             {
@@ -180,7 +190,10 @@ impl Claims {
         }
     }
 
-    /// A last attempt gets its permit before its claim, or a crash could use the attempt up before it has started.
+    /// Waits for what the job needs before its claim, and returns `None` if that takes too long.
+    ///
+    /// A last attempt gets its permit for a transaction before its claim. Otherwise a crash during the wait would use the
+    /// attempt up before it has started.
     async fn reserve(&self, asked: &JobRef, history: &History) -> Option<Reserved<'_>> {
         let lease = self.worker.leases.length;
         // This comes first, since no other job should wait for one that only waits for memory.

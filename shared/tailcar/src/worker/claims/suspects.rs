@@ -1,7 +1,9 @@
-//! When a worker may take a job over, and beside which others it may run.
+//! Decides when a worker may take over a crashed job, and beside which other jobs that job may run.
 //!
-//! All jobs of a process die with the one that kills it. Those that have died twice in a row are *suspects*, and a worker
-//! runs one of them at a time. So the others end, and only the culprit dies again.
+//! All jobs of a process die with the one that kills it, so a crash does not show which job was at fault. A job that has
+//! crashed twice in a row is a *suspect*, and a worker runs only one suspect at a time. So the innocent ones finish, and only
+//! the job at fault crashes again, which makes it a *culprit*. A suspect is also kept from running beside any job's last
+//! attempt, because a crash would make that job DEAD.
 
 use std::convert::Infallible;
 use std::sync::PoisonError;
@@ -14,19 +16,23 @@ use super::history::{History, Lease};
 use crate::job::{Backoff, JobId};
 use crate::worker::leases::Leases;
 
-/// A single crash makes no suspect, since it is usually a machine's or a deploy's.
+/// How many crashes in a row make a job a suspect. One is not enough, since a single crash is usually due to the machine or a
+/// deploy.
 const SUSPECT_CRASHES: u32 = 2;
-/// A job may run for ever, so it keeps suspects and last attempts apart only for this many leases.
+/// For how many leases a running suspect holds back last attempts, and a last attempt holds back suspects. There has to be a
+/// limit, since a job may run for ever.
 pub(super) const LAST_ATTEMPTS_LEASES: u32 = 10;
 /// A suspect holds the next suspect back for at most this many leases.
 const SUSPECTS_LEASES: u32 = 120;
-/// The longest wait of a culprit, in leases.
+/// The longest wait before a culprit is taken over, in leases.
 const WAIT_LEASES: u32 = 120;
-/// Suspects come before a backlog, so only this many may wait for their turn in a slot.
+/// How many suspects may wait for their turn in a slot. Crashed jobs go before a backlog, so without a limit they could occupy
+/// every slot.
 const WAITING_MAX: usize = 3;
 
 /// The locks that keep a worker's suspects apart from each other and from last attempts.
 pub(crate) struct Exclusion {
+    /// The lock that the running suspect holds.
     suspect: Mutex<()>,
     waiting_suspects: Semaphore,
     /// Last attempts share this lock, and a suspect holds it alone.
@@ -34,14 +40,15 @@ pub(crate) struct Exclusion {
     waits: std::sync::Mutex<Waits>,
 }
 
-/// What the heartbeat tells people about jobs that wait behind a suspect.
+/// Which suspect runs, and whether it holds other jobs back. The heartbeat stores this, so that the console can say why those
+/// jobs wait.
 #[derive(Default)]
 struct Waits {
     /// The last suspect that got its turn, and when.
     suspect: Option<(JobId, Instant)>,
-    /// When another suspect was last turned away.
+    /// When a suspect last had to give up waiting for its turn.
     of_suspect: Option<Instant>,
-    /// When a last attempt was.
+    /// When a job's last attempt last had to give up waiting for a suspect.
     of_last_attempt: Option<Instant>,
 }
 
@@ -57,7 +64,7 @@ impl Default for Exclusion {
 }
 
 impl Exclusion {
-    /// Waits until the job may run. Returns `None` after `patience`, so that the job frees its slot.
+    /// Waits until the job may run. Returns `None` if it is turned away, usually after `patience`, so that it frees its slot.
     pub(super) async fn enter(
         &self,
         job_id: &JobId,
@@ -78,11 +85,12 @@ impl Exclusion {
         }
     }
 
-    /// The suspect that other jobs are waiting for, and how much longer it can hold them back.
+    /// Returns the suspect that other jobs are waiting for, and how much longer it can hold them back.
     pub(in crate::worker) fn awaited_suspect(&self, lease: Duration) -> Option<(JobId, Duration)> {
         let waits = self.waits();
         let (job_id, since) = waits.suspect.clone().filter(|_| self.suspect.try_lock().is_err())?;
-        // A job that was turned away just before this suspect's turn has not come back yet.
+        // A job that was turned away up to a lease before this suspect's turn counts as waiting too, since it may not have come
+        // back yet.
         let left = |turned_away: Option<Instant>, leases: u32| {
             turned_away.filter(|at| *at + lease > since).and((lease * leases).checked_sub(since.elapsed()))
         };
@@ -96,7 +104,7 @@ impl Exclusion {
         let suspect = timeout(patience, self.suspect.lock()).await.ok()?;
         self.waits().suspect = Some((job_id.clone(), Instant::now()));
         let last_attempts = self.last_attempts.write().await;
-        // Its time counts again from its start, as in `ExclusionGuard::expire`.
+        // The time is set again, because `ExclusionGuard::expire` counts from here, and not from the wait for last attempts.
         self.waits().suspect = Some((job_id.clone(), Instant::now()));
         Some(ExclusionGuard::Suspect(suspect, last_attempts))
     }
@@ -143,20 +151,22 @@ pub(super) fn is_culprit(history: &History) -> bool {
     history.lease.is_some() && history.crashes > SUSPECT_CRASHES
 }
 
-/// How long a crashed job keeps its slot in a worker that is too new to take it over.
+/// Returns how long a crashed job waits in its slot, if this worker has started too recently to take it over.
 ///
-/// That worker would otherwise fill every slot with new jobs. If they are long, or if it crashes too, the job never comes back.
+/// The worker would otherwise fill every slot with new jobs. If those run for long, or if this worker crashes too, the crashed
+/// job would never get its turn.
 pub(super) fn wait_in_slot(history: &History, leases: &Leases) -> Option<Duration> {
     let has_crashed = matches!(history.lease, Some(Lease::Ended(_))) && !is_culprit(history);
     Some(wait(history, leases)).filter(|wait| has_crashed && leases.is_new() && !wait.is_zero())
 }
 
-/// The time until the job may be taken over or ended; zero if it may be now.
+/// Returns the time until the job may be taken over or made DEAD; zero if that may happen now.
 ///
-/// A lease that has ended does not prove that its holder is dead. Two more conditions give one that lives time to renew:
+/// A lease that has ended does not prove that its holder is dead. Two more conditions give a live holder time to renew it:
 ///
-/// - The lease has been over for three of the holder's tries.
-/// - This worker has itself been able to renew for half a lease, so no outage or stall has just met both.
+/// - The lease has been over for three renewal intervals.
+/// - This worker has itself been able to renew leases for half a lease. Otherwise an outage or a stall may have kept both
+///   workers from writing.
 pub(super) fn wait(history: &History, leases: &Leases) -> Duration {
     let ended = match history.lease {
         None => return Duration::ZERO,
@@ -173,7 +183,7 @@ pub(super) fn wait(history: &History, leases: &Leases) -> Duration {
     };
     let until_watched = match watched_min.saturating_sub(leases.watched()) {
         Duration::ZERO => Duration::ZERO,
-        // The watched time grows only with each heartbeat.
+        // `watched` grows only with each heartbeat, so checking again sooner would be pointless.
         missing => missing.max(leases.interval()),
     };
     until_watched.max(ended_min.saturating_sub(ended))

@@ -1,4 +1,4 @@
-//! For how long this worker's [heartbeats](super::heartbeat) have gone on without a break.
+//! Records for how long this worker's [heartbeats](super::heartbeat) have gone on without a break.
 //!
 //! Another worker that is silent may be dead, or may have met the same outage or stall. So its silence counts only while
 //! this worker could renew and commit.
@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Default)]
 pub(crate) struct Contact(Mutex<Vec<Beat>>);
 
-/// Only the beats are kept whose gap is longer than that of each later one, since no other can be the end of the last break.
+/// A heartbeat, with the gap since the one before it. A beat is kept only while its gap is longer than that of every later
+/// beat, since no other can be the end of the most recent break.
 #[derive(Clone, Copy, Debug)]
 struct Beat {
     at: Instant,
@@ -28,7 +29,8 @@ impl Contact {
         self.beats().last().map_or(Duration::MAX, |last| last.at.elapsed())
     }
 
-    /// The time from the last break to the last heartbeat. A break is a gap of more than `gap_max`, also one that goes on.
+    /// Returns the time from the end of the last break to the last heartbeat. A break is a gap of more than `gap_max`, and
+    /// during one the result is zero.
     pub fn unbroken(&self, gap_max: Duration) -> Duration {
         let beats = self.beats();
         let last = beats.last().filter(|last| last.at.elapsed() <= gap_max);

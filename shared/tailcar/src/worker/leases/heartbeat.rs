@@ -1,7 +1,8 @@
-//! The row that a worker keeps about itself.
+//! The heartbeat: a worker's regular update of its own row in `tailcar_worker`.
 //!
-//! Only people read it. The worker needs the write: after an answered renewal it proves that leases can be renewed,
-//! since it waits for a standby or a disk as a renewal would.
+//! The row is only there to be shown to people, but the worker needs the write itself. Its commit waits for the disk or a
+//! standby, as that of a renewal would. So a heartbeat that succeeds after a renewal proves that leases can be renewed, even if
+//! none was due. `contact` keeps that record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,13 +26,13 @@ use crate::worker::context::Context;
 use crate::worker::options::Options;
 use crate::worker::status::Status;
 
-/// However long the lease, people should soon see that a worker has gone.
+/// The longest time between two heartbeats. However long the lease, people should soon see that a worker has gone.
 const PERIOD_MAX: Duration = Duration::from_secs(5);
-/// With more ids, PostgreSQL would store the row in pieces.
+/// The most job ids in the row. With more, PostgreSQL would store the row in pieces (TOAST).
 const JOBS_MAX: usize = 20;
-/// The service's version is cut off after this many characters, for the same reason.
+/// The most characters of the service's version, which also keeps the row small.
 const VERSION_MAX: usize = 100;
-/// So is the line of the health check, which can quote any error.
+/// The most characters of the health check's line, which can quote any error.
 const HEALTH_MAX: usize = 300;
 
 pub(in crate::worker) struct Heartbeat {
@@ -43,7 +44,7 @@ pub(in crate::worker) struct Heartbeat {
     exclusion: Arc<Exclusion>,
     status: Arc<Status>,
     started_at: Instant,
-    /// The start of the server that gave the last response, and the time of that response.
+    /// The start time of the server that gave the last response, and when that response came.
     server: (DateTime<Utc>, Instant),
     is_locked: bool,
     written_state: Option<WorkerState>,
@@ -71,13 +72,14 @@ impl Heartbeat {
         }
     }
 
-    /// A change of state is written at once, or a worker that has just started would seem to take no jobs.
+    /// Whether it is time for a heartbeat. A change of state is written at once, or a worker that has just started would seem
+    /// to take no jobs.
     pub(super) fn is_due(&self, leases: &Leases) -> bool {
         leases.contact.since_last() >= (leases.length / 6).min(PERIOD_MAX)
             || self.written_state != Some(self.status.state().0)
     }
 
-    /// Call it right after a renewal on the same connection, unless the worker `has_stopped`.
+    /// Writes the heartbeat. Call it right after a renewal on the same connection, unless the worker `has_stopped`.
     pub(super) async fn write(
         &mut self,
         db: &mut PgConnection,
@@ -143,7 +145,8 @@ impl Heartbeat {
             .collect()
     }
 
-    /// When this server has replaced the last one, if it has. A promoted standby started long before, so that counts as now.
+    /// Returns when the server has restarted or failed over, if it has since the last heartbeat. A promoted standby started
+    /// long before its promotion, so a failover counts as happening now.
     fn change_of_server(&mut self, started_at: DateTime<Utc>, uptime: Duration) -> Option<Instant> {
         let now = Instant::now();
         let (last_started_at, last_seen_at) = std::mem::replace(&mut self.server, (started_at, now));

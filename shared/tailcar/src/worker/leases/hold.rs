@@ -1,4 +1,7 @@
-//! One claim of a worker, and what may end its attempt early.
+//! A worker's handle on one claim, which is also the [`Host`] of the job's attempt.
+//!
+//! It makes sure that no work starts on a lease that may have ended. It interrupts the attempt if the claim is lost, if the
+//! transaction's backend has gone, or if the grace time of a shutdown is over.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +23,8 @@ use crate::worker::context::Context;
 use crate::worker::recorder::{Ending, Recorded};
 use crate::{Error, Failure, FinishMode};
 
-/// The time for a transaction above read committed, in leases. A renewal would fail it, so the lease is extended first.
+/// The time limit of a transaction above read committed, in leases. A renewal during such a transaction would make its
+/// completion fail with a serialization error. So the lease is extended for this long before the transaction begins.
 const ISOLATED_LEASES: u32 = 10;
 
 const TOO_LONG: &str =
@@ -34,16 +38,18 @@ pub(in crate::worker) struct Hold {
     destination: &'static str,
     job_type: String,
     since: Instant,
-    /// When the claim's response came. Its age counts from here, or each slow claim would cause one more statement.
+    /// When the claim's response came. The check before the handler counts the claim's age from here. Otherwise each slow claim
+    /// would cause one more statement.
     won_at: Instant,
-    /// The channel closes when the claim is lost.
+    /// Becomes true if the transaction's backend has gone. The channel closes when the claim is lost.
     is_backend_gone: watch::Receiver<bool>,
     /// Notified when the attempt is over, but a lock keeps its outcome from being recorded.
     pub found_locked: Arc<Notify>,
 }
 
 impl Hold {
-    /// `since` is from before the claim was asked for, and so no later than the start of its lease.
+    /// Registers the claim for renewal. `since` must be from before the claim statement was sent, and so no later than the
+    /// start of the lease.
     pub fn new(worker: &Arc<Context>, destination: &'static str, job: &ClaimedJob, since: Instant) -> Self {
         let (claim, (sender, is_backend_gone)) = (job.claim.clone(), watch::channel(false));
         let held = Held {
@@ -76,7 +82,8 @@ impl Hold {
         self.worker.leases.length
     }
 
-    /// Counts a failure as a stop if the handler has watched the signal of a shutdown, which may be why it failed.
+    /// Treats a transient failure during a shutdown as an interruption, if the handler has asked for its stop signal. The
+    /// handler has then probably failed because it was told to stop, which should not cost the job an attempt.
     pub fn excuse(&self, unfinished: Unfinished) -> Unfinished {
         match unfinished {
             Unfinished::Failed(_, Failure::Transient(source))
@@ -105,7 +112,7 @@ impl Hold {
         mode.isolates().unwrap_or(self.worker.leases.server.isolates)
     }
 
-    /// Returns how long the transaction may take.
+    /// Extends the lease if the transaction needs that. Returns how long the transaction may take.
     pub async fn before_transaction(&self, mode: FinishMode) -> Result<Duration, Unfinished> {
         self.secure(self.isolates(mode)).await
     }
@@ -130,7 +137,7 @@ impl Hold {
         claim::may_start(self, &self.claim, began.elapsed()).await.map(|()| needed)
     }
 
-    /// Interrupts the attempt if `backend` ends.
+    /// Has the renewer interrupt the attempt if `backend` ends. `None` ends that watch.
     pub fn watch(&self, backend: Option<Backend>) {
         if let Some(held) = self.worker.leases.held().get_mut(&self.claim.claimed_by()) {
             held.backend = backend;

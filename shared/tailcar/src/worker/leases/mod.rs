@@ -1,5 +1,11 @@
-//! The claims that a worker holds. Lambda claims a job for its whole invocation; a worker claims it briefly, and
-//! renews that for as long as the job runs.
+//! The claims that a worker holds, and their renewal.
+//!
+//! In Lambda a job is claimed for the whole invocation. A worker claims it for a short lease, and renews that for as long as
+//! the job runs. So a job may take any time, and is still taken over soon after a crash.
+//!
+//! [`Leases`] lists the claims. Each job's task has a `Hold`, which keeps its claim in that list, and interrupts the attempt if
+//! the claim is lost. The `renewer` is a thread that renews the listed claims and writes the `heartbeat`. `contact` records for
+//! how long that has worked without a break.
 
 mod contact;
 mod heartbeat;
@@ -25,9 +31,10 @@ use crate::database::backend::Backend;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// A transaction may be idle for at least as long as in a stack.
+/// The shortest idle timeout of a job's transaction. However short the lease, a transaction may be idle for as long as in a
+/// stack.
 const IDLE_MIN: Duration = Duration::from_secs(30);
-/// After a change of server, a handler with a transaction of its own gets this many leases to end by itself.
+/// After a restart or a failover of the server, a handler with a transaction of its own gets this many leases to end by itself.
 const DOUBT_LEASES: u32 = 3;
 
 /// Extends each claim to `lease` from now, if it ends within `if_less_than`. Returns the `claimed_by` of those that
@@ -60,14 +67,15 @@ pub async fn renew(
 #[derive(Clone, Copy)]
 pub(crate) struct Server {
     pub started_at: DateTime<Utc>,
-    /// The default isolation level is above read committed.
+    /// Whether the default isolation level is above read committed.
     pub isolates: bool,
-    /// The server can notice within a statement that the client has gone.
+    /// Whether the server can notice during a statement that the client has gone.
     pub checks_clients: bool,
 }
 
 impl Server {
-    /// With these settings the server ends a transaction, and so frees its locks, if this worker freezes, dies or stops the handler.
+    /// Returns the settings of a job's transaction. They make the server end the transaction, and so free its locks, if this
+    /// worker freezes, dies or stops the handler.
     fn settings(self, lease: Duration) -> String {
         let idle_max = lease.max(IDLE_MIN).as_millis();
         let check =
@@ -78,36 +86,41 @@ impl Server {
 
 pub(crate) struct Leases {
     pub length: Duration,
-    /// While this worker could renew leases, so could the others.
+    /// The record of this worker's heartbeats. While this worker could renew leases, so could the others.
     pub contact: Arc<Contact>,
     created_at: Instant,
     pub server: Server,
     /// The statements with which each job's transaction begins.
     settings: String,
     held: Mutex<HashMap<Uuid, Held>>,
-    /// The job types whose own transactions a renewal has failed. Their handlers declare no isolation level.
+    /// The job types whose handlers' own transactions have failed because of a renewal. Such handlers declare no isolation
+    /// level, so the worker learns from the failure that they need a long lease.
     isolating: Mutex<HashSet<String>>,
+    /// Set when the worker begins to stop.
     is_closing: watch::Sender<bool>,
+    /// Set when the grace time is over.
     is_over: watch::Sender<bool>,
 }
 
+/// What the renewer knows about one claim.
 struct Held {
     claim: Claim,
     since: Instant,
     /// Until this time a good part of the lease is certainly left.
     certain_until: Instant,
-    /// The handler has completed the job, and may run to its end.
+    /// Whether the handler has completed the job itself. It may then run to its end, although the claim is gone.
     is_completed: bool,
     /// The backend that has the job's transaction, while there is one.
     backend: Option<Backend>,
     /// When to stop a handler whose own transaction may be waiting for a server that has gone.
     stop_at: Option<Instant>,
-    /// Dropping this sender tells the attempt that its claim is lost.
+    /// Tells the attempt that its transaction's backend has gone. Dropping this sender tells it that its claim is lost.
     is_backend_gone: watch::Sender<bool>,
 }
 
 impl Held {
-    /// A job with one attempt is not asked, since it would die of stopping. It gets the whole grace time.
+    /// Sets the handler's stop signal. A job with a single attempt is not asked to stop, since that would make it DEAD. It gets
+    /// the whole grace time.
     fn ask_to_stop(&self) {
         if !self.claim.is_only() {
             self.claim.stop().set();
@@ -141,8 +154,8 @@ impl Leases {
         (self.length / 6).min(Duration::from_secs(1))
     }
 
-    /// For how long this worker has seen that leases can be renewed. A gap of under half a lease ends none, since each is
-    /// renewed after a third.
+    /// Returns for how long this worker has seen that leases can be renewed. A gap of under half a lease does not count as a
+    /// break: leases are renewed after a third of their time, so such a gap lets none expire.
     pub fn watched(&self) -> Duration {
         self.contact.unbroken(self.length / 2)
     }
@@ -152,14 +165,14 @@ impl Leases {
         self.created_at.elapsed() < self.length
     }
 
-    /// The time until a running job's message is hidden again: about a third of a lease. All jobs keep the same beat, so that
-    /// they share a statement.
+    /// Returns the time until a running job's message is hidden again, which is about a third of a lease. The times of all jobs
+    /// fall on the same instants, so that they share a statement.
     pub fn until_hiding(&self) -> Duration {
         let (period, least) = (self.length / 3, self.length / 6);
         least + period.mul_f64(1.0 - (self.created_at.elapsed() + least).div_duration_f64(period).fract())
     }
 
-    /// The claims that [`renew`](Self::renew) should look at, oldest first. Most jobs end before that.
+    /// Returns the claims that are old enough for [`renew`](Self::renew) to check, oldest first. Most jobs end before that.
     pub fn lasting(&self) -> Vec<Claim> {
         let held = self.held();
         let mut lasting: Vec<_> = held
@@ -178,6 +191,8 @@ impl Leases {
             self.held().entry(*holder).and_modify(|held| held.certain_until = certain_until);
         }
 
+        // A claim also ends when its handler commits the finish statement. That handler is not stopped, so the database is
+        // asked which of the ended claims have completed their job.
         let ended = || claims.iter().filter(|claim| !kept.contains(&claim.claimed_by()));
         let delegated: Vec<_> = ended().filter(|claim| claim.delegation().is_taken()).collect();
         let done = if delegated.is_empty() { Vec::new() } else { confirm(&mut *db, &delegated).await? };
@@ -193,8 +208,10 @@ impl Leases {
         self.check_backends(db, &kept).await
     }
 
-    /// The worker cannot see the connection of a handler that took the finish statement, so it goes by the time. A job with
-    /// one attempt is left alone, since stopping it would make it dead.
+    /// Sets a deadline for each handler that took the finish statement before the server restarted or failed over.
+    ///
+    /// Such a handler may be waiting on a connection that is lost. The worker cannot see that connection, so it goes by the
+    /// time. A job with a single attempt is left alone, since stopping it would make it DEAD.
     fn doubt_transactions_before(&self, server_changed_at: Instant) {
         for held in self.held().values_mut().filter(|held| !held.claim.is_only()) {
             if held.claim.delegation().taken_at().is_some_and(|at| at < server_changed_at) {
@@ -211,6 +228,8 @@ impl Leases {
         }
     }
 
+    /// Interrupts the attempts whose transactions the server no longer has. Their tasks cannot tell, because a lost connection
+    /// is as silent as a slow statement.
     async fn check_backends(&self, db: &mut PgConnection, holders: &HashSet<Uuid>) -> Result<(), Error> {
         let backends: Vec<_> = holders.iter().filter_map(|holder| self.held().get(holder)?.backend).collect();
         if backends.is_empty() {
@@ -225,7 +244,7 @@ impl Leases {
         Ok(())
     }
 
-    /// From now on no job is to be claimed, and the handlers are asked to stop.
+    /// Begins the shutdown: no further job is to be claimed, and the handlers are asked to stop.
     pub fn close(&self) {
         self.is_closing.send_replace(true);
         self.held().values().for_each(Held::ask_to_stop);

@@ -62,7 +62,8 @@ impl Renewer {
     }
 }
 
-/// One connection like those of `pool`. It stays open, since the server may have none left when it is needed.
+/// Returns a pool of one connection, with the options of `pool`. The connection stays open, since the server may have none left
+/// when it is needed.
 fn reserve(pool: &PgPool) -> PgPool {
     let like_pool = pool.options().clone().min_connections(1).max_connections(1);
     like_pool.acquire_timeout(TRY_TIME).connect_lazy_with((*pool.connect_options()).clone())

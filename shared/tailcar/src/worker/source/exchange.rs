@@ -1,7 +1,8 @@
-//! The statement with which a worker does without a relay: it completes jobs, settles their events and takes the next.
+//! The *exchange* is the statement that lets a worker do without a relay. In one round trip it completes finished jobs, settles
+//! their events, and receives the next events.
 //!
-//! A received event stays NEW and is only due later, as SQS hides a message. So no message lives in a process, a worker
-//! takes no more than it can start, and a stack's relay can take over at any moment.
+//! A received event stays NEW, and only its due time moves a lease ahead, much as SQS hides a message. So no message exists
+//! only in a process's memory, a worker takes no more than it can start, and a stack's relay can take over at any moment.
 
 use std::time::Duration;
 
@@ -15,18 +16,21 @@ use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::relay::outbox::{Cursor, EventKey};
 
-/// An exchange waits for no row. An event that is locked stays as it is, and a job that is locked is reported.
+/// The arguments of one exchange. The statement waits for no row: an event that is locked stays as it is, and a job that is
+/// locked is reported.
 pub struct Exchange<'a> {
     pub destination: &'a str,
-    /// Jobs to complete, each with the event to mark if it is.
+    /// The jobs to complete, each with the event that is marked PUBLISHED if the job is completed.
     pub done: Vec<(&'a Claim, EventKey)>,
-    /// Events that are due again after their wait, or else marked.
+    /// Other events to settle. One with a wait is due again after that wait, and one without is marked PUBLISHED.
     pub settled: Vec<(EventKey, Option<Duration>)>,
     /// How many events to receive.
     pub most: usize,
-    /// For how long those are hidden, and their jobs claimed.
+    /// For how long the received events are hidden, and their jobs claimed.
     pub lease: Duration,
+    /// Whether the statement also claims the new jobs among the received events.
     pub may_claim: bool,
+    /// The position after which events are read. `None` reads from the start.
     pub after: Option<Cursor>,
 }
 
@@ -34,13 +38,13 @@ pub struct Exchange<'a> {
 pub struct Exchanged {
     pub completions: Vec<Completion>,
     pub events: Vec<(EventKey, Content)>,
-    /// The position of the last of those events.
+    /// The position of the last received event.
     pub cursor: Option<Cursor>,
 }
 
 pub enum Content {
     Claimed(Box<ClaimedJob>),
-    /// The body of an event whose job is not simply new.
+    /// The body of an event whose job the exchange has not claimed, for example because the job has run before.
     Message(String),
 }
 
@@ -122,7 +126,8 @@ impl<'a> Exchange<'a> {
         Ok(exchanged)
     }
 
-    /// The events' ids, rounds and waits. Those of the completions come first.
+    /// Returns the ids, rounds and waits of all events to settle. Those of the completions come first, as `tailcar_exchange`
+    /// expects.
     fn events(&self) -> (Vec<&str>, Vec<i32>, Vec<Option<PgInterval>>) {
         let of_done = self.done.iter().map(|(_, key)| (key, None));
         let all = of_done.chain(self.settled.iter().map(|(key, wait)| (key, wait.map(interval))));

@@ -1,4 +1,9 @@
 //! Where a worker gets its messages: from the outbox itself, or from the queue of a stack.
+//!
+//! A destination's loop sees either as a `Source`. `outbox` implements that with the statement in `exchange`, and relies on the
+//! `poller` to wake it and on `reorder` for locked and crashed jobs. `sqs` implements it with long polls.
+//!
+//! To *settle* a message is to delete it, or to hide it until its job is due again.
 
 #[doc(hidden)]
 pub mod exchange;
@@ -25,10 +30,10 @@ pub(super) trait Source: Send + Sync {
     /// Returns when the source wants an exchange. Dropping the future loses nothing.
     fn until_due(&mut self, room: Room) -> BoxFuture<'_, ()>;
 
-    /// Completes the jobs that are `done`, deletes their messages, and gives new ones.
+    /// Completes the jobs that are `done`, deletes their messages, and returns as many new messages as there is `room` for.
     fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>>;
 
-    /// Deletes or hides a message soon. After an error it comes back when its lease ends.
+    /// Has a message deleted or hidden soon. If that fails, the message comes back when its lease ends.
     fn settle(&mut self, receipt: String, action: MessageAction);
 
     /// Hides a message whose job somebody has locked, each time for longer.
@@ -38,6 +43,7 @@ pub(super) trait Source: Send + Sync {
     fn close(self: Box<Self>) -> BoxFuture<'static, Result<(), Failed>>;
 }
 
+/// How many more messages a destination can take.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Room {
     /// The destination can take this many messages, perhaps none.
@@ -56,7 +62,7 @@ impl Room {
     }
 }
 
-/// A job without rows that has done its work.
+/// A job that writes no rows and has done its work, so that only its completion is left.
 pub(super) struct Done {
     pub claim: Claim,
     pub receipt: String,

@@ -1,7 +1,8 @@
 //! The outbox as a worker's queue, with neither a relay nor SQS between them.
 //!
-//! It is read after a cursor, since an old snapshot keeps every event that has gone in the index. A writer may commit
-//! behind the cursor. So an exchange that has caught up reads the last seconds again, and the poller finds older events.
+//! Events are read after a cursor. While an old snapshot is open, the index keeps the entries of all finished events, and a
+//! read from the start would have to pass them. But a writer may commit an event behind the cursor. So an exchange that has
+//! caught up reads the last few seconds again, and the poller finds older events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +28,13 @@ use crate::worker::context::Context;
 
 /// The most jobs that one exchange takes. With more, the first would wait noticeably for the last.
 const TAKEN_MAX: usize = 500;
-/// How long settling and admitting wait for an exchange that takes jobs too.
+/// How long settling messages and admitting jobs are put off while there is no room, in the hope of sharing an exchange that
+/// takes jobs too.
 const CHORE_DELAY: Duration = Duration::from_millis(100);
-/// A destination without room still admits, so that the retries and scheduled jobs of its groups keep their turns.
+/// The time between two admissions of a destination that has no room. It still admits, so that the retries and scheduled jobs
+/// of its groups keep their turns.
 const ADMISSION_SPACING: Duration = Duration::from_secs(1);
-/// A worker that freezes before its commit must not keep its locks.
+/// Begins an exchange's transaction. The idle timeout frees its locks if the worker freezes before its commit.
 const BEGIN: &str =
     "begin isolation level read committed; set local idle_in_transaction_session_timeout = '10s'";
 
@@ -41,7 +44,8 @@ pub(in crate::worker) struct Outbox {
     reorder: Reorder,
     gate: Gate,
     cursor: Option<Cursor>,
-    /// Actions are kept by receipt, since only the last one for a message counts.
+    /// What the next exchange has to do with each message. The key is the receipt, since only the last action for a message
+    /// counts.
     unsettled: BTreeMap<String, MessageAction>,
     exchanged_at: Instant,
     has_failed: bool,
@@ -61,7 +65,8 @@ impl Outbox {
         }
     }
 
-    /// At a higher isolation level, workers would fail each other's exchanges.
+    /// Runs an exchange at read committed, whatever the server's default. At a higher isolation level, the exchanges of
+    /// different workers would fail each other.
     async fn exchange_read_committed(
         &mut self,
         db: &mut PgConnection,
@@ -93,6 +98,7 @@ impl Outbox {
         if room != Room::Closed && self.reorder.run(db).await? {
             self.cursor = None;
         }
+        // Under a rate limit the exchange claims nothing, because the gate must first hold back the jobs that have had no turn.
         asked.may_claim = !self.gate.has_rate();
         asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
@@ -108,7 +114,8 @@ impl Outbox {
         Ok(Exchanged { completions: answer.completions, received })
     }
 
-    /// Where the next exchange begins to read. Within a backlog it goes straight on, since many events may have the same time.
+    /// Returns where the next exchange begins to read. That is a few seconds before the cursor, to find events that committed
+    /// late. In a backlog it is the cursor itself, since many events may have the same due time.
     fn next_position(&mut self) -> Option<Cursor> {
         let first_due = self.worker.poller.take_first_due(self.destination);
         let cursor = self.cursor.as_mut()?;
@@ -117,13 +124,14 @@ impl Outbox {
         Some(if self.reorder.has_backlog { *cursor } else { overlap })
     }
 
-    /// Leaves the next look to the poller, after an exchange that has taken all that was due.
+    /// Hands the destination to the poller, after an exchange that has taken all that was due.
     fn rest(&mut self, asked: &Exchange<'_>, has_taken: bool) {
         let is_active = has_taken || !asked.done.is_empty() || !asked.settled.is_empty();
         match self.gate.is_used() {
-            // Only now that jobs are completed can the next ones of their groups be admitted.
+            // The next jobs of a group can be admitted only now that these are completed, so another exchange follows at once.
             true if !asked.done.is_empty() => return,
-            // The destination was woken in vain, so perhaps it has got its first group.
+            // The destination was woken, but found no event. It may have got its first group, so the gate is reset, and the
+            // next exchange runs admission.
             false if !is_active => self.gate = Gate::default(),
             _ => {}
         }

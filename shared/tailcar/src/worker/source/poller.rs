@@ -1,7 +1,10 @@
-//! Asks in one statement which of a worker's idle destinations have work, and finds the events behind their cursors.
+//! Polls all of a worker's idle destinations with one statement, and wakes those that have work.
 //!
-//! The poller only wakes destinations and moves their cursors back. After an error it does so for all, and each reports
-//! its own trouble.
+//! An ordinary poll, or *look*, sees only the events that became due in the last few seconds. A *rescan* reads each destination
+//! from the start, and so finds the events that committed behind its cursor.
+//!
+//! The poller only wakes destinations and moves their cursors back. After an error it does so for all of them, and each then
+//! reports its own error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -20,18 +23,21 @@ use crate::job::values::interval;
 use crate::relay::outbox::Cursor;
 use crate::relay::rhythm::Rhythm;
 
-/// The first pause after an enqueue in this process, whose commit is still to come. Each further one is twice as long.
+/// The pause before the first look after an enqueue in this process, whose commit is still to come. Each further pause is twice
+/// as long.
 const HINTED: Duration = Duration::from_millis(1);
-/// The first pause after a job.
+/// The pause before the first look after a destination has been active.
 const ACTIVE: Duration = Duration::from_millis(10);
+/// The pause between two rescans while they are cheap, which sets the pace of an idle worker.
 const IDLE: Duration = Duration::from_millis(300);
-/// The pause between two looks while no rescan ends. It is longer than [`IDLE`], so that cheap rescans need no such looks.
+/// The pause between two looks while no rescan ends. It is longer than [`IDLE`], so that no such look is made while rescans are
+/// cheap.
 const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
-/// An event is due from the start of its writer's transaction. Every look finds those of transactions that took no
-/// longer than this, and a rescan finds the others.
+/// How far back a look reads. An event is due from the start of its writer's transaction, so a look finds the events of
+/// transactions that took no longer than this. A rescan finds the others.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
 
-/// Destinations that have work. A rescan adds where their due events begin.
+/// The destinations that have work. After a rescan, each comes with the position at which its due events begin.
 type Found = Vec<(String, Option<Cursor>)>;
 
 #[derive(Default)]
@@ -44,8 +50,11 @@ pub(in crate::worker) struct Poller {
 }
 
 impl Poller {
-    /// Beside an old snapshot a rescan passes every event since then. So rescans have a loop of their own, and use the
-    /// connections for `upkeep`. Otherwise a rescan and two slow repairs could take all connections from the jobs.
+    /// Runs the poller's three loops.
+    ///
+    /// While an old snapshot is open, a rescan has to pass every event since that snapshot, which is slow. So rescans have a
+    /// loop of their own, and use the connections for `upkeep`. Otherwise a rescan and two slow repairs could take all
+    /// connections from the jobs.
     pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
             never = self.rescan(upkeep) => never,
@@ -101,8 +110,8 @@ impl Poller {
         }
     }
 
-    /// Returns where the due events of `destination` began at the last rescan, unless it has been told that already.
-    /// The first call enters the destination for rescans.
+    /// Returns where the due events of `destination` began at the last rescan. Each such position is returned only once. The
+    /// first call registers the destination for rescans.
     pub(super) fn take_first_due(&self, destination: &'static str) -> Option<Cursor> {
         self.first_due().entry(destination).or_default().take()
     }
@@ -118,7 +127,7 @@ impl Poller {
         self.change_quietly(|idle| idle.remove(destination));
     }
 
-    /// Returns at once if `destination` is not watched.
+    /// Waits until a look finds work for `destination`. Returns at once if the destination is not watched.
     pub(super) async fn until_due(&self, destination: &str) {
         drop(self.idle.subscribe().wait_for(|idle| !idle.contains(destination)).await);
     }
@@ -127,7 +136,8 @@ impl Poller {
         self.first_due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes a destination's own entry, which need not wake any other.
+    /// Changes the set of idle destinations without waking those that wait on it. A destination changes only its own entry,
+    /// which concerns no other.
     fn change_quietly(&self, change: impl FnOnce(&mut BTreeSet<&'static str>) -> bool) {
         self.idle.send_if_modified(|idle| {
             change(idle);

@@ -13,16 +13,18 @@ use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::interval;
 
-/// The waits of a job that somebody has locked, by how often its event was received.
+/// The backoff of a job that somebody has locked. It grows with the number of times that the job's event was received.
 const LOCKED: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
 
 pub(super) struct Reorder {
     destination: &'static str,
-    /// The time between two searches for crashed jobs. Events that became due more recently may not be committed yet.
+    /// The time between two searches for crashed jobs. A search also leaves out the events that became due within this time,
+    /// since others before them may not be committed yet.
     spacing: Duration,
     expedite_at: Instant,
     has_met_lock: bool,
-    /// The last exchange that took events has left some. Before the first, that is assumed.
+    /// Whether the last exchange that asked for events got all that it asked for, so that more may be due. It is true at the
+    /// start.
     pub has_backlog: bool,
 }
 
@@ -37,7 +39,8 @@ impl Reorder {
         }
     }
 
-    /// Returns the wait of an event whose job is locked. Whoever has locked one job has often locked many.
+    /// Records that a job was locked, and returns how long its event waits. Whoever has locked one job has often locked many,
+    /// so the next exchange first postpones all locked jobs at the front.
     pub fn record_lock(&mut self, send_round: i32) -> Duration {
         self.has_met_lock = true;
         LOCKED.delay(send_round.unsigned_abs(), 1.0)

@@ -1,4 +1,5 @@
-//! The queue of a stack as a worker's source. Its calls run in tasks, so that no completion waits for a long poll.
+//! The SQS queue of a stack as a worker's source. The calls to SQS run in tasks of their own, so that no completion waits for a
+//! long poll.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -67,7 +68,8 @@ impl Sqs {
         Ok(completions)
     }
 
-    /// The room may have shrunk during the poll. The rest waits here, and after a lease other workers get it too.
+    /// Takes as many polled messages as there is room for, which may have shrunk during the poll. The rest wait here, and SQS
+    /// delivers them to other workers too if that takes longer than a lease.
     fn take_polled(&mut self, room: Room) -> Option<Vec<Delivery>> {
         let mut polled = self.polled.take()?.ok()?;
         if polled.len() > room.size() {
@@ -110,7 +112,7 @@ impl Source for Sqs {
 
     fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>> {
         Box::pin(async move {
-            // Poll here too: while jobs keep ending, the loop never calls `until_due`.
+            // The poll is driven here too, because the loop never calls `until_due` while jobs keep ending.
             self.until_due(room).now_or_never();
             if room == Room::Closed {
                 self.give_back();

@@ -1,7 +1,7 @@
 //! Passes a connection from one job's transaction to the next, which saves most of their round trips.
 //!
-//! The message that commits a job begins another transaction. So a pooler never sees the connection outside one, and its
-//! backend stays the same.
+//! The round trip that commits one job also begins the next transaction. So a pooler never sees the connection outside a
+//! transaction, and keeps it on the same backend.
 
 use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -36,17 +36,19 @@ pub(in crate::worker) struct Connections {
 }
 
 impl Connections {
-    /// Returns to the pool the spare connections that no job has taken.
+    /// Keeps returning to the pool the spare connections that no job has taken in time.
     pub async fn return_spare(&self) -> Infallible {
         loop {
             self.passed_on.notified().await;
+            // `spare` itself drops the connections that have waited for too long.
             while !self.spare().is_empty() {
                 sleep(SPARE_TIME).await;
             }
         }
     }
 
-    /// The transaction begins after `ready_at`, so that its `now()` is not from before its job.
+    /// Returns a connection with a transaction for the job. A spare one is restarted if its transaction has other settings, or
+    /// began before `ready_at`. Otherwise the handler's `now()` could be from before its job.
     pub(super) async fn begin(
         &self,
         transaction: &Transaction<'_, '_>,

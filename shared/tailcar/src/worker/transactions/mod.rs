@@ -1,4 +1,8 @@
-//! The transactions of a worker's jobs. Each runs in its job's task, once that has a permit.
+//! Runs the transactions of a worker's jobs, each in its job's task.
+//!
+//! A job first needs one of the `permits`, which limit how much of the service's pool the jobs can take. `connections` passes a
+//! connection from one job to the next, and `sharing` runs several jobs in one transaction. `prefetch` keeps a destination from
+//! claiming many more jobs than it has permits for.
 
 mod connections;
 mod permits;
@@ -37,8 +41,10 @@ impl Transactions {
 
     /// Applies and completes a job in a transaction of its own.
     ///
-    /// What `prepare` has done is not given up for an obstacle: the job waits out any outage and any lock on the outbox,
-    /// and other locks for a lease. `permit` is one that was taken before the claim.
+    /// If the job's `prepare` has done external work, a transient error must not waste it. The transaction is then repeated for
+    /// as long as an outage or a lock on the outbox lasts, and for one lease if other locks block it.
+    ///
+    /// `permit` is a permit that was taken before the claim, if any.
     pub async fn finish(
         &self,
         ready: &Ready<'_>,
@@ -77,7 +83,8 @@ impl Transactions {
         };
         let transaction = || Transaction::of([ready]).with_settings(hold.settings()).chained(true);
         let mut done = self.run(transaction(), hold, ready_at).await;
-        // The rollback has brought the claim back, so it was the handler that cancelled its own job.
+        // If the claim was lost within the transaction but is back after the rollback, the handler has cancelled its own job.
+        // The second try names the claim, so that the database refuses that cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
             && claim::is_held(hold, &ready.attempt.claim).await
         {

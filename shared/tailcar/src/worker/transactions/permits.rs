@@ -1,6 +1,6 @@
 //! Permits for jobs' transactions, which keep them from taking all of the service's connections.
 //!
-//! The destinations share them [fairly](crate::worker::fair_share), and each serves its own jobs in order.
+//! The destinations share the permits [fairly](crate::worker::fair_share), and each serves its own jobs in order.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use tokio::sync::{Mutex, watch};
 use crate::worker::fair_share::FairShare;
 
 pub(in crate::worker) struct Permits {
-    /// Only the first job in a destination's queue competes with the other destinations.
+    /// A lock for each destination, at which its jobs queue. Only the job that holds it competes with the other destinations.
     queues: BTreeMap<&'static str, Mutex<()>>,
     share: watch::Sender<FairShare>,
 }
 
 impl Permits {
-    /// `writers` are those of the `destinations` that have handlers with a transaction.
+    /// Creates `count` permits. `writers` are those of the `destinations` that have handlers with a transaction.
     pub fn new(count: usize, destinations: &[&'static str], writers: &[&'static str]) -> Self {
         let mut share = FairShare::default();
         share.total = count;
@@ -33,7 +33,7 @@ impl Permits {
 
     pub async fn take(&self, destination: &'static str) -> Permit {
         self.share.send_modify(|share| share.usage_mut(destination).waiting += 1);
-        // The permit exists during the wait, so that a dropped future stops counting as a waiter.
+        // The `Permit` is created before the wait, so that its `Drop` removes the waiter if this future is dropped.
         let mut permit = Permit { share: self.share.clone(), destination, is_held: false };
         let _first = self.queues[destination].lock().await;
         let grant = |share: &mut FairShare| {

@@ -1,7 +1,8 @@
-//! How many jobs a destination claims if none of them can start without a permit for its transaction.
+//! Limits how many jobs a destination claims, if none of them can start without a permit for its transaction.
 //!
-//! A claim costs an attempt in a crash, counts against a rate, and keeps its job from other workers. So it claims for all its
-//! permits, and beyond those only what it will start in a moment.
+//! A claim costs an attempt in a crash, counts against a rate, and keeps its job from other workers. So the destination claims
+//! one job for each permit that it can hold. It claims more only if its jobs are short: as many as have recently ended within
+//! 200 ms.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ const MOMENT: Duration = Duration::from_millis(200);
 
 pub(in crate::worker) struct Prefetch {
     permits: usize,
-    /// How many jobs have ended in the moment before `since`, and in the one after.
+    /// How many jobs have ended in the [`MOMENT`] before `since`, and in the one after.
     ended: [usize; 2],
     since: Instant,
 }

@@ -1,4 +1,5 @@
-//! Jobs that share a transaction. The first to be ready runs it for all that are ready once it has a permit.
+//! Runs several jobs in one transaction, if their handler allows that. The task of the first job to be ready waits for a
+//! permit, and then runs the transaction for all jobs that are ready by then.
 //!
 //! A job that the shared transaction does not finish gets one of its own, so only a job's own failure is held against it.
 
@@ -43,8 +44,9 @@ impl Sharers {
 
     fn take(&self, kind: Kind) -> Vec<Sharer> {
         let mut sharers: Vec<_> = self.waiting().extract_if(.., |sharer| sharer.kind == kind).collect();
+        // A job whose lease may be ending is left out. Its own transaction will extend the lease first.
         sharers.retain(|sharer| sharer.hold.is_certain());
-        // Earlier windows first: the work on a later one may build on them.
+        // Earlier windows go first, because the work on a later one may build on them.
         sharers.sort_by(|one, other| one.ready.window.cmp(&other.ready.window));
         sharers
     }
@@ -66,6 +68,7 @@ impl Transactions {
             let _permit = self.permits.take(hold.destination()).await;
             Box::pin(self.share(self.sharers.take(kind))).await;
         }
+        // If the reply was dropped, the shared transaction has not finished this job.
         match done.await {
             Ok(done) => done,
             Err(_) => Box::pin(self.finish(ready, hold, None)).await,
