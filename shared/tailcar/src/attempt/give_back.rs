@@ -6,8 +6,8 @@
 //! [`release`], [`defer`] and [`skip`] subtract it again. So two claims of a job can have the same attempt number. They never
 //! have the same `claimed_by`, so the guards still tell them apart.
 //!
-//! A job waits in the outbox, and not in the queue, if its wait is over a minute, its destination is paused, or it is in a
-//! group. The same statement then makes the job's event NEW again, and the message can be deleted.
+//! A job waits in the outbox, and not in the queue, if its wait is over a minute, if it is in a group, or if its destination is
+//! paused or has a rate. The same statement then makes the job's event NEW again, and the message can be deleted.
 
 use std::time::Duration;
 

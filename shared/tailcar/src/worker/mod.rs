@@ -13,8 +13,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `options`, `start` | check the settings and the database, and build the other parts |
-//! | `destination` | the loop of one destination. Each round is an *exchange*, which completes finished jobs and takes new ones
-//! |
+//! | `destination` | a destination's loop. Each round is an *exchange*: it completes finished jobs and takes new ones |
 //! | `source` | where that loop gets its messages: the outbox, or an SQS queue |
 //! | `slot`, `runner` | the task of one job, which occupies a *slot* of its destination's concurrency |
 //! | `claims` | claims the jobs that the exchange has not, and takes over those of crashed workers |

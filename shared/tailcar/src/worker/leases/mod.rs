@@ -3,7 +3,7 @@
 //! In Lambda a job is claimed for the whole invocation. A worker claims it for a short lease, and renews that for as long as
 //! the job runs. So a job may take any time, and is still taken over soon after a crash.
 //!
-//! [`Leases`] lists the claims. Each job's task has a `Hold`, which keeps its claim in that list, and interrupts the attempt if
+//! `Leases` lists the claims. Each job's task has a `Hold`, which keeps its claim in that list, and interrupts the attempt if
 //! the claim is lost. The `renewer` is a thread that renews the listed claims and writes the `heartbeat`. `contact` records for
 //! how long that has worked without a break.
 
