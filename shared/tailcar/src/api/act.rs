@@ -1,8 +1,10 @@
-//! Actions by people, at the URL of the function `operator`.
+//! The routes with which operators act on jobs and destinations. In a stack, the function `operator` serves them.
 //!
-//! An action on jobs has two steps. The first changes nothing and lists exactly which jobs it is about; the second names
-//! that preview, and leaves out the jobs that have changed since. Both are recorded with the caller that IAM has
-//! verified.
+//! An action on jobs has two steps. The first is a preview, which changes nothing and lists exactly the jobs that would be
+//! affected. The second names that preview, and leaves out the jobs that have changed since. Both are recorded in the audit
+//! log, with the caller that IAM has verified.
+//!
+//! This module only turns JSON and forms into requests. `repair::operator` checks them and carries them out.
 
 mod privileged;
 
@@ -30,7 +32,7 @@ use crate::repair::operator::{self, Error, ReportWithNotes};
 /// How many of its jobs a preview in JSON describes: about one screen of a terminal.
 const DESCRIBED_MAX: usize = 20;
 
-/// Who asks, for the audit log. In a stack, the ARN that signed the request.
+/// Who makes a request, for the audit log. In a stack, this is the ARN that signed the request.
 #[derive(Clone, Debug)]
 pub struct Caller(pub String);
 
@@ -40,7 +42,7 @@ impl Caller {
     }
 }
 
-/// Needs a [`Caller`] as an extension.
+/// The routes that carry out actions. Each request needs a [`Caller`] as an extension.
 pub fn actions() -> OpenApiRouter<PgPool> {
     OpenApiRouter::new().routes(routes!(act_json)).route("/pipeline/actions", axum::routing::post(act_page))
 }
@@ -68,14 +70,14 @@ async fn act_json(
     let report = &mut answer.report;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(Entry::name).collect();
-        // The preview is complete without them, so a failure here must not prevent a repair.
+        // The preview is complete without the descriptions, so a failure to read them must not prevent a repair.
         let list = JobList::of_ids(&db, &first).await.ok();
         report.jobs = list.map(|list| list.jobs.iter().map(|job| json!(job)).collect());
     }
     Ok(Json(answer).into_response())
 }
 
-/// Adds the caller, and makes an action on jobs a preview unless it names one.
+/// Adds the verified caller to a request. An action on jobs becomes a preview, unless it names the preview to carry out.
 fn signed(request: Request, Caller(who): Caller) -> Result<Request, Problem> {
     if let Some(name) = request.who.as_ref().map(|_| "who").or(request.dry_run.map(|_| "dry_run")) {
         return Err(Problem::bad_request(format!(
@@ -95,7 +97,7 @@ impl From<Error> for Problem {
     }
 }
 
-/// What the pages' forms send. Only `job_id` may repeat.
+/// The fields that a page's form has sent. Only `job_id` may repeat.
 #[derive(Deserialize)]
 #[serde(transparent)]
 struct Fields(Vec<(String, String)>);
@@ -126,7 +128,7 @@ impl Fields {
             .filter(|ids| !ids.is_empty()))
     }
 
-    /// The request to the operator, which checks it.
+    /// Builds the request to the operator, which checks it.
     fn request(&self) -> Result<Request, Problem> {
         let action =
             Action::deserialize(json!(self.get("action"))).ok().filter(|action| *action != Action::Inspect);

@@ -29,7 +29,7 @@ pub struct Action {
     pub list_is_capped: bool,
 }
 
-/// The newest 100 actions.
+/// Reads the newest 100 actions.
 pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
     let rows = sqlx::query!(
         r#"

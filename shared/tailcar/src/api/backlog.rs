@@ -1,4 +1,6 @@
-//! What the reconciler's [measurements](crate::monitor::backlog) say about each backlog.
+//! Derives the size, trend and composition of each backlog from the reconciler's [measurements](crate::monitor::backlog).
+//!
+//! A trend compares measurements that are about a minute apart. The time from one of those to the next is a *step*.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +15,17 @@ use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 use crate::monitor::backlog::SIZE_MAX;
 
-/// A trend compares measurements that are about a minute apart, or a stack's reconciler would miss every second step.
+/// The shortest step. It is a little under a minute, because a stack's reconciler does not run exactly a minute apart, and
+/// every second measurement would otherwise be skipped.
 const STEP_MIN: TimeDelta = TimeDelta::seconds(50);
-/// After a longer gap, an earlier measurement belongs to another backlog.
+/// The longest step. After a longer gap, the earlier measurement belongs to another backlog.
 const STEP_MAX: TimeDelta = TimeDelta::minutes(3);
-/// So many steps in one direction make a trend. Fewer are a burst.
+/// How many steps in one direction make a trend. Fewer are only a burst.
 const TREND_STEPS: usize = 3;
-/// A backlog under a rate is meant to wait, so its growth counts only after this many steps.
+/// How many steps of growth make a trend under a rate limit. It takes more, since such a backlog is meant to wait.
 const TREND_STEPS_UNDER_RATE: usize = 15;
 const GROWING_JOBS_MIN: u64 = 100;
-/// A backlog that needs longer than this to end is not draining.
+/// A backlog that needs longer than this to end does not count as draining.
 const DRAIN_SECONDS_MAX: u64 = 12 * 3_600;
 
 /// The jobs of a destination that were due and not finished when the reconciler last measured them.
@@ -68,7 +71,7 @@ struct Measurement {
 }
 
 impl Backlog {
-    /// The backlogs of `destinations` that were measured in the last hour.
+    /// Reads the backlogs of `destinations` that were measured in the last hour.
     pub async fn read(
         db: impl PgExecutor<'_>,
         destinations: &[&str],
@@ -95,7 +98,7 @@ impl Backlog {
         Ok(by_destination.map(|each| (each[0].destination.clone(), Self::of(each))).collect())
     }
 
-    /// `measurements` are not empty, and the newest comes first.
+    /// Sums up the measurements of one destination. There must be at least one, and the newest must come first.
     fn of(measurements: &[Measurement]) -> Self {
         let (newest, marks) = (&measurements[0], minute_marks(measurements));
         let keeps = |steps: usize, holds: fn(&i64, &i64) -> bool| {
@@ -125,7 +128,7 @@ impl Backlog {
         }
     }
 
-    /// Marks it if it is outdated by `now`.
+    /// Returns a copy that says whether the measurement is outdated by `now`.
     pub fn as_of(&self, now: DateTime<Utc>) -> Self {
         Self { is_outdated: now - self.measured_at > STEP_MAX, ..self.clone() }
     }
@@ -134,19 +137,20 @@ impl Backlog {
         self.trend == Trend::Growing && self.jobs >= GROWING_JOBS_MIN && !self.is_outdated
     }
 
-    /// The seconds until it ends at its present pace, if it is draining.
+    /// Returns the seconds until the backlog is gone at its present pace, if it is draining.
     pub fn drains_in(&self) -> Option<u64> {
         let seconds = (60 * self.jobs).checked_div(self.growth_per_minute?.unsigned_abs())?;
         (self.trend == Trend::Shrinking && seconds <= DRAIN_SECONDS_MAX && !self.is_outdated)
             .then_some(seconds)
     }
 
-    /// `12,000`. An outdated size is no lower bound: jobs may have been cancelled since.
+    /// Returns the size as text, such as `12,000`. An outdated size is not shown as a lower bound, because jobs may have been
+    /// cancelled since.
     pub fn size(&self) -> String {
         at_least(self.jobs, self.is_capped)
     }
 
-    /// `shrinking by 300 a minute, and done in about 40 min`
+    /// Returns the pace as text, such as `shrinking by 300 a minute, and done in about 40 min`.
     pub fn pace(&self) -> Option<String> {
         let growth = self.growth_per_minute.filter(|growth| *growth != 0 && !self.is_outdated)?;
         let direction = if growth > 0 { "growing" } else { "shrinking" };
@@ -154,7 +158,7 @@ impl Backlog {
         Some(format!("{direction} by {} a minute{}", number(growth.unsigned_abs()), end.unwrap_or_default()))
     }
 
-    /// Sentences about its size, pace and composition, with a space in front.
+    /// Returns sentences about the backlog's size, pace and composition, with a space in front.
     pub fn description(&self, now: DateTime<Utc>) -> String {
         if self.is_outdated {
             let age = distance(self.measured_at, now);
@@ -165,7 +169,7 @@ impl Backlog {
         format!(" The backlog has {} jobs{pace}.{composition}", self.size())
     }
 
-    /// `97 % of its jobs are of the type newsletter, and 95 % are in the group "acme".`
+    /// Returns a sentence such as `97 % of its jobs are of the type newsletter, and 95 % are in the group "acme".`
     pub fn composition(&self) -> Option<String> {
         let Part { name, percent } = self.largest_type.as_ref()?;
         let group = self.largest_group.as_ref().filter(|group| group.percent > 0);
@@ -175,7 +179,7 @@ impl Backlog {
     }
 }
 
-/// The newest measurement, and one for each step before it.
+/// Returns the newest measurement, and one for each step before it.
 fn minute_marks(measurements: &[Measurement]) -> Vec<&Measurement> {
     let earlier = |later: &&Measurement| {
         let gap = |other: &&Measurement| later.measured_at - other.measured_at;

@@ -1,4 +1,4 @@
-//! Dead jobs by cause, and what helps against each.
+//! Groups the dead jobs by cause, so that an operator can repair many at once, and says what helps against each cause.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
@@ -41,9 +41,9 @@ impl Cause {
     }
 }
 
-/// The causes with the most jobs first, among the newest [`COUNT_MAX`] dead jobs of each destination.
+/// Reads the causes of the newest [`COUNT_MAX`] dead jobs of each destination. Those with the most jobs come first.
 ///
-/// Written like the [gauges](crate::monitor::gauges), whose comment explains the limits.
+/// The statement is written like those of the [gauges](crate::monitor::gauges), whose comment explains its limits.
 pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
     let rows = sqlx::query!(
         r#"
@@ -100,7 +100,7 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
     Ok(causes.collect())
 }
 
-/// What helps against each reason.
+/// Returns what to do about jobs that have died for `reason`.
 pub fn advice(reason: &str) -> &'static str {
     match reason {
         "ATTEMPTS_EXHAUSTED" => {

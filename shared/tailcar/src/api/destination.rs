@@ -1,4 +1,4 @@
-//! One destination at a glance.
+//! The counts and the state of each destination, which the overview shows and the verdict judges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::Error;
 use crate::monitor::gauges::{self, LaneHealth, NewEvents, Unfinished};
 use crate::monitor::throughput::{self, Minute};
 
-/// The trouble of a destination that has work but no lane.
+/// The `trouble` of a destination that has work but no lane, which means that no relay or worker has ever run it.
 pub const UNKNOWN_DESTINATION: &str = "no pipeline has run this destination";
 
 /// A queue and the jobs of its consumer. Counts stop at 2,000.
@@ -62,12 +62,12 @@ pub struct Destination {
 }
 
 impl Destination {
-    /// The running jobs whose leases last.
+    /// Returns the number of running jobs whose leases have not ended.
     pub fn live(&self) -> u64 {
         self.running - self.lease_ended
     }
 
-    /// The measurement of a backlog whose count has stopped at the cap.
+    /// Returns the reconciler's measurement, if the backlog is too large for `unfinished` to count.
     pub fn large_backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref().filter(|backlog| is_capped(self.unfinished) && is_capped(backlog.jobs))
     }
@@ -76,12 +76,12 @@ impl Destination {
 /// The rows from which the destinations are summed up.
 pub struct Rows {
     pub read_at: DateTime<Utc>,
-    /// [`read`](Self::read) leaves them empty, since only the overview needs them.
+    /// The causes of dead jobs. [`read`](Self::read) leaves them empty, since only the overview needs them.
     pub causes: Vec<Cause>,
     pub lanes: Vec<LaneHealth>,
     pub claimed: Vec<Claimed>,
     pub workers: Workers,
-    /// The recent ones; if there are none, the last before.
+    /// The reconciler's counts of the recent minutes. If there are none, this has the last minute before them.
     pub minutes: Vec<Minute>,
     unfinished: Vec<Unfinished>,
     new_events: Vec<NewEvents>,
@@ -96,7 +96,7 @@ impl Rows {
             (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
         let scheduled = gauges::scheduled(&mut *tx).await?;
         let workers = Workers::read(&mut *tx).await?;
-        // Before the leases, or one that was renewed meanwhile would seem to have ended.
+        // The time is read before the leases. Otherwise a lease that was renewed meanwhile would seem to have ended.
         let read_at = now(&mut *tx).await?;
         let claimed = Claimed::read(&mut *tx, &unfinished, &workers).await?;
         gauges::end(tx).await?;
@@ -155,7 +155,8 @@ impl Rows {
             dead: self.causes.iter().filter(|cause| cause.destination == name).map(|cause| cause.jobs).sum(),
             trouble: match lane {
                 Some(lane) => trouble(lane),
-                // A relay declares all its lanes at once.
+                // A relay declares all its lanes at once. So if other lanes exist, a missing one means that the destination is
+                // unknown.
                 None => ((events.is_some() || parked > 0) && !self.lanes.is_empty())
                     .then(|| UNKNOWN_DESTINATION.to_owned()),
             },
@@ -171,7 +172,8 @@ impl Rows {
         Destination { capped: capped(&destination), ..destination }
     }
 
-    /// An outdated measurement is worth showing only if both it and the present count are beyond the cap.
+    /// Returns the measured backlog. An outdated measurement is worth showing only if both it and the present count are beyond
+    /// the cap.
     fn backlog(&self, name: &str, unfinished: u64) -> Option<Backlog> {
         let backlog = self.backlogs.get(name)?.as_of(self.read_at);
         (!backlog.is_outdated || is_capped(unfinished) && is_capped(backlog.jobs)).then_some(backlog)
@@ -179,7 +181,8 @@ impl Rows {
 }
 
 fn capped(each: &Destination) -> Vec<&'static str> {
-    // The parts of a capped count are incomplete too.
+    // Each name is paired with the count that decides whether it is capped, since the parts of a capped count are incomplete
+    // too.
     let examined = [
         ("unsent", each.unsent),
         ("unfinished", each.unfinished),

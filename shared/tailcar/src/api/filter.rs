@@ -1,4 +1,4 @@
-//! Which jobs a list shows, as the query of its address.
+//! The filter of a list of jobs. It is parsed from the query of the list's address, and can be written back as a link.
 
 use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
@@ -48,12 +48,12 @@ impl Filter {
         Self { state, destination: Some(destination.to_owned()), ..Self::default() }
     }
 
-    /// What somebody looks for, in either way.
+    /// Returns the text to search for, whether it was given as `contains` or as `search`.
     pub fn text(&self) -> Option<&str> {
         self.contains.as_deref().or(self.search.as_deref())
     }
 
-    /// Whether it looks for a few jobs among many.
+    /// Whether the filter looks for a few jobs among many, so that a scan has to read far to fill the list.
     pub fn is_selective(&self) -> bool {
         self.contains.is_some() || self.group.is_some()
     }
@@ -121,14 +121,14 @@ pub fn type_link(job_type: &str) -> String {
     format!("/pipeline/types?{}", Serializer::new(String::new()).append_pair("job_type", job_type).finish())
 }
 
-/// A form also sends the fields that were left empty.
+/// Reads a blank field as `None`, because a form also sends the fields that were left empty.
 fn unless_blank<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
     Ok(Some(String::deserialize(field)?).filter(|text| !text.trim().is_empty()))
 }
 
 fn time<'de, D: Deserializer<'de>>(field: D) -> Result<Option<DateTime<Utc>>, D::Error> {
     let parse = |text: String| {
-        // The length excludes years that PostgreSQL does not have.
+        // The checks of the length and the sign exclude years that PostgreSQL cannot store.
         let date =
             text.parse::<NaiveDate>().ok().filter(|_| text.len() == 10 && !text.starts_with(['-', '+']));
         let time = DateTime::parse_from_rfc3339(&text).ok().map(|time| time.to_utc());

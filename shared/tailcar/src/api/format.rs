@@ -1,8 +1,8 @@
-//! Numbers, durations and names as people read them.
+//! Formats numbers, durations and names for people to read.
 
 use chrono::{DateTime, Utc};
 
-/// `1,234`
+/// Formats a number with commas, such as `1,234`.
 pub fn number(value: u64) -> String {
     match value / 1_000 {
         0 => value.to_string(),
@@ -10,12 +10,12 @@ pub fn number(value: u64) -> String {
     }
 }
 
-/// `2,000+` if counting stopped early.
+/// Formats a count, with a plus sign if counting stopped early: `2,000+`.
 pub fn at_least(value: u64, is_capped: bool) -> String {
     number(value) + if is_capped { "+" } else { "" }
 }
 
-/// `1 job`, `2 jobs`
+/// Formats a count with its noun, such as `1 job` or `2 jobs`.
 pub fn plural(count: impl std::fmt::Display, noun: &str) -> String {
     let count = count.to_string();
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
@@ -32,12 +32,13 @@ pub fn duration(seconds: u64) -> String {
     }
 }
 
-/// `5 min`, for the time between `then` and `now` in either order.
+/// Formats the time between `then` and `now`, in either order, such as `5 min`.
 pub fn distance(then: DateTime<Utc>, now: DateTime<Utc>) -> String {
     duration((now - then).num_seconds().unsigned_abs())
 }
 
-/// `: "no such user"`, to end a sentence with. Only the first line is quoted, since a traceback may follow.
+/// Formats an error for the end of a sentence, such as `: "no such user"`. Only the first line is quoted, since a traceback may
+/// follow.
 pub fn quoted(error: Option<&str>) -> String {
     let line = error.and_then(|error| error.trim().lines().next());
     line.map(|line| format!(": \"{}\"", line.trim_end())).unwrap_or_default()
@@ -51,7 +52,7 @@ pub fn milliseconds(count: u64) -> String {
     }
 }
 
-/// `Run now` for `RUN_NOW` or `run_now`.
+/// Turns a name such as `RUN_NOW` or `run_now` into the label `Run now`.
 pub fn label(name: &str) -> String {
     let mut label = name.to_lowercase().replace('_', " ");
     if let Some(first) = label.get_mut(..1) {
@@ -60,7 +61,7 @@ pub fn label(name: &str) -> String {
     label
 }
 
-/// A caller without the beginning of its ARN: `user/ada`.
+/// Shortens a caller's ARN to its last part, such as `user/ada`.
 pub fn caller(who: &str) -> &str {
     who.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(who)
 }

@@ -1,4 +1,4 @@
-//! The groups that have jobs waiting, and the limits that they wait by.
+//! Reads the groups whose jobs wait for their turn, and the limits that make them wait.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -9,31 +9,32 @@ use crate::fault::FaultPoint;
 use crate::monitor::gauges::COUNT_MAX;
 use crate::repair::operator::turn::Turn;
 
-/// Of the blocked groups, of the paused ones, and of the longest.
+/// How many groups of each kind are listed: the blocked ones, the paused ones, and the longest.
 pub const LISTED_MAX: i32 = 25;
 
-/// A group in order whose jobs wait behind a dead one.
+/// An ordered group whose jobs wait behind a dead job.
 #[derive(Debug)]
 pub struct Blocked {
     pub destination: String,
     pub group: String,
-    /// The id of its first dead job.
+    /// The id of the group's first dead job.
     pub holder: String,
 }
 
 pub struct Group {
     pub destination: String,
-    /// Empty for the jobs without a group.
+    /// The group's name. It is empty for the jobs without a group.
     pub name: String,
-    /// Up to [`COUNT_MAX`].
+    /// How many of the group's jobs wait, up to [`COUNT_MAX`].
     pub waiting: i64,
-    /// The first of them, and when that was enqueued.
+    /// The id of the first waiting job.
     pub next: String,
+    /// When that job was enqueued.
     pub since: DateTime<Utc>,
     pub turn: Json<Turn>,
 }
 
-/// Times are milliseconds.
+/// The limits of a destination. All times are in milliseconds.
 pub struct Limit {
     pub destination: String,
     pub concurrency: Option<i32>,
@@ -46,7 +47,7 @@ pub struct Limit {
     pub period: Option<i64>,
 }
 
-/// Among the first [`COUNT_MAX`] dead jobs of each destination.
+/// Reads the groups that a dead job blocks. Only the first [`COUNT_MAX`] dead jobs of each destination are examined.
 pub async fn blocked(db: &PgPool) -> Result<Vec<Blocked>, Error> {
     let blocked = sqlx::query_as!(
         Blocked,
@@ -72,7 +73,7 @@ pub async fn blocked(db: &PgPool) -> Result<Vec<Blocked>, Error> {
     Ok(blocked.fetch_all(db).fault_point("pipeline::blocked_groups").await?)
 }
 
-/// The blocked groups, the paused ones and the longest, in this order.
+/// Reads the blocked groups, the paused ones and the longest, in this order.
 pub async fn listed(db: &PgPool) -> Result<Vec<Group>, Error> {
     let (destinations, names): (Vec<_>, Vec<_>) =
         blocked(db).await?.into_iter().map(|each| (each.destination, each.group)).unzip();

@@ -1,4 +1,8 @@
-//! Lists of jobs, by state or by search.
+//! Reads a list of jobs, by state or by search.
+//!
+//! `scan` plans which indexes are read, and this module runs those scans and merges their results. A scan is bounded, so a list
+//! may be incomplete. For finished jobs it then says how far back it has searched, and a request with that time as `before`
+//! continues from there.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -16,7 +20,8 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobState;
 
-/// The resolution of PostgreSQL's times. Going on from this much after a job's time includes all jobs of that time.
+/// The resolution of PostgreSQL's times. A search that continues from this much after a job's time includes all jobs of that
+/// time.
 const TICK: TimeDelta = TimeDelta::microseconds(1);
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -82,7 +87,7 @@ impl JobList {
         let plan = Scan::plan(filter, counts);
         let mut unread = plan.len();
         let scans: Vec<_> = plan.into_iter().map(|scan| Self::scan(db, scan, filter)).collect();
-        // A search usually needs all its scans, and a plain list only the first.
+        // A search usually needs all its scans, so two run at once. A plain list usually needs only the first.
         let mut scans = stream::iter(scans).buffered(if filter.is_selective() { 2 } else { 1 });
         let (mut list, mut seen) = (Self::default(), HashSet::new());
         while let Some(found) = scans.try_next().await? {
@@ -90,16 +95,18 @@ impl JobList {
             list.partial |= found.partial;
             list.partial_backlog |= found.partial_backlog;
             list.searched_back_to = list.searched_back_to.max(found.searched_back_to);
-            // A job may change its state between two scans.
+            // A job that changes its state between two scans is found by both, and must be listed only once.
             list.jobs.extend(found.jobs.into_iter().filter(|job| seen.insert(job.job_id.clone())));
-            // If one more index completes the finished jobs, it is worth reading: the search can then go on.
+            // If a single index of finished jobs is left, it is read even though the list is full. Only then can the search be
+            // continued.
             let is_nearly_done = unread == 1 && list.jobs.last().is_some_and(|job| job.indexed_at.is_some());
             if filter.before.is_none() && !is_nearly_done && list.jobs.len() > filter.limit().into() {
                 break;
             }
         }
         if filter.before.is_some() {
-            // A short index is read further back than a long one. Its older jobs belong to a later step.
+            // A scan reaches further back in an index with few jobs than in one with many. Jobs from before the time that all
+            // scans have reached are left to the next request, so that the order holds.
             list.jobs.retain(|job| job.indexed_at >= list.searched_back_to);
             list.jobs.sort_by_key(|job| Reverse(job.indexed_at));
         }
@@ -107,7 +114,8 @@ impl JobList {
         Ok(list)
     }
 
-    /// Applies the filter's limit. The search can go on from there only if that would skip no job, and would advance.
+    /// Applies the filter's limit. The list offers a time from which to continue only if that would skip no job, and would make
+    /// progress.
     fn cut(&mut self, filter: &Filter, has_read_all_indexes: bool) {
         let unlisted = self.jobs.split_off(self.jobs.len().min(filter.limit().into()));
         if unlisted.is_empty() {
@@ -137,7 +145,8 @@ impl JobList {
             state.map(JobState::as_str),
             filter.destination,
             i64::from(most),
-            // One shows that there are more, and one may be the last row of the scan, which need not match.
+            // Two rows beyond the limit are asked for. One shows that there are more jobs. The other may be the last row that
+            // the scan read, which is returned even if it does not match.
             i64::from(filter.limit()) + 2,
             filter.job_type,
             &part.map(spellings).unwrap_or_default(),
@@ -149,7 +158,8 @@ impl JobList {
         .await?;
         let partial = rows.iter().any(|row| row.is_last);
         let reached = rows.iter().filter(|row| row.is_last).filter_map(|row| row.indexed_at).max();
-        // Only a scan with `before` has read all jobs of its last time.
+        // Only a scan with `before` has read all jobs of the last time that it reached. After any other, that time is searched
+        // again.
         let searched_back_to = reached.map(|time| if filter.before.is_some() { time } else { time + TICK });
         let jobs = rows.into_iter().filter(|row| row.matches).filter_map(|row| {
             Some(ListedJob {
@@ -186,7 +196,8 @@ impl JobList {
     }
 }
 
-/// A payload is searched as JSON text, whose strings have their quotes, backslashes and line breaks escaped.
+/// Returns the forms in which `part` can appear. A payload is searched as JSON text, whose strings have their quotes,
+/// backslashes and line breaks escaped.
 fn spellings(part: &str) -> Vec<String> {
     let quoted = serde_json::Value::from(part).to_string();
     let mut spellings = vec![part.to_owned(), quoted[1..quoted.len() - 1].to_owned()];

@@ -1,4 +1,6 @@
-//! The pipeline as JSON, under `/v1/pipeline`.
+//! The routes under `/v1/pipeline` that read the pipeline as JSON.
+//!
+//! Their doc comments, and those of the types that they return, are published in the `OpenAPI` document.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -45,7 +47,8 @@ async fn job_json(
 ) -> Result<impl IntoResponse, Problem> {
     let rows = inspected(&db, &job_id).await?;
     let reason = serde_json::json!(Explanation::read(&db, &job_id).await?);
-    // The rows stay text, since a payload can have numbers and depths that a `Value` rounds or refuses.
+    // The reason is spliced into the rows as text, since a payload can have numbers and depths that a `Value` rounds or
+    // refuses.
     let fields = rows.strip_suffix('}').unwrap_or(&rows);
     Ok(([(header::CONTENT_TYPE, "application/json")], format!(r#"{fields}, "reason" : {reason}}}"#)))
 }
@@ -59,7 +62,8 @@ async fn actions_json(State(db): State<PgPool>) -> Result<Json<Vec<Action>>, Pro
 /// Jobs by state, destination, type, key, id or text
 #[utoipa::path(get, path = "/v1/pipeline/jobs", params(Filter), responses((status = 200, body = JobList), (status = 400)))]
 async fn jobs_json(State(db): State<PgPool>, filter: Filter) -> Result<Json<JobList>, Problem> {
-    // Only a list by state goes through the destinations, and the command searches for each job that it is given.
+    // A search skips the counts. Only a list by state needs their destinations, and the command makes a search for each job
+    // that it is given.
     let counts = if filter.search.is_some() { Counts::default() } else { Counts::read(&db).await? };
     Ok(Json(JobList::read(&db, &filter, &counts).await?))
 }

@@ -1,6 +1,7 @@
-//! A lock on a whole table of the outbox, as a migration or `VACUUM FULL` takes it.
+//! Finds a lock on a whole table of the outbox, such as a migration or `VACUUM FULL` takes.
 //!
-//! A page would wait behind it for as long as it lasts. So each request looks for one first, and names its holder.
+//! A page would wait behind such a lock for as long as it lasts. So each request looks for one first, and responds with an
+//! error that names the holder.
 
 use std::time::Duration;
 
@@ -18,14 +19,15 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
 use crate::fault::FaultPoint;
 
-/// The command recognises the response by this title.
+/// The title of that error, by which the command recognises it.
 pub const LOCKED: &str = "The outbox is locked";
-/// A lock that is gone after this time was that of an ordinary migration.
+/// How long a lock may last before it is reported. That of an ordinary migration is gone by then.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The service's requests may have taken the whole pool while they wait for the lock.
+/// How long to wait for a connection of the pool before using a separate one. The service's own requests may have taken the
+/// whole pool while they wait for the lock.
 const POOL_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Which locks to look for.
+/// Which locks to look for: those that block reads, or also those that block only writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Blocking {
     Reads,
@@ -37,9 +39,9 @@ pub struct Lock {
     table: String,
     /// Identifies the transaction that has asked for the lock.
     transaction: String,
-    /// The process that still waits for the lock. All others then wait behind it.
+    /// The process that has asked for the lock and is still waiting for it. All others then wait behind that process.
     waiter: Option<i32>,
-    /// `None` for a prepared transaction.
+    /// The process that holds a lock on the table. It is `None` for a prepared transaction.
     holder: Option<i32>,
     user: Option<String>,
     application: Option<String>,
@@ -48,14 +50,14 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// A lock that has outlasted [`PATIENCE`].
+    /// Returns a lock that is still there after [`PATIENCE`], if there is one.
     pub async fn lasting(db: &BoundedPool, blocking: Blocking) -> Result<Option<Self>, Error> {
         let Some(first) = Self::look(db, blocking).await? else { return Ok(None) };
         sleep(PATIENCE).await;
         Ok(Self::look(db, blocking).await?.filter(|lock| lock.transaction == first.transaction))
     }
 
-    /// Who holds it, and what to do.
+    /// Returns sentences that say who holds the lock, and what to do.
     pub fn advice(&self) -> String {
         let Self { table, waiter, holder, user, application, seconds, .. } = self;
         let Some(pid) = holder else {

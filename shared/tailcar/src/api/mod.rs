@@ -1,6 +1,7 @@
-//! The console and the HTTP API: what the pipeline does, and what is wrong with it.
+//! The console and the HTTP API, which show what the pipeline does and what is wrong with it, and let operators act on jobs.
 //!
-//! A [`Pipeline`](crate::Pipeline) and a [`Worker`](crate::Worker) serve them already. This serves them alone, on loopback:
+//! A [`Pipeline`](crate::Pipeline) and a [`Worker`](crate::Worker) serve them already. This example serves them alone, on
+//! loopback:
 //!
 //! ```no_run
 //! # async fn example(db: sqlx::PgPool) -> std::io::Result<()> {
@@ -9,8 +10,18 @@
 //! # }
 //! ```
 //!
-//! In a stack, Lambda lets only signed requests in, and the database user may only read. Text from outside is
-//! escaped, and the browser runs no script that is not a file of ours.
+//! In a stack, Lambda lets only signed requests in, and the database user may only read. Text from outside is escaped, and the
+//! browser runs no script other than Tailcar's own files.
+//!
+//! # The parts
+//!
+//! - `json` and `pages` are the routes that read, and `act` has those that change something.
+//! - `reason` decides why a single job has not finished. `verdict` builds on those reasons to list the pipeline's problems.
+//! - `pipeline` and `destination` read the overview. `jobs` reads a list of jobs, for which `filter` parses the query and
+//!   `scan` chooses the indexes.
+//! - `page`, `problem`, `lock`, `read_only` and `shared_key` are the layers around the routes, and `format` writes numbers and
+//!   durations for people.
+//! - Each of the other modules reads one kind of fact, such as the workers or the causes of dead jobs.
 
 mod act;
 mod audit;
@@ -52,15 +63,15 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 
 pub use self::act::{Caller, actions};
-// For the command.
+// Exported for the command `tailcar`.
 #[doc(hidden)]
 pub use self::lock::LOCKED;
 pub use self::page::{document, link_home, page, table};
-// For the market's pages.
+// Exported for the market's pages.
 #[doc(hidden)]
 pub use self::pages::live;
 pub use self::problem::Problem;
-// For the command.
+// Exported for the command `tailcar`.
 #[doc(hidden)]
 pub use self::{read_only::read_only, shared_key::SHARED_KEY_QUERY};
 use crate::database::bounded_pool::BoundedPool;
@@ -72,12 +83,12 @@ use crate::process::settings::environment;
 #[openapi(info(title = "Tailcar", description = "Only signed requests are answered."))]
 struct Document;
 
-/// The pipeline: JSON under `/v1/pipeline`, pages under `/pipeline`.
+/// The routes that read the pipeline: JSON under `/v1/pipeline`, and pages under `/pipeline`.
 pub fn routes() -> OpenApiRouter<PgPool> {
     json::routes().merge(pages::routes())
 }
 
-/// `routes` with their `OpenAPI` document, and with every error as a [`Problem`]. Tests serve it at a local port.
+/// Builds a router from `routes`. It also serves their `OpenAPI` document, and writes every error as a [`Problem`].
 pub fn router(routes: OpenApiRouter<PgPool>, db: PgPool) -> Router {
     framed(documented(routes), db)
 }
@@ -86,14 +97,14 @@ pub(crate) fn documented(routes: OpenApiRouter<PgPool>) -> Router<PgPool> {
     let (router, document) = OpenApiRouter::with_openapi(Document::openapi()).merge(routes).split_for_parts();
     router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
         match uri.path() {
-            // In the fallback, since a route would clash with one that the caller has at this path.
+            // This redirect is in the fallback, since a route would clash with one that the caller has at this path.
             "/pipeline/" => Ok(to_pipeline()),
             path => Err(Problem::not_found(format!("There is nothing at {path}."))),
         }
     })
 }
 
-/// Adds what every page needs.
+/// Adds the layers that every route needs: the check for a locked table, error pages, the frame's data and security headers.
 pub(crate) fn framed(router: Router<PgPool>, db: PgPool) -> Router {
     presented(unless_locked(router, &db), db)
 }
@@ -112,7 +123,7 @@ pub(crate) fn presented(router: Router<PgPool>, db: PgPool) -> Router {
         .with_state(db)
 }
 
-/// Outside Lambda there is no stack, and the database's name stands in.
+/// Returns the name that the pages show. Outside Lambda there is no stack, so the database's name stands in.
 fn stack_name(db: &PgPool) -> String {
     let options = db.connect_options();
     let in_lambda = environment("AWS_LAMBDA_RUNTIME_API").and(environment("STACK_NAME"));

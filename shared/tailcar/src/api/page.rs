@@ -1,4 +1,7 @@
-//! The frame of every page, and the headers that protect it.
+//! The frame of every page, with its navigation and its tables, and the security headers.
+//!
+//! A page needs the stack's name and the prefix under which it is mounted. A layer keeps them in a task-local value, so that
+//! they need not be passed to every function that writes a link.
 
 use std::sync::{LazyLock, OnceLock};
 
@@ -13,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 const STYLE: &str = include_str!("style.css");
 
-/// Allows our style sheet, scripts that are files of ours, and nothing from elsewhere.
+/// The content security policy. It allows Tailcar's style sheet and script files, and nothing from elsewhere.
 static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
     let style = BASE64_STANDARD.encode(Sha256::digest(STYLE));
     let policy = format!(
@@ -23,7 +26,7 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
     HeaderValue::try_from(policy).expect("the policy is ASCII")
 });
 
-/// A page belongs to the last section whose path begins its own.
+/// The sections of the navigation. A page belongs to the last section whose path is a prefix of its own.
 const SECTIONS: [(&str, &str); 7] = [
     ("Pipeline", "/pipeline"),
     ("Jobs", "/pipeline/jobs"),
@@ -36,14 +39,14 @@ const SECTIONS: [(&str, &str); 7] = [
 
 static HOME_TITLE: OnceLock<&str> = OnceLock::new();
 
-/// What the frame shows of a request.
+/// What the frame needs to know about the current request.
 #[derive(Clone, Default)]
 struct Location {
     stack: String,
-    /// Where a service has nested the pages.
+    /// The path under which a service has nested the pages.
     prefix: String,
     path: String,
-    /// Forms post to the audit log's path, but their pages are no part of it.
+    /// Whether the request posts a form. Forms post to the audit log's path, but their pages are not part of that section.
     is_post: bool,
 }
 
@@ -71,7 +74,7 @@ pub fn page(title: &str, body: &Markup) -> Markup {
                         a href=(address(section.1)) aria-current=[(Some(section) == current).then_some("true")] { (section.0) }
                     }
                 }
-                // The list has a search of its own.
+                // The list of jobs has a search field of its own.
                 @if path.starts_with("/pipeline") && path != "/pipeline/jobs" {
                     form role="search" action=(address("/pipeline/jobs")) {
                         input type="search" name="contains" aria-label="Find a job" placeholder="Find a job";
@@ -89,7 +92,7 @@ pub(super) fn address(path: &str) -> String {
     LOCATION.try_with(|location| location.prefix.clone()).unwrap_or_default() + path
 }
 
-/// A page that leads to no other, so that it can be a file.
+/// A page without the navigation, which can therefore be saved as a file.
 pub fn document(title: &str, body: &Markup) -> Markup {
     html! {
         (DOCTYPE)

@@ -1,7 +1,7 @@
-//! The pipeline at a glance: what waits, what is in trouble, and what died of which cause.
+//! The overview of the pipeline: what waits, what is in trouble, and which jobs have died of which cause.
 //!
-//! Reads only what is unfinished, new or dead, by partial indexes, and never the history. Counts stop at
-//! [`COUNT_MAX`](gauges::COUNT_MAX) for each destination, which then means "this many or more".
+//! The counts come from partial indexes of what is unfinished, new or dead, so that the size of the history does not slow them.
+//! They stop at [`COUNT_MAX`](gauges::COUNT_MAX) for each destination, which then means "this many or more".
 
 use chrono::{DateTime, Utc};
 use futures::future::try_join;
@@ -38,7 +38,7 @@ pub(super) struct Pipeline {
 
 impl Pipeline {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
-        // The causes get a second connection: with thousands of dead jobs they take longer than all the rest.
+        // The causes are read on a second connection, because with thousands of dead jobs they take longer than all the rest.
         let (causes, mut rows) = Box::pin(try_join(causes(db), Rows::read(db))).await?;
         rows.causes = causes;
         let destinations = rows.destinations();
@@ -62,7 +62,7 @@ impl Pipeline {
     }
 }
 
-/// The database's time, which all times in rows are relative to.
+/// Reads the database's time. The times in rows come from that clock, so ages must be computed with it.
 pub async fn now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Error> {
     let now = sqlx::query_scalar!("-- pipeline::now\nselect now() as \"now!\"");
     Ok(now.fetch_one(db).fault_point("pipeline::now").await?)

@@ -1,4 +1,5 @@
-//! Errors that a reader can act on: JSON under `/v1`, a page elsewhere.
+//! The errors of the console and the API, worded so that a reader can act on them. They are sent as JSON under `/v1`, and as a
+//! page elsewhere.
 
 use std::fmt::Display;
 
@@ -24,7 +25,7 @@ const DETAIL_MAX: usize = 4_096;
 pub struct Problem {
     /// The status of the response.
     pub status: StatusCode,
-    /// The same for each problem of its kind. It is the heading of the page.
+    /// A heading that is the same for every problem of this kind.
     pub title: &'static str,
     /// What is wrong with which input, and what to do.
     pub detail: String,
@@ -45,7 +46,7 @@ impl Problem {
         Self { status: StatusCode::NOT_FOUND, title: "Not found", detail: detail.into() }
     }
 
-    /// The database is unavailable. The reason goes to the log.
+    /// Status 503, for a database that is unavailable. `error` goes to the log, and is not shown to the caller.
     pub fn unavailable(error: &dyn Display) -> Self {
         tracing::error!(%error, "the request was not answered");
         let detail =
@@ -85,13 +86,13 @@ impl From<sqlx::Error> for Problem {
 }
 
 impl IntoResponse for Problem {
-    /// `show` writes the text, since only it knows the request.
+    /// Returns a response without a body. The layer `show` writes that, since only it knows whether the request wants JSON.
     fn into_response(self) -> Response {
         (self.status, Extension(self), ()).into_response()
     }
 }
 
-/// Writes every error in the form that fits the request, also those of axum itself.
+/// Writes every error, including those of axum itself, as JSON or as a page, whichever fits the request.
 pub(super) async fn show(request: Request, next: Next) -> Response {
     let is_json = request.uri().path().starts_with("/v1/");
     let is_read = request.method() == Method::GET;
@@ -109,7 +110,7 @@ pub(super) async fn show(request: Request, next: Next) -> Response {
     if is_json {
         return Problem { status, title, detail }.into_json();
     }
-    // A page that is opened during an outage comes back by itself.
+    // A page that is opened during an outage reloads itself until the database is back.
     let refresh = (is_read && status == StatusCode::SERVICE_UNAVAILABLE).then_some([(header::REFRESH, "10")]);
     (status, refresh, page(title, &html! { div.banner.bad { h1 { (title) } p { (detail) } } }))
         .into_response()

@@ -1,4 +1,4 @@
-//! Copies of the messages in dead-letter queues that belong to no known job.
+//! Reads the quarantine, which holds copies of the messages in dead-letter queues that belong to no known job.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
@@ -50,7 +50,8 @@ impl Quarantine {
     }
 }
 
-/// The messages that may still be in their queues: SQS hides none for longer than 12 hours.
+/// Counts the quarantined messages that may still be in their queues. Those are the ones seen in the last 12 hours, since SQS
+/// hides no message for longer.
 pub async fn recently_seen(db: impl PgExecutor<'_>) -> Result<u64, Error> {
     let messages = sqlx::query_scalar!(
         r#"

@@ -1,6 +1,7 @@
-//! A console that changes nothing: it refuses every request but a read, and its pages offer no action.
+//! Makes a console read-only: it refuses every request but a read, and removes the actions from its pages.
 //!
-//! It works on finished pages, since those of a stack come from a function that does not know who reads them.
+//! The actions are cut out of the finished HTML, because a stack's pages come from a function that does not know who reads
+//! them.
 
 use axum::body::to_bytes;
 use axum::extract::Request;
@@ -11,11 +12,11 @@ use axum::response::{IntoResponse, Response};
 use super::Problem;
 
 const REFUSAL: &str = "This console is read-only.";
-/// In the opening tag of a form that acts, or that leads to one that does.
+/// The texts that mark the opening tag of a form which carries out an action, or leads to one.
 const ACTING: [&str; 3] = [r#" method="post""#, r#"/pipeline/pause""#, r#"/pipeline/resume""#];
-/// These pages have nothing but a form that acts.
+/// The pages that consist only of a form for an action.
 const FORM_PAGES: [&str; 2] = ["/pipeline/pause", "/pipeline/resume"];
-/// The opening tag of a caption that tells how to act, and stands beside no button.
+/// The opening tag of a caption that explains how to act, and has no form beside it.
 const HINT: &str = r#"<small class="acting">"#;
 const NAVIGATION: &str = r#"<nav aria-label="Sections">"#;
 const BADGE: &str = r#"<span class="badge">read-only</span>"#;
@@ -43,14 +44,15 @@ pub async fn read_only(request: Request, next: Next) -> Response {
     Response::from_parts(head, page.replacen(NAVIGATION, &format!("{BADGE}{NAVIGATION}"), 1).into())
 }
 
-/// Text from outside is escaped, so each `<`, `>` and `"` belongs to our own markup.
+/// Removes the forms of actions, with their captions. Plain text search is safe here: text from outside is escaped, so each
+/// `<`, `>` and `"` belongs to Tailcar's own markup.
 fn without_actions(page: &str) -> String {
     let mut kept = String::with_capacity(page.len());
     for part in page.split_inclusive("</form>") {
         let (before, form) = part.split_at(part.find("<form").unwrap_or(part.len()));
         let tag = form.split('>').next().unwrap_or_default();
         if ACTING.iter().any(|sign| tag.contains(sign)) {
-            // A caption right before the buttons says which jobs they act on.
+            // A caption right before the buttons says which jobs they act on, so it is removed with them.
             let caption = before.rfind("<small").filter(|_| before.ends_with("</small>"));
             kept.push_str(&before[..caption.unwrap_or(before.len())]);
         } else {

@@ -1,4 +1,5 @@
-//! What makes the tables grow beyond their retention: a janitor that falls behind, or a vacuum that is held back.
+//! Reads the two things that make the tables grow beyond their retention: a janitor that falls behind, and an old snapshot that
+//! holds vacuum back.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -6,20 +7,21 @@ use sqlx::PgPool;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The oldest snapshot on the server. Vacuum removes nothing that it can see.
+/// The oldest snapshot on the server. Vacuum removes no row that this snapshot can still see.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// Such as "the inactive replication slot replica1".
+    /// Who holds the snapshot, such as "the inactive replication slot replica1".
     pub holder: String,
-    /// It was taken before this.
+    /// A time by which the snapshot had already been taken.
     pub since: DateTime<Utc>,
-    /// How many have succeeded meanwhile, with the integration events that were sent.
+    /// How many jobs have succeeded since then, together with the integration events that were sent.
     pub jobs: i64,
 }
 
-/// When the janitor last left nothing to do.
+/// Returns when the janitor last left nothing to do.
 ///
-/// If it has never run, the time of the reconciler's oldest count stands in, but none before migration 0036.
+/// If the janitor has never recorded that, the time of the reconciler's oldest count stands in. That is never taken to be
+/// before migration 0036, since earlier janitors recorded nothing.
 pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     let at = sqlx::query_scalar!(
         r#"
@@ -34,7 +36,7 @@ pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     Ok(at.fetch_one(db).fault_point("pipeline::caught_up_at").await?)
 }
 
-/// `None` if it is newer than the reconciler's last count.
+/// Returns the oldest snapshot, or `None` if it is newer than the reconciler's last count.
 pub async fn oldest_snapshot(db: &PgPool) -> Result<Option<Snapshot>, Error> {
     let snapshot = sqlx::query_as!(
         Snapshot,

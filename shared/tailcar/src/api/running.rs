@@ -1,4 +1,4 @@
-//! The jobs that are claimed: since when, and whether anybody still renews their leases.
+//! Reads the jobs that are claimed, with when they started and when their leases end.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgExecutor;
@@ -18,7 +18,7 @@ pub struct Claimed {
 }
 
 impl Claimed {
-    /// The claimed jobs that the gauges have counted in `unfinished`, and those that `workers` have held for longest.
+    /// Reads the claimed jobs that the gauges have counted in `unfinished`, and those that `workers` have held for longest.
     pub async fn read(
         db: impl PgExecutor<'_>,
         unfinished: &[Unfinished],
@@ -42,7 +42,8 @@ impl Claimed {
         Ok(claimed.fetch_all(db).fault_point("pipeline::running").await?)
     }
 
-    /// For how long it has run. `None` if its lease has ended, or if its consumer is too old to record the start.
+    /// Returns for how long the job has run. It is `None` if the lease has ended, or if the consumer is of a release that does
+    /// not record the start.
     pub fn run_seconds(&self, now: DateTime<Utc>) -> Option<u64> {
         (now - self.started_at.filter(|_| self.lease_until > now)?).num_seconds().try_into().ok()
     }

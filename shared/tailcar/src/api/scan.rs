@@ -1,22 +1,24 @@
-//! Which indexes a list of jobs reads, and how far.
+//! Plans which indexes a list of jobs reads, and how far.
 //!
-//! An index on the status would make every claim write to all indexes. So a list reads at most [`SCAN_MAX`] rows from
-//! one end of an index that exists anyway, and says if that was not enough. Running and retrying jobs are
-//! among the oldest that are due, since work is sent oldest first.
+//! There is no index on a job's status, because every claim would then have to write to all indexes. So a list reads at most
+//! [`SCAN_MAX`] rows from one end of an index that exists anyway, and says if that was not enough. It finds the running and
+//! retrying jobs among the oldest that are due, since work is sent oldest first.
 
 use super::filter::{Filter, is_finished};
 use super::state::{BY_URGENCY, Counts, is_history};
 use crate::job::JobState;
 
 pub const SCAN_MAX: u32 = 5_000;
-/// Somebody who asks whether a mail went out needs more of the history than a list shows.
+/// The most succeeded jobs that a search reads. Somebody who asks whether a mail went out needs more of the history than a list
+/// shows.
 pub const SEARCHED_MAX: u32 = 20_000;
-/// A shorter text, such as an order's number, begins ids by chance: four characters begin 15 in a million.
+/// The shortest text that is searched for as the beginning of an id. A shorter one, such as an order's number, would match ids
+/// by chance: four characters match 15 in a million.
 const ID_PREFIX_MIN: usize = 8;
 /// The characters of a key that the column `job_key` keeps.
 const KEY_MAX: usize = 256;
 
-/// A branch of `jobs.sql`.
+/// The index that a scan reads. Each has its own branch in `jobs.sql`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Index {
     Dead,
@@ -24,6 +26,7 @@ pub enum Index {
     /// The jobs of the filter's group that wait for their turn, however many of other groups are older.
     Parked,
     Scheduled,
+    /// The finished jobs that the janitor will remove, among which the succeeded ones are found.
     Retirable,
     /// Jobs that are cancelled, stale or dismissed.
     Settled,
@@ -43,7 +46,8 @@ impl Index {
         }
     }
 
-    /// Whether it has jobs that wait or run. They are read from the oldest, and no search goes on among them.
+    /// Whether this index holds jobs that wait or run. Those are read from the oldest, and a search among them cannot be
+    /// continued.
     pub fn has_unfinished_jobs(self) -> bool {
         matches!(self, Self::Due | Self::Parked | Self::Scheduled)
     }
@@ -66,20 +70,20 @@ impl Index {
 /// One read of an index.
 pub struct Scan<'a> {
     pub index: Index,
-    /// It is read once for each: the destinations, or an empty name if the index has none.
+    /// The destinations, for each of which the index is read once. An index that is not by destination has one empty name.
     pub places: Vec<&'a str>,
     pub prefix: String,
     pub ids: &'a [&'a str],
-    /// The state to keep.
+    /// The state that a job must have.
     pub state: Option<JobState>,
     /// A text that a job must have.
     pub part: Option<&'a str>,
-    /// The most rows to read at each place.
+    /// The most rows to read for each of `places`.
     pub most: u32,
 }
 
 impl<'a> Scan<'a> {
-    /// In the order of the list.
+    /// Returns the scans that `filter` needs, in the order in which their jobs are listed.
     pub fn plan(filter: &'a Filter, counts: &'a Counts) -> Vec<Self> {
         let mut scans = Vec::new();
         if let Some(text) = filter.text().filter(|_| filter.before.is_none()) {
@@ -139,7 +143,7 @@ impl<'a> Scan<'a> {
         // Destinations with long lists share the bound, so that a search is as quick with twenty of them as with one.
         let long = scan.places.iter().filter(|name| counts.of(state, Some(name)).1).count();
         let most = SCAN_MAX.div_ceil(long.max(1).try_into().unwrap_or(SCAN_MAX));
-        // Few jobs match, so one scan serves all the states of its index.
+        // Few jobs match a search, so one scan serves all the states of its index.
         Self { state: filter.state, most, ..scan }
     }
 

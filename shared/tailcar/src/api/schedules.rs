@@ -1,4 +1,4 @@
-//! The schedules that pipelines have declared, and their ticks.
+//! The schedules that pipelines have declared. A *tick* is one of the times at which a schedule enqueues a job.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -12,7 +12,7 @@ use crate::job::tick;
 pub struct Scheduled<'a> {
     pub of: &'a Known,
     text: &'a str,
-    /// Counts the type's schedules, from 1.
+    /// The position among the type's schedules, from 1.
     number: usize,
 }
 
@@ -23,7 +23,7 @@ impl<'a> Scheduled<'a> {
             .flat_map(|of| (1..).zip(&of.schedules).map(move |(number, text)| Self { of, text, number }))
     }
 
-    /// As its pipeline has written it.
+    /// Returns the cron expression as the pipeline has written it.
     pub fn expression(&self) -> &'a str {
         self.text.trim_start_matches("CRON_TZ=UTC ")
     }
@@ -41,7 +41,7 @@ impl<'a> Scheduled<'a> {
         self.next_after(self.of.enqueued_until?)
     }
 
-    /// The last of its ticks that was too late to get a job.
+    /// Returns the last tick of this schedule that was too late to get a job.
     pub fn skipped_tick(&self) -> Option<DateTime<Utc>> {
         self.of.skipped_tick.filter(|tick| self.last_until(*tick) == Some(*tick))
     }
@@ -76,7 +76,7 @@ fn ticks_around(schedule: &str, time: DateTime<Utc>) -> (Option<DateTime<Utc>>, 
     (schedule.last_until(time), schedule.next_after(time))
 }
 
-/// A build without pipelines cannot read a schedule.
+/// Returns no ticks, since a build without the feature `worker` cannot parse a schedule.
 #[cfg(not(feature = "worker"))]
 fn ticks_around(_: &str, _: DateTime<Utc>) -> (Option<DateTime<Utc>>, Option<DateTime<Utc>>) {
     (None, None)

@@ -1,4 +1,5 @@
-//! Why a server that answers may still take no writes. Workers then fall silent, although they live.
+//! Finds out why a server that answers may still take no writes. Workers then seem to have died, because they cannot write
+//! their heartbeats.
 
 use sqlx::PgExecutor;
 
@@ -11,7 +12,8 @@ pub enum Refusal {
     MissingStandby,
 }
 
-/// Only what holds for every user counts, since the console's own login may be read-only.
+/// Returns why the server takes no writes, if it seems so. Only settings that hold for every user count, since the console's
+/// own login may be read-only.
 pub async fn refusal(db: impl PgExecutor<'_>) -> Result<Option<Refusal>, Error> {
     let server = sqlx::query!(
         r#"

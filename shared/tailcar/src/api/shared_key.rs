@@ -1,6 +1,7 @@
-//! Has the audit log say that an action came from a console which a team shares.
+//! Marks an action in the audit log if it came from a console that a team shares.
 //!
-//! Such a console acts with the credentials of whoever started it. That name stays, so the mark can hide nobody.
+//! Such a console acts with the credentials of whoever started it. The mark is added to that name and does not replace it, so
+//! nobody can use the mark to hide.
 
 use axum::extract::Request;
 use axum::middleware::Next;

@@ -1,4 +1,4 @@
-//! How many jobs are in each state.
+//! Counts the jobs in each state, for the tabs of the list of jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::job::JobState;
 use crate::job::values::unsigned;
 use crate::monitor::gauges::{self, COUNT_MAX, Dead};
 
-/// What needs attention comes first.
+/// All states, with those that most need attention first.
 pub const BY_URGENCY: [JobState; 7] = [
     JobState::Dead,
     JobState::Retrying,
@@ -28,7 +28,7 @@ pub fn is_history(state: JobState) -> bool {
     matches!(state, JobState::Succeeded | JobState::Cancelled)
 }
 
-/// Jobs by destination and state, without the history.
+/// The numbers of jobs by destination and state. Succeeded and cancelled jobs are not counted.
 #[derive(Default)]
 pub struct Counts(Vec<(String, JobState, u64)>);
 
@@ -56,7 +56,7 @@ impl Counts {
         self.0.iter().map(|(name, ..)| name.as_str()).collect()
     }
 
-    /// The jobs in `state`, and whether counting stopped before it had seen all that could be.
+    /// Returns the number of jobs in `state`, and whether there may be more because counting has stopped at the cap.
     pub fn of(&self, state: JobState, destination: Option<&str>) -> (u64, bool) {
         let (mut jobs, mut seen) = (0, BTreeMap::new());
         for (name, other, count) in
@@ -65,6 +65,7 @@ impl Counts {
             if *other == state {
                 jobs += count;
             }
+            // Queued, running and retrying jobs are counted together, so they share one cap.
             if *other == state || is_due(*other) && is_due(state) {
                 *seen.entry(name).or_insert(0) += count;
             }

@@ -15,7 +15,7 @@ use crate::monitor::throughput::Waited;
 pub struct TypeCounts {
     pub succeeded: u64,
     pub failed: u64,
-    /// From due to the start of the attempt that succeeded.
+    /// The times from when a job was due to the start of the attempt that succeeded.
     pub waiting: Waited,
     pub running: Waited,
 }
@@ -31,7 +31,7 @@ impl TypeCounts {
     }
 }
 
-/// The counts of one type in a minute or an hour, or from then on.
+/// The counts of one type in the minute or the hour that begins at `start`. For a total, they cover all the time since `start`.
 #[derive(Debug)]
 pub struct Counted {
     pub job_type: String,
@@ -96,7 +96,8 @@ async fn read(
     Ok(counted.collect())
 }
 
-/// From the oldest count to the reconciler's last run. `None` if nothing was counted yet.
+/// Returns the time for which there are counts: from the oldest count to the reconciler's last run. It is `None` if nothing was
+/// counted yet.
 pub async fn coverage(db: impl PgExecutor<'_>) -> Result<Option<Range<DateTime<Utc>>>, Error> {
     let row = sqlx::query!(
         r#"

@@ -1,4 +1,4 @@
-//! Why jobs wait: the errors of those that are retrying, and the reasons for pauses.
+//! Reads the errors of the jobs that are retrying, and the reasons that operators gave for pauses.
 
 use std::collections::BTreeMap;
 
@@ -18,13 +18,14 @@ pub struct Retrying {
     pub jobs: i64,
     /// Whether their handlers have asked for the wait.
     pub is_snoozed: bool,
-    /// None if they all wait for their turn.
+    /// When the next of these jobs is due. It is `None` if they all wait for their turn.
     pub next_attempt_at: Option<DateTime<Utc>>,
     /// One of their errors.
     pub error: Option<String>,
 }
 
-/// The causes with the most jobs first, among the jobs of `destinations` that the gauges count.
+/// Groups the retrying jobs of `destinations` by cause, with the most jobs first. Only the jobs that the gauges count are
+/// examined.
 pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying>, Error> {
     if destinations.is_empty() {
         return Ok(Vec::new());

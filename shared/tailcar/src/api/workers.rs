@@ -1,4 +1,4 @@
-//! The workers, as their heartbeats describe them.
+//! Reads the workers from the rows that their heartbeats write.
 
 use std::collections::BTreeMap;
 
@@ -81,7 +81,8 @@ impl WorkerState {
         }
     }
 
-    /// The state of a worker that writes its heartbeat. One before 0.1.4 reports none.
+    /// Returns the state of a worker that still writes its heartbeat. A worker before 0.1.4 reports none, and counts as
+    /// running.
     fn of_live(reported: Option<&str>) -> Self {
         let states = [Self::Starting, Self::Stopping, Self::InTrouble];
         states.into_iter().find(|state| Some(state.as_str()) == reported).unwrap_or(Self::Running)
@@ -89,12 +90,12 @@ impl WorkerState {
 }
 
 impl Worker {
-    /// `web-1 (process 812)`
+    /// Returns a name such as `web-1 (process 812)`.
     pub fn name(&self) -> String {
         format!("{} (process {})", self.host, self.pid)
     }
 
-    /// Whether it writes its heartbeat. That does not mean that it [takes jobs](Self::takes_jobs).
+    /// Whether the worker still writes its heartbeat. That does not mean that it [takes jobs](Self::takes_jobs).
     pub fn is_live(&self) -> bool {
         !matches!(self.state, WorkerState::Silent | WorkerState::Stopped)
     }
@@ -103,7 +104,7 @@ impl Worker {
         self.state == WorkerState::Running
     }
 
-    /// Whether it has lately had no free slot for a destination.
+    /// Whether the worker has lately had no free slot for `destination`.
     pub fn is_full(&self, destination: &str) -> bool {
         self.full_destinations.iter().any(|name| name == destination)
     }
@@ -114,7 +115,8 @@ impl Worker {
 }
 
 impl Workers {
-    /// However many have gone, it includes the last worker of each destination.
+    /// Reads the live workers, and the last of those that have gone. However many have gone, the last worker of each
+    /// destination is included.
     pub async fn read(db: impl PgExecutor<'_>) -> Result<Self, Error> {
         let rows = sqlx::query!(
             r#"
@@ -169,7 +171,7 @@ impl Workers {
         self.workers.iter().filter(|worker| worker.is_live())
     }
 
-    /// The worker that has listed the job last.
+    /// Returns the worker whose heartbeat has listed this job most recently.
     pub fn holder_of(&self, job_id: &str) -> Option<&Worker> {
         let holders = self.workers.iter().filter(|worker| worker.job_ids.iter().any(|id| id == job_id));
         holders.max_by_key(|worker| worker.seen_at)

@@ -1,4 +1,5 @@
-//! Deleting and copying jobs over HTTP, as JSON and from the console's forms.
+//! Deletes and copies jobs over HTTP, for JSON requests and for the console's forms. These two actions are *privileged*: they
+//! are refused unless they have been enabled.
 
 use std::convert::Infallible;
 
@@ -37,14 +38,15 @@ pub async fn json(
     let mut report = act(db, permission, &Request { who: Some(who), ..request }).await?;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(String::as_str).collect();
-        // The preview is complete without them.
+        // The preview is complete without the descriptions, so a failure to read them is ignored.
         let list = JobList::of_ids(db, &first).await.unwrap_or_default();
         report.jobs = list.jobs.iter().map(|job| json!(job)).collect();
     }
     Ok(report)
 }
 
-/// A copy has a step before its preview, in which the payload can be corrected unless it is too large for a form.
+/// Handles the form of a deletion or a copy. A copy has a step before its preview, in which the payload can be corrected
+/// unless it is too large for a form.
 pub async fn page(
     db: &PgPool,
     permission: Permission,
@@ -72,7 +74,7 @@ pub async fn page(
         }
     }
     match (act(db, permission, &request).await, original.zip(payload)) {
-        // An error page would lose what was typed.
+        // The form is shown again with the error, because an error page would lose what was typed.
         (Err(Error::BadRequest(BadRequest(error))), Some((job_id, typed))) => {
             Ok(pages::editor(job_id, typed, Some(&error)))
         }

@@ -1,4 +1,4 @@
-//! The preview of an operator's action, and its result.
+//! The pages that show the preview of an operator's action, and its result.
 
 pub mod privileged;
 
@@ -93,7 +93,8 @@ fn result(tone: &str, title: &str, note: &Markup) -> Markup {
     }
 }
 
-/// Falls back to bare ids: the action is committed, and an error page would deny that.
+/// Renders a table of the jobs. If they cannot be read, it shows their bare ids: the action is committed, and an error page
+/// would suggest that it was not.
 async fn listing(db: &PgPool, ids: Vec<&str>) -> Markup {
     match (JobList::of_ids(db, &ids).await, pipeline::now(db).await) {
         (Ok(list), Ok(now)) if !list.jobs.is_empty() => job_table(&list.jobs, now),

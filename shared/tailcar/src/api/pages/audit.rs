@@ -1,4 +1,4 @@
-//! The audit log.
+//! The page of the audit log, with the last actions of operators.
 
 use axum::extract::State;
 use maud::{Markup, html};

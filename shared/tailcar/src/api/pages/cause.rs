@@ -1,4 +1,4 @@
-//! The dead jobs of one cause.
+//! The page of one cause of death, from which all its dead jobs can be redriven or dismissed.
 
 use axum::extract::{Path, State};
 use maud::{Markup, html};

@@ -1,6 +1,6 @@
-//! Successes and failed attempts as stacked bars, and below them how long the jobs took.
+//! The charts, drawn as SVG: successes and failed attempts as stacked bars, and below them how long the jobs took.
 //!
-//! Positions across are percentages and heights are pixels, so that labels keep their size at any width.
+//! Horizontal positions are percentages and heights are pixels, so that labels keep their size at any width.
 
 use std::ops::Range;
 
@@ -12,10 +12,10 @@ use crate::api::format::{duration, milliseconds, number, plural};
 use crate::api::type_counts::{Counted, TypeCounts};
 use crate::monitor::throughput::{Minute, Waited};
 
-/// A chart of less than an hour has one for each minute.
+/// The most bars in a chart. One that covers less than an hour has a bar for each minute.
 const BARS_MAX: i32 = 60;
 const LABELS: i32 = 3;
-/// The bars of a week span whole hours, since its older counts do.
+/// The time that one bar covers in the chart of a week. It is whole hours, since older counts are kept only by the hour.
 const WEEK_STEP: TimeDelta = TimeDelta::hours(3);
 const WEEK_LABEL_STEP: TimeDelta = TimeDelta::days(2);
 const COUNTS: Plot = Plot { top: 28, height: 72 };
@@ -23,7 +23,7 @@ const SPARK: Plot = Plot { top: 0, height: 20 };
 const TIMES: Plot = Plot { top: 22, height: 36 };
 
 pub struct Chart {
-    /// Each with its start.
+    /// The bars, each with the start of the time that it covers.
     bars: Vec<(DateTime<Utc>, Bar)>,
     count: i32,
     step: TimeDelta,
@@ -48,7 +48,7 @@ impl Plot {
         self.top + self.height
     }
 
-    /// Rounded up, so that one failure shows among a million successes.
+    /// Returns the height of `value`. It is rounded up, so that one failure shows among a million successes.
     fn pixels(&self, value: u64, scale: u64) -> u64 {
         value.saturating_mul(self.height).div_ceil(scale)
     }
@@ -59,7 +59,7 @@ impl Plot {
 }
 
 impl Chart {
-    /// `minutes` are in order.
+    /// Builds the chart of a destination. `minutes` must be sorted by time.
     pub fn of_destination(minutes: &[Minute], destination: &str, now: DateTime<Utc>, period: Period) -> Self {
         let position = |time| minutes.partition_point(|minute| minute.start < time);
         Self::new(now, period, &[("Due to done", "other")], |span| {
@@ -74,7 +74,7 @@ impl Chart {
         })
     }
 
-    /// `coverage` is the time for which types were counted.
+    /// Builds the chart of a job type. `coverage` is the time for which types were counted.
     pub fn of_type(
         counted: &[Counted],
         coverage: Option<&Range<DateTime<Utc>>>,
@@ -194,7 +194,8 @@ impl Chart {
         }
     }
 
-    /// The means of the time at `position`, which one slow job does not flatten.
+    /// Plots the time at `position` in each bar's `times`. It shows means and not maxima, so that one slow job does not flatten
+    /// all other bars.
     fn means(&self, position: usize) -> Markup {
         let (name, tone) = self.times[position];
         let means = || {
@@ -237,7 +238,7 @@ fn in_words(waited: Waited) -> String {
     )
 }
 
-/// The next positive number with one significant digit.
+/// Rounds up to a positive number with one significant digit.
 fn round_up(value: u64) -> u64 {
     let value = value.max(1);
     value.next_multiple_of(10_u64.pow(value.ilog10()))

@@ -1,4 +1,4 @@
-//! The groups whose jobs wait for their turn, and the limits of the destinations.
+//! The page of the groups whose jobs wait for their turn, and of the destinations' limits.
 
 use axum::extract::State;
 use chrono::{DateTime, Utc};

@@ -1,4 +1,4 @@
-//! One job: what it is, what happened to it, and what happens next.
+//! The page of one job: what it is, what has happened to it, and what happens next.
 
 use axum::extract::{Path, State};
 use chrono::{DateTime, Utc};
@@ -195,7 +195,8 @@ fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
     steps
 }
 
-/// The last step, whatever its time: the relay may mark a message as sent after its job has ended.
+/// Returns the step for the job's present state. It is shown last whatever its time, since the relay may mark a message as sent
+/// after its job has ended.
 fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a> {
     let row = &rows["job"];
     let at = time(&row["lease_until"]).or(time(&row["dismissed_at"])).unwrap_or(job.at);

@@ -1,4 +1,4 @@
-//! The list of jobs, with a tab for each state.
+//! The page that lists and searches jobs, with a tab for each state.
 
 use std::collections::BTreeSet;
 
@@ -81,7 +81,8 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
     }
 }
 
-/// The operator's filter knows neither searches, times nor running jobs, so these lists name their jobs.
+/// Renders the buttons that act on the list. They usually pass the filter on. But the operator's filter cannot express a
+/// search, a time or running jobs, so for such a list they name each job.
 fn actions(filter: &Filter, list: &JobList) -> Markup {
     if filter.state.is_none() && filter.group.is_some() && !list.jobs.is_empty() {
         return html! { small.acting { "Choose a state to act on its jobs." } };
@@ -104,7 +105,7 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
     html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
 }
 
-/// For erasing a person's jobs after a search.
+/// Renders the button that deletes the listed jobs which have finished. It serves to erase a person's jobs after a search.
 fn deletion(list: &JobList) -> Markup {
     let finished = list.jobs.iter().filter(|job| job.is_finished());
     let fields: Vec<_> = finished.map(|job| ("job_id", job.job_id.as_str())).collect();
@@ -135,7 +136,7 @@ fn nothing_found(filter: &Filter, list: &JobList) -> Markup {
     }
 }
 
-/// Says what the list leaves out, and leads there.
+/// Says what the list leaves out, with links to see more.
 fn rest(filter: &Filter, list: &JobList) -> Markup {
     let longer = Filter { limit: Some((filter.limit() * 5).min(LIMIT_MAX)), ..filter.clone() };
     let button = |filter: Filter, text: &str| html! { a.button href=(address(&filter.link())) { (text) } };

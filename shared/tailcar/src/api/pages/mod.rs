@@ -1,4 +1,9 @@
-//! The console's pages, under `/pipeline`. They work without their one script, which only refreshes them.
+//! The console's pages, under `/pipeline`. They are rendered on the server, and work without their one script, which only
+//! refreshes them.
+//!
+//! Each page has a module, and `routes` lists their addresses. `action` renders the responses to forms. `parts`, `chart` and
+//! `period` hold what several pages share, and `destinations` is the main table of the overview. A *tone* is the CSS class that
+//! gives an element its colour, such as `good` or `bad`.
 
 pub mod action;
 mod audit;

@@ -1,4 +1,5 @@
-//! The first page: the verdict, the destinations, the retrying and the dead jobs by cause, and the charts.
+//! The overview, which is the console's first page: the verdict, the destinations, the retrying and the dead jobs by cause, and
+//! the charts.
 
 use axum::extract::{Query, State};
 use maud::{Markup, html};
@@ -20,7 +21,7 @@ use crate::api::verdict::{Finding, RECENT};
 use crate::job::JobState;
 use crate::monitor::throughput;
 
-/// Errors that quote their input make a cause of each job.
+/// The most causes in a table. There can be very many, since errors that quote their input give each job a cause of its own.
 const CAUSES_MAX: usize = 20;
 
 pub async fn show(State(db): State<PgPool>, Query(choice): Query<Choice>) -> Result<Markup, Problem> {
@@ -82,7 +83,7 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
     }
 }
 
-/// A refresh recognises a problem by this, although its numbers change.
+/// Returns an id by which a refresh recognises the problem, even when the numbers in its text change.
 fn problem_id(problem: &Finding) -> String {
     let of_type = problem.job_type.as_ref().map(|job_type| format!("-{job_type}")).unwrap_or_default();
     format!("{}-{}{of_type}", problem.kind.name(), problem.destination.as_deref().unwrap_or_default())

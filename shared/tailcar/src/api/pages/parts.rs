@@ -1,4 +1,4 @@
-//! What several pages show.
+//! The pieces of markup that several pages share, such as times, badges, the table of jobs and the buttons of actions.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use maud::{Markup, html};
@@ -25,7 +25,7 @@ pub fn live(title: &str, now: DateTime<Utc>, body: &Markup) -> Markup {
     page(title, &body)
 }
 
-/// `5 min ago`, with the exact time under the pointer.
+/// Renders a time such as `5 min ago`, with the exact time as a tooltip.
 pub fn relative(at: DateTime<Utc>, now: DateTime<Utc>) -> Markup {
     let seconds = (at - now).num_seconds();
     let distance = duration(seconds.unsigned_abs());

@@ -24,7 +24,7 @@ pub struct Choice {
 }
 
 impl Choice {
-    /// Destinations are counted for a day.
+    /// Returns the chosen period for the charts of destinations, whose counts are kept for only a day.
     pub fn up_to_a_day(&self) -> Result<Period, Problem> {
         self.among(&PERIODS[..4])
     }
@@ -55,7 +55,7 @@ impl Period {
         TimeDelta::minutes(self.minutes.into())
     }
 
-    /// Links to the other periods. `page` ends where their query goes.
+    /// Renders the links to the other periods. Each period's query is appended to `page`, which must end with `?` or `&`.
     pub fn links(self, page: &str) -> Markup {
         html! {
             nav aria-label="Period of the charts" {

@@ -1,4 +1,4 @@
-//! The quarantined messages.
+//! The page of the quarantined messages, which reached a dead-letter queue and belong to no known job.
 
 use axum::extract::State;
 use maud::{Markup, html};

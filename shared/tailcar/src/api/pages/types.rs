@@ -1,4 +1,5 @@
-//! The job types: how each has fared, its schedules and its settings. With `job_type`, the charts of one.
+//! The page of the job types: how each has fared, its schedules and its settings. With the query `job_type`, it shows the
+//! charts of that one type.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -88,7 +89,7 @@ fn of_all(
     period: Period,
     now: DateTime<Utc>,
 ) -> Markup {
-    // A writer in SQL can name a type that no pipeline declares.
+    // The names also come from the counts and the jobs, since a writer in SQL can name a type that no pipeline declares.
     let unfinished = survey.classes().iter().map(|class| &class.job_type);
     let names: BTreeSet<_> =
         types.iter().map(|known| &known.job_type).chain(totals.keys()).chain(unfinished).collect();

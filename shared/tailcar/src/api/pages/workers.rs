@@ -1,4 +1,4 @@
-//! The workers: where each runs, in which version, and what it is doing.
+//! The page of the workers: where each runs, in which version, and what it is doing.
 
 use axum::extract::State;
 use chrono::{DateTime, Utc};

@@ -1,4 +1,4 @@
-//! A database that takes no writes. Workers then fall silent and work piles up, so this finding stands for all others.
+//! Reports a database that takes no writes. Workers then fall silent and work piles up, so this finding replaces all others.
 
 use chrono::TimeDelta;
 
@@ -13,7 +13,7 @@ pub fn finding(evidence: &Evidence) -> Option<Finding> {
     if let Some(lock) = &evidence.lock {
         return Some(Finding::new(Kind::Locked, LOCKED.to_owned(), &lock.advice()));
     }
-    // A worker that writes its heartbeat, or a relay that has just run, is not affected by the setting.
+    // If a worker still writes its heartbeat, or a relay has just run, the server's settings evidently do not stop writes.
     let is_written = evidence.scene.rows.workers.live().next().is_some()
         || evidence.scene.relayed_at > Some(evidence.now - RELAY_PERIOD);
     let (summary, advice) = match evidence.refusal.filter(|_| !is_written)? {

@@ -1,4 +1,4 @@
-//! Dead jobs that wait for a person, and the groups that they block.
+//! Reports the dead jobs that wait for an operator, and the groups that they block.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ pub fn dead_jobs(each: &Destination, evidence: &Evidence) -> Option<Finding> {
     Some(Finding { job_type, ..finding }.in_destination(name).linking(link))
 }
 
-/// A sentence for each type with an expired tick.
+/// Returns a sentence for each periodic type whose job has expired before it ran.
 fn expired_ticks(causes: &[&Cause], evidence: &Evidence) -> impl Iterator<Item = String> {
     let expired =
         causes.iter().filter(|cause| cause.reason == "EXPIRED").flat_map(|cause| &cause.periodic_types);

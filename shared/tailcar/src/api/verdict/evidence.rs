@@ -1,4 +1,5 @@
-//! What a verdict rests on, beside the numbers that the pages show and the [`Scene`] of the jobs' reasons.
+//! Reads all the facts that a verdict rests on. They include the numbers that the overview shows, and the [`Scene`] for the
+//! reasons of the oldest jobs.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -25,7 +26,8 @@ pub struct Evidence<'a> {
     pub lock: Option<Lock>,
     pub refusal: Option<Refusal>,
     pub types: Vec<Known>,
-    /// The job types and, without a type, the destinations whose attempts mostly fail. What fires the alarm comes first.
+    /// The job types whose attempts mostly fail, and with `None` for the type, the destinations whose attempts do. The counts
+    /// over the alarm's own span come first, so that a finding quotes the same numbers as the alarm.
     pub failing: Vec<(Option<String>, FailingAttempts)>,
     pub blocked_groups: Vec<Blocked>,
     /// How many quarantined messages were seen recently.
@@ -37,7 +39,7 @@ pub struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub async fn read(db: &PgPool, pipeline: &'a Pipeline, rows: Rows) -> Result<Self, Error> {
         let mut failing = failing::attempts_by_type(db, failing::SPAN).await?;
-        // A longer span than the alarm's also finds a destination with few jobs.
+        // A destination with few jobs may have too few attempts within the alarm's span, so a longer span is counted too.
         if pipeline.destinations.iter().any(|each| each.recently_failed > each.recently_succeeded) {
             failing.extend(failing::attempts_by_type(db, RECENT.to_std().unwrap_or_default()).await?);
         }
@@ -59,7 +61,8 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// Each class of a destination's jobs, with the reason of its oldest job.
+    /// Returns each class of a destination's jobs, with the reason of its oldest job. A *class* is a set of jobs of one type
+    /// that are in the same situation.
     pub fn samples(&self, destination: &str) -> impl Iterator<Item = (&Class, Diagnosis<'_>)> {
         let classes =
             self.pipeline.survey.classes().iter().filter(move |class| class.destination == destination);

@@ -1,4 +1,4 @@
-//! What goes wrong beside the jobs: the reconciler, retention, vacuum and quarantined messages.
+//! Reports the problems that concern no particular job: the reconciler, retention, vacuum and quarantined messages.
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -7,20 +7,22 @@ use crate::api::format::{duration, number, plural};
 use crate::api::retention::Snapshot;
 use crate::api::workers::Worker;
 
-/// The janitor of an older template runs only once an hour.
+/// How long the janitor may go without catching up. That of an older template runs only once an hour.
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
-/// A backup or a report is over sooner, so a younger snapshot is a problem only while jobs are late.
+/// The age at which a snapshot is a problem. A backup or a report is over sooner, so a younger one is reported only while jobs
+/// are late.
 const SNAPSHOT_MAX: TimeDelta = TimeDelta::hours(1);
-/// The dead rows of fewer jobs slow nothing down.
+/// An outbox counts as quiet while fewer jobs than this have finished since the snapshot. So few dead rows slow nothing down.
 const QUIET_JOBS: i64 = 10_000;
-/// Jobs are counted for only a day, so a quiet outbox needs a limit of its own.
+/// The age at which a snapshot is a problem in a quiet outbox. The age is known from the reconciler's counts, which cover only
+/// a day.
 const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
-/// `others` are the findings so far, which may explain one of these or make it urgent.
+/// Returns these findings. `others` are the findings so far, which may explain one of these or make it urgent.
 pub fn findings(evidence: &Evidence, others: &[Finding]) -> Vec<Finding> {
     let (now, scene) = (evidence.now, &evidence.scene);
     let has = |kinds: &[Kind]| others.iter().any(|finding| kinds.contains(&finding.kind));
-    // Without a stack, workers are the reconciler and the janitor.
+    // Without a stack, the workers do the work of the reconciler and the janitor. If no worker runs, that is reported already.
     let is_explained = has(&[Kind::NoWorker])
         && !scene.may_have_stack()
         && !scene.rows.workers.live().any(Worker::takes_jobs);

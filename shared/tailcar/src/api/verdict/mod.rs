@@ -1,8 +1,14 @@
-//! What is wrong with the pipeline, and what to do about it. No finding means healthy.
+//! The *verdict* lists what is wrong with the pipeline, and what to do about it. Each problem is a [`Finding`], and a pipeline
+//! without any is healthy.
 //!
-//! Problems about jobs come from their [reasons](super::reason): [`lateness`] judges the oldest jobs of each type, and [`jobs`]
-//! words the result. [`destination`] reports what holds a whole destination. The other modules check what is not about an
-//! unfinished job. Where one fault would cause several findings, only that of the cause is shown.
+//! [`evidence`] reads all the facts first, and the other modules only judge them:
+//!
+//! - Problems of jobs come from their [reasons](super::reason). [`lateness`] judges the oldest jobs of each type, and [`jobs`]
+//!   words the result.
+//! - [`destination`] reports what stops a whole destination.
+//! - [`database`], [`dead`], [`workers`], [`ticks`] and [`housekeeping`] check what is not about an unfinished job.
+//!
+//! Where one fault would cause several findings, only that of the cause is shown.
 
 mod database;
 mod dead;
@@ -26,9 +32,11 @@ use super::pipeline::Pipeline;
 use crate::Error;
 use crate::job::JobState;
 
-/// How far back successes and failures count. The relay runs each minute, so work that waits this long is stuck.
+/// How far back successes and failures count as recent. The relay runs each minute, so work that nobody has touched for this
+/// long is stuck.
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
-/// The default threshold of the alarm `OldestJob`. `tailcar_survey` counts old jobs by it too.
+/// How long a due job may wait before it is late. This is the default threshold of the alarm `OldestJob`, and `tailcar_survey`
+/// counts old jobs by it too.
 const LATE: TimeDelta = TimeDelta::minutes(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
@@ -38,7 +46,8 @@ pub enum Severity {
     Warning,
 }
 
-/// Among the problems of jobs, a cause comes before what may be its symptom.
+/// The kind of a finding. The order matters, because kinds are compared: among the problems of jobs, a cause comes before what
+/// may be its symptom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -67,7 +76,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its name in JSON, such as `no_worker`.
+    /// Returns the kind's name in JSON, such as `no_worker`.
     pub fn name(self) -> String {
         serde_json::json!(self).as_str().unwrap_or_default().to_owned()
     }
@@ -133,7 +142,7 @@ impl Finding {
     }
 }
 
-/// The most severe come first.
+/// Returns all problems of the pipeline, the most severe first.
 pub async fn findings(db: &PgPool, pipeline: &Pipeline, rows: Rows) -> Result<Vec<Finding>, Error> {
     let evidence = Evidence::read(db, pipeline, rows).await?;
     if let Some(finding) = database::finding(&evidence) {
@@ -141,7 +150,8 @@ pub async fn findings(db: &PgPool, pipeline: &Pipeline, rows: Rows) -> Result<Ve
     }
     let mut findings: Vec<_> =
         pipeline.destinations.iter().flat_map(|each| of_destination(each, &evidence)).collect();
-    // The job that kills workers says more than the number of their deaths.
+    // A finding that names the job which kills workers says more than one that only counts their deaths, so it replaces that
+    // one.
     if findings.iter().all(|finding| finding.kind != Kind::Crashing) {
         findings.extend(workers::crashing(&evidence));
     }
@@ -156,7 +166,8 @@ fn of_destination(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
     let mut findings = destination::obstacles(each, evidence);
     let mut of_work = jobs::findings(each, evidence);
     of_work.extend(destination::unsent_events(each, evidence));
-    // An obstacle explains why work waits. But a job that kills workers may be why there is none.
+    // An obstacle explains why the destination's work waits, so it hides the findings about that work. A job that kills workers
+    // is still reported, since it may be why there is no worker.
     of_work.retain(|finding| findings.is_empty() || finding.kind == Kind::Crashing);
     findings.extend(of_work);
     findings.extend(dead::blocked_group(each, evidence).into_iter().chain(dead::dead_jobs(each, evidence)));

@@ -1,4 +1,4 @@
-//! Ticks of a schedule that got no job.
+//! Reports the ticks of a schedule that got no job, because nothing ran in time to enqueue one.
 
 use chrono::TimeDelta;
 
@@ -6,7 +6,8 @@ use super::{Evidence, Finding, Kind};
 use crate::api::filter::type_link;
 use crate::api::schedules::Scheduled;
 
-/// Nobody can acknowledge a skipped tick, so it is shown until the next tick, but for at least and at most this long.
+/// The shortest and the longest time for which a skipped tick is reported. Nobody can acknowledge it, so within these bounds it
+/// is shown until the next tick.
 const SHOWN: (TimeDelta, TimeDelta) = (TimeDelta::minutes(15), TimeDelta::days(1));
 
 pub fn skipped(evidence: &Evidence) -> Vec<Finding> {

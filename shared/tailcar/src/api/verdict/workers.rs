@@ -1,4 +1,5 @@
-//! What only the workers' rows show: workers keep dying, or jobs wait for the suspect of a crash.
+//! Reports what only the workers' rows show: that workers keep dying, or that jobs wait behind one that may have crashed a
+//! worker.
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -6,10 +7,11 @@ use super::{Evidence, Finding, Kind};
 use crate::api::format::distance;
 use crate::api::workers::{Worker, WorkerState};
 
-/// Workers are crashing if so many have started and fallen silent within [`CRASHES_SPAN`].
+/// Workers count as crashing if this many have started and fallen silent within [`CRASHES_SPAN`].
 const CRASHES_MIN: usize = 3;
 const CRASHES_SPAN: TimeDelta = TimeDelta::hours(1);
-/// The problem ends when the next death is overdue: after twice the last worker's life, but not before this.
+/// The least time without a death after which the problem counts as over. It also lasts for twice the last worker's life, after
+/// which the next death would be overdue.
 const QUIET_MIN: TimeDelta = TimeDelta::minutes(15);
 
 pub fn crashing(evidence: &Evidence) -> Option<Finding> {
@@ -17,7 +19,8 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
         worker.state == WorkerState::Silent && evidence.now - worker.started_at < CRASHES_SPAN
     };
     let crashed: Vec<_> = evidence.scene.rows.workers.workers.iter().filter(is_crashed).collect();
-    // Workers that ran side by side have met one fault, such as the loss of their machine.
+    // The last worker must have started after another had died. Workers that ran side by side have met a single fault, such as
+    // the loss of their machine.
     let last = crashed
         .first()
         .filter(|last| crashed.iter().skip(1).any(|other| other.seen_at <= last.started_at))?;

@@ -11,15 +11,15 @@ use crate::api::pages::parts::{confirmation, job_link};
 use crate::repair::operator::inspect::{beginning, indented};
 use crate::repair::operator::privileged::{Action, Report};
 
-/// A longer payload could outgrow a request if it were indented.
+/// The longest payload that is indented for editing. Indentation could make a longer one too large for the form's request.
 const INDENTED_BYTES_MAX: usize = 8_192;
 
-/// A stored payload as it is offered for editing.
+/// Formats a stored payload for editing.
 pub fn readable(payload: &str) -> String {
     if payload.len() <= INDENTED_BYTES_MAX { indented(payload) } else { payload.to_owned() }
 }
 
-/// The form for a copy's payload. `error` says why the last one was refused.
+/// Renders the form for a copy's payload. `error` says why the last payload was refused.
 pub fn editor(job_id: &str, payload: &str, error: Option<&str>) -> Markup {
     let body = html! {
         h1 { "Copy job " (job_link(job_id)) }
