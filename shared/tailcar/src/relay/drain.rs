@@ -87,7 +87,7 @@ pub(super) async fn pass<S: Sender>(
         .await;
 
     let state = pass.state.into_inner().unwrap_or_else(PoisonError::into_inner);
-    // A probe reads only one event. If that was not sent, the cursor must not stay behind it.
+    // A probe moves the cursor past its event, which may not have been sent. So the next pass reads from the start.
     if probes {
         state.position.rewind();
     }
