@@ -14,15 +14,16 @@ const ORPHAN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) enum Exit {
     Spawned(Child),
-    /// The fork server writes the wait status to this socket.
+    /// The process was forked. The fork server, which is its parent, writes its wait status to this socket.
     Forked(UnixStream),
-    /// The process has outlived its fork server.
+    /// The process has outlived its fork server, so its end can be detected only by polling.
     Orphaned,
     Ended(Option<ExitStatus>),
 }
 
 impl Exit {
-    /// Returns `None` if the status was lost with the fork server. Cancelling this loses nothing.
+    /// Waits for the process to end, and returns its status, or `None` if that was lost with the fork server.
+    /// This is cancel safe.
     pub async fn wait(&mut self, id: Pid) -> Option<ExitStatus> {
         loop {
             *self = match self {

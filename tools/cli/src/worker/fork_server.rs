@@ -1,6 +1,7 @@
 //! With `--preload`, keeps one process that has imported the pipeline, and from which the others are forked.
 //!
-//! Each of those has its own socket, lifeline and process group. So no job notices when the fork server is replaced.
+//! Each forked process has its own socket, process group and *lifeline*, the pipe through which it notices
+//! that the worker has died. None depends on the fork server, so no job notices when that is replaced.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::pool::Pool;
 use super::process::Process;
 use super::slot::{self, RESTART};
 
-/// A fork takes milliseconds, so a fork server that needs this long hangs.
+/// A fork takes milliseconds, so a fork server that needs this long is taken to hang, and is replaced.
 const FORK_MAX: Duration = Duration::from_secs(10);
 
 type Requests = mpsc::UnboundedReceiver<oneshot::Sender<Process>>;
@@ -25,13 +26,16 @@ type Requests = mpsc::UnboundedReceiver<oneshot::Sender<Process>>;
 pub(super) struct ForkServer(mpsc::UnboundedSender<oneshot::Sender<Process>>);
 
 impl ForkServer {
-    /// The future runs the server until the last clone is dropped, so that it reports the end of every process.
+    /// Returns a handle, and the future that keeps a fork server running. The future runs until the last
+    /// clone of the handle is dropped, so that the server can report the end of every process that it has
+    /// forked.
     pub fn new(pool: Arc<Pool>, options: Arc<Options>) -> (Self, impl Future<Output = ()>) {
         let (sender, requests) = mpsc::unbounded_channel();
         (Self(sender), keep_running(requests, pool, options))
     }
 
-    /// Waits for as long as the fork server cannot start.
+    /// Returns a newly forked process, or `None` if the fork has failed. It waits for as long as the fork
+    /// server cannot start.
     pub async fn fork(&self) -> Option<Process> {
         let (reply, forked) = oneshot::channel();
         self.0.send(reply).ok()?;

@@ -1,8 +1,9 @@
 //! Shares one process among the tasks that drive [its threads](super::thread), and decides when it ends.
 //!
-//! One task owns the process. It writes what the threads have to say, and passes each answer on to its thread. The process ends
-//! when it fails, or when no thread holds a [`KeepAlive`] any more. A thread whose job cannot be stopped gives that up, so such
-//! a job is killed with its process as soon as the others have ended.
+//! One task owns the process. It writes the threads' messages to it, and passes each response on to the
+//! thread that it is for. The process is ended when it fails, or when no thread holds a [`KeepAlive`] any
+//! more. A thread whose job cannot be stopped drops its `KeepAlive`, so such a job is killed with its process
+//! as soon as the other jobs have ended.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -14,42 +15,47 @@ use tracing::warn;
 use super::process::{Process, STOP_TIME};
 use super::protocol::{Answer, Message};
 
+/// Whether a process still takes jobs. A process only ever moves on to a later phase.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
     #[default]
     Open,
     /// The process takes no more jobs.
     Retired,
-    /// Moreover, one of its jobs should have ended and has not.
+    /// The process takes no more jobs, and one of its jobs has not stopped although it was told to.
     Stuck,
 }
 
 enum Request {
-    /// The sender is dropped unless the line has been written.
+    /// Writes a line to the process. The sender gets a value once the line is written, and is dropped if that
+    /// fails.
     Write(String, oneshot::Sender<()>),
     Interrupt,
 }
 
-/// The process goes on for as long as a copy of this exists.
+/// A process that has not failed is kept running for as long as one of these exists.
 pub(super) type KeepAlive = watch::Receiver<()>;
 
 pub(super) struct Link {
     requests: mpsc::UnboundedSender<Request>,
     pongs: Vec<Notify>,
     phase: watch::Sender<Phase>,
-    /// How the process has failed, if it has.
+    /// How the process has failed, if it has, worded to continue a sentence that begins with "a process".
     fault: OnceLock<String>,
-    /// When the last job that was cut off has had its time to clean up.
+    /// When the process is killed if it has not exited. By then, the last job that was stopped has had its
+    /// time to clean up.
     kill_at: Mutex<Option<Instant>>,
     offers: AtomicU64,
     jobs: AtomicU64,
 }
 
-/// What one thread needs of its link. Its channel closes only after the process and all its programs have ended.
+/// What one thread gets from its link: its responses, and its hold on the process. The channel closes only
+/// after the process and all programs that it started have ended.
 pub(super) type Inbox = (mpsc::UnboundedReceiver<Answer>, KeepAlive);
 
 impl Link {
-    /// The future owns the process, and returns when that has ended.
+    /// Returns the link, an inbox for each thread, and a future that owns the process and completes when the
+    /// process has ended.
     pub fn new(mut process: Process, threads: usize) -> (Arc<Self>, Vec<Inbox>, impl Future<Output = ()>) {
         let ((requests, unwritten), alive) = (mpsc::unbounded_channel(), watch::Sender::new(()));
         let inbox = |(sender, answers)| (sender, (answers, alive.subscribe()));
@@ -78,7 +84,8 @@ impl Link {
         })
     }
 
-    /// Returns how the process has failed.
+    /// Passes messages between the threads and the process until the process fails, and returns how it has
+    /// failed.
     async fn relay(
         &self,
         process: &mut Process,
@@ -106,7 +113,8 @@ impl Link {
         }
     }
 
-    /// Queues the message at once. The future returns whether the process has got it.
+    /// Queues the message at once, even if the future is dropped. The future returns whether the message was
+    /// written to the process.
     pub fn send<M: serde::Serialize>(&self, message: &M) -> impl Future<Output = bool> + use<M> {
         let (sender, written) = oneshot::channel();
         if let Ok(line) = serde_json::to_string(message) {
@@ -119,7 +127,7 @@ impl Link {
         drop(self.requests.send(Request::Interrupt));
     }
 
-    /// Returns at the thread's first pong after this call.
+    /// Returns a future that completes at the thread's first `pong` message after this call.
     pub fn pong(&self, thread: usize) -> impl Future<Output = ()> {
         self.pongs[thread].notified()
     }
@@ -137,7 +145,8 @@ impl Link {
         drop(self.phase.subscribe().wait_for(|now| *now >= phase).await);
     }
 
-    /// Retires the process, which will not be given time to exit beyond `deadline`.
+    /// Retires the process, and has it killed at `deadline` once no thread needs it. Of several deadlines,
+    /// the latest counts.
     pub fn kill_by(&self, deadline: Instant) {
         let mut kill_at = self.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
         *kill_at = kill_at.max(Some(deadline));
@@ -148,7 +157,8 @@ impl Link {
         self.fault.get().map(String::as_str)
     }
 
-    /// Counts a thread's offer, and returns how many there have been. Each can become a job.
+    /// Counts a thread's offer to take a job, and returns how many there have been. Each offer can become a
+    /// job, so `--max-jobs` has to limit the offers.
     pub fn count_offer(&self) -> u64 {
         self.offers.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -165,7 +175,8 @@ impl Link {
 
 pub(super) const UNEXPECTED_ANSWER: &str = "broke the protocol: its answer was unexpected";
 
-/// What a process has done in place of the answer that was due.
+/// Describes what a process did instead of sending the expected response: it either ended, or broke the
+/// protocol.
 pub(super) fn fault(message: Result<Message, String>) -> String {
     message.err().unwrap_or_else(|| UNEXPECTED_ANSWER.to_owned())
 }

@@ -1,7 +1,8 @@
 //! `tailcar worker`: the crate's worker, with its handlers in a pool of child processes.
 //!
-//! This process claims, renews, gives back and does the upkeep. A child completes a job only in the handler's own
-//! transaction. So whatever a handler does to its process stops no lease, and no job of another process.
+//! This process claims jobs, renews their leases, records their outcomes and runs the maintenance. A child
+//! completes a job only within the handler's own transaction. So whatever a handler does to its process, the
+//! leases are still renewed, and the jobs of other processes go on.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -48,11 +49,13 @@ use crate::open::Console;
 use crate::python::Django;
 use crate::target::Target;
 
-/// For claims, completions, the upkeep, health and metrics. No handler uses them.
+/// The size of this process's connection pool, which serves claims, completions, maintenance, health checks
+/// and metrics. No handler uses it.
 const CONNECTIONS: u32 = 4;
 
 pub async fn run(mut options: Options) -> Result<(), Error> {
-    // First, since the first process of a container ignores a signal for which it has no handler.
+    // Handle signals before anything else, since the first process of a container ignores a signal for which
+    // it has no handler.
     let signal = stop_signal()?;
     start_logging(options.log_format);
     if options.preload && !cfg!(target_os = "linux") {
@@ -73,7 +76,8 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
     let pool = Arc::new(pool);
     let mut worker = foreign::worker(db, description, Arc::clone(&pool) as _);
     if pool.main_kind == Kind::Threaded {
-        // More of their jobs would only wait for a solo process, while other workers may have one.
+        // Jobs with a transaction run only in solo processes, so claim no more of them than there are such
+        // processes. Further jobs would only wait here, while another worker may have a process free.
         for destination in pool.described.transactional_destinations().filter(|name| options.runs(name)) {
             worker = worker.concurrency(destination, options.processes.into());
         }
@@ -139,6 +143,7 @@ async fn work(
     }
     let shutdown = async {
         signal.await;
+        // Closing this pipe tells every child that the shutdown has begun.
         drop(running);
         let (pool, grace) = (Arc::clone(pool), options.grace());
         tokio::spawn(async move {
@@ -149,7 +154,10 @@ async fn work(
     Ok(Box::pin(worker.run_until(shutdown)).await?)
 }
 
-/// A second signal changes nothing: a wrapper such as `uv run` may pass on one that this process has got itself.
+/// Returns a future that completes at the first SIGINT or SIGTERM.
+///
+/// A second signal does not force an exit, because one Ctrl-C can arrive twice: directly, and passed on by a
+/// wrapper such as `uv run`.
 fn stop_signal() -> io::Result<impl Future<Output = ()>> {
     let (seen, seeing) = UnixStream::pair()?;
     for signal in [SIGINT, SIGTERM] {

@@ -1,4 +1,4 @@
-//! The flags of `tailcar worker`. The crate's worker checks those that are its settings.
+//! The flags of `tailcar worker`. Those that are settings of `tailcar::Worker` are validated there.
 
 use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,11 +1,13 @@
-//! Where claimed jobs meet the idle threads of the worker's processes.
+//! Hands each claimed job to an idle thread of one of the worker's processes.
 //!
-//! Each idle thread makes an [`Offer`], and the worker claims only as many jobs as there are offers. Without `--threads` all
-//! processes are [solo](Kind::Solo), and that is the whole story.
+//! Each idle thread makes an [`Offer`], and the worker claims only as many jobs as there are offers. Without
+//! `--threads` all processes are [solo](Kind::Solo), which means that each runs one job at a time, and there
+//! is only one queue.
 //!
-//! With `--threads` only the threaded processes count, since the worker learns a job's kind by claiming it. A job that needs a
-//! process to itself then waits in a second queue, for which solo processes are started on demand. So neither kind of job
-//! ever waits for a process that the other kind is using.
+//! With `--threads`, only the offers of threaded processes count towards claiming, since the worker learns a
+//! job's type only by claiming it. A job that needs a process to itself then waits in a second queue, for
+//! which solo processes are started on demand. So neither kind of job ever waits for a process that the other
+//! kind is using.
 
 use std::collections::BTreeMap;
 use std::io::PipeReader;
@@ -22,9 +24,11 @@ use tokio::time::timeout;
 use super::process::STOP_TIME;
 use super::protocol::{Described, Refusal, interned};
 
-/// How long a claimed job waits for a process. It is then released without an attempt, so that another worker can take it.
+/// How long a claimed job waits for a process. It is then released without using an attempt, so that another
+/// worker can take it.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// A job whose last error ends with these words runs alone. They are stored with the job, so every worker of a fleet sees them.
+/// A job whose last error ends with these words gets a solo process. The error is stored with the job, so
+/// this holds whichever worker makes the next attempt.
 const RUNS_ALONE: &str = "; any further attempt gets a process to itself";
 
 pub(super) type Outcome = Result<(), Failure>;
@@ -37,10 +41,11 @@ pub(super) enum Kind {
     Threaded,
 }
 
+/// A job that is handed to a thread, with the channel for its outcome.
 pub(super) struct Order {
     pub job: Assignment,
     pub timeout: Option<Duration>,
-    /// Closed if the job was cancelled or taken over.
+    /// Takes the job's outcome. The worker closes this channel if the job was cancelled or taken over.
     pub reply: oneshot::Sender<Outcome>,
 }
 
@@ -51,13 +56,14 @@ pub(super) struct Pool {
     solo: Queue,
     threaded: Queue,
     capacity: Capacity,
-    /// Limits how many jobs the worker claims beyond its threads, in place of those that need a solo process.
+    /// A job that goes to a solo process leaves the thread idle for which it was claimed, so the worker may
+    /// claim a substitute. This limits the number of such extra claims.
     substitutes: Semaphore,
-    /// Why a process has failed to start, if waiting will not help.
+    /// Why a process has failed to start, if the cause is permanent, such as an error in the user's code.
     mistake: watch::Sender<Option<String>>,
     /// Every process inherits this pipe, whose other end is closed when the worker begins to shut down.
     pub shutdown: PipeReader,
-    /// Under `manage.py`, this changes with the login in Django's settings.
+    /// Under `manage.py`, a digest of the login in Django's settings. Processes are replaced when it changes.
     pub settings: Option<watch::Receiver<String>>,
     is_over: watch::Sender<bool>,
 }
@@ -79,7 +85,8 @@ impl Pool {
         }
     }
 
-    /// Waits for the first process that is ready, for as long as only the database is in the way.
+    /// Waits until the first process is ready. It keeps waiting while the database is unavailable, but fails
+    /// if a process cannot start for any other reason.
     pub async fn until_started(&self) -> Result<(), String> {
         let mut mistake = self.mistake.subscribe();
         tokio::select! {
@@ -88,7 +95,7 @@ impl Pool {
         }
     }
 
-    /// Offers the idle thread with this number in its process.
+    /// Offers an idle thread for the next job. `thread` is the thread's number within its process.
     pub fn offer(&self, kind: Kind, thread: usize) -> Offer<'_> {
         let (queue, (sender, order)) = (self.queue(kind), oneshot::channel());
         let key = (thread, queue.offers.fetch_add(1, Ordering::Relaxed));
@@ -97,7 +104,7 @@ impl Pool {
         Offer { queue, key, order }
     }
 
-    /// Returns when a job waits for a process of this kind.
+    /// Completes when a job is waiting for a process of this kind.
     pub async fn until_wanted(&self, kind: Kind) {
         let queue = self.queue(kind);
         if queue.turn.try_lock().is_ok() {
@@ -105,12 +112,14 @@ impl Pool {
         }
     }
 
-    /// Words the error of a job that may have harmed its process, so that it has no neighbours the next time.
+    /// Marks the error of a job that may have harmed its process, so that the job's next attempt gets a
+    /// process to itself. See `RUNS_ALONE`.
     pub fn isolating(&self, error: &str) -> String {
         [error, if self.main_kind == Kind::Threaded { RUNS_ALONE } else { "" }].concat()
     }
 
-    /// Returns when a process that starts now has outdated settings. It reads them only once, so it then has to be replaced.
+    /// Returns a future that completes when the login in Django's settings differs from what it is now. A
+    /// process reads the settings only at its start, so it then has to be replaced.
     pub fn until_outdated(&self) -> impl Future<Output = ()> + use<> {
         let settings = self.settings.as_ref().map(|settings| (settings.borrow().clone(), settings.clone()));
         async move {
@@ -121,6 +130,7 @@ impl Pool {
         }
     }
 
+    /// Records that a process could not start, for the health check and for `until_started`.
     pub fn note(&self, refusal: &Refusal) {
         refusal.report();
         let why = format!("a process cannot start: {}", refusal.error);
@@ -130,7 +140,7 @@ impl Pool {
         self.capacity.set_trouble(why);
     }
 
-    /// Has each process stop its jobs, and exit.
+    /// Tells every process to stop its jobs and exit.
     pub fn end(&self) {
         self.is_over.send_replace(true);
     }
@@ -160,7 +170,8 @@ impl Pool {
         let is_isolated = job.last_error.as_ref().is_some_and(|error| error.ends_with(RUNS_ALONE));
         let is_solo = is_isolated || self.described.has_transaction(&job.job_type);
         let kind = if is_solo { Kind::Solo } else { self.main_kind };
-        // The thread that this job was claimed for stays idle, so the worker may claim another job for it.
+        // This job goes to a solo process, so the thread that it was claimed for stays idle. Let the worker
+        // claim another job for that thread.
         let substitute = if kind == self.main_kind { None } else { self.substitutes.try_acquire().ok() };
         let _substitute = substitute.map(|permit| (permit, self.capacity.add()));
         let not_started = |why: &str| {
@@ -191,8 +202,8 @@ impl Processes for Pool {
     }
 }
 
-/// A thread's number in its process, and then the number of its offer. Taking the lowest first spreads jobs evenly over the
-/// processes, and leaves unneeded threads unstarted.
+/// Orders the idle threads: first by a thread's number within its process, and then by the age of its offer.
+/// Taking the lowest key first spreads jobs evenly over the processes, and leaves unneeded threads unstarted.
 type Key = (usize, u64);
 type IdleThread = (oneshot::Sender<Order>, Option<ReadyProcess>);
 
@@ -226,7 +237,8 @@ impl Queue {
     }
 }
 
-/// Dropping it takes it back. An order that is dropped without a reply counts as not started.
+/// An idle thread's offer to take a job. Dropping the offer withdraws it. If an order has already arrived and
+/// is dropped with it, that job counts as not started.
 pub(super) struct Offer<'a> {
     queue: &'a Queue,
     key: Key,

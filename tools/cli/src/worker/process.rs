@@ -1,4 +1,6 @@
-//! One child. It leads a process group, so that whatever its handlers start ends with it.
+//! One child process of the worker: starts it, exchanges messages with it, and ends it.
+//!
+//! The child leads a process group, so that whatever its handlers start is killed with it.
 
 use std::io::{self, IoSlice, PipeReader, PipeWriter};
 use std::mem::MaybeUninit;
@@ -19,22 +21,27 @@ use super::exit::Exit;
 use super::options::LogFormat;
 use super::protocol::{Message, Start, VERSION};
 
-/// What a process that is to end gets for its `finally` blocks and its last reports, before it is killed.
+/// How long a process that is told to end gets for its `finally` blocks and its last reports, before it is
+/// killed.
 pub(super) const STOP_TIME: Duration = Duration::from_secs(3);
-/// How long the end of its socket and its exit may be apart.
+/// After a process's socket has closed, how long to wait for its exit; and after its exit, how long to wait
+/// for its last messages.
 const EXIT_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct Process {
     exit: Exit,
     id: Pid,
     socket: Lines<BufReader<UnixStream>>,
+    /// The writing end of a pipe that the child watches. When this is dropped or the worker dies, the child
+    /// kills its own process group.
     _lifeline: PipeWriter,
 }
 
 impl Process {
-    /// Starts an interpreter. With `--preload` that becomes the fork server.
+    /// Starts a Python process. With `--preload`, that process becomes the fork server.
     pub async fn start(options: &Options, shutdown: &PipeReader) -> io::Result<Self> {
         let ((ours, theirs), (lifeline, held)) = (socket_pair()?, io::pipe()?);
+        // Clear close-on-exec, so that the child inherits both pipes.
         for inherited in [&lifeline, shutdown] {
             fcntl_setfd(inherited, FdFlags::empty())?;
         }
@@ -55,7 +62,8 @@ impl Process {
         Ok(process)
     }
 
-    /// Has this fork server fork. If that is cancelled, the new process ends with its lifeline.
+    /// Asks this process, which must be the fork server, for a new process. If the future is cancelled, the
+    /// new process's lifeline closes, and so it ends itself.
     pub async fn fork(&mut self) -> io::Result<Self> {
         let ((ours, theirs), (lifeline, held)) = (socket_pair()?, io::pipe()?);
         let (mut status, their_status) = socket_pair()?;
@@ -68,7 +76,8 @@ impl Process {
         Ok(Self { exit, id, socket: BufReader::new(socket).lines(), _lifeline: lifeline })
     }
 
-    /// Never has to wait, since the fork server has read all earlier requests.
+    /// Sends a fork request with its three file descriptors. The socket's buffer always has room, since the
+    /// fork server has read all earlier requests.
     fn send_descriptors(&mut self, descriptors: &[OwnedFd; 3]) -> io::Result<()> {
         let descriptors = descriptors.each_ref().map(AsFd::as_fd);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
@@ -82,9 +91,11 @@ impl Process {
         self.socket.get_mut().write_all(format!("{line}\n").as_bytes()).await
     }
 
-    /// Its next message, or how it has ended. Cancelling this loses neither.
+    /// Returns the process's next message, or else an error that says how the process has ended. This is
+    /// cancel safe.
     pub async fn receive(&mut self) -> Result<Message, String> {
-        // A process that it has forked may keep the socket open.
+        // Watch for the exit as well as for the end of the socket, since a process that a handler has forked
+        // may keep the socket open.
         let exited = async {
             self.exit.wait(self.id).await;
             sleep(EXIT_TIME).await;
@@ -107,19 +118,21 @@ impl Process {
         })
     }
 
-    /// Has it stop its handler.
+    /// Sends SIGINT, which makes a solo process stop its running handler.
     pub fn interrupt(&self) {
         if !matches!(self.exit, Exit::Ended(_)) {
             let _ = kill_process(self.id, Signal::INT);
         }
     }
 
-    /// Lets it exit by itself if it can, since that is when libraries send what they have buffered.
+    /// Ends the process. It first gets `STOP_TIME` to exit by itself, since libraries send what they have
+    /// buffered at a normal exit.
     pub async fn end(self) {
         self.end_by(Instant::now() + STOP_TIME).await;
     }
 
-    /// The same, but kills it at `deadline`.
+    /// Closes the process's input, waits until `deadline` for it to exit, and then kills its whole process
+    /// group.
     pub async fn end_by(mut self, deadline: Instant) {
         drop(self.socket.get_mut().shutdown().await);
         drop(timeout_at(deadline, self.exit.wait(self.id)).await);
@@ -128,7 +141,7 @@ impl Process {
     }
 }
 
-/// Returns the worker's end and the child's.
+/// Creates a pair of connected sockets, and returns the worker's end and the child's.
 fn socket_pair() -> io::Result<(UnixStream, OwnedFd)> {
     let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
     ours.set_nonblocking(true)?;

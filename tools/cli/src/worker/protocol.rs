@@ -1,7 +1,8 @@
-//! What a worker and its children tell each other. It is private, and a change that a released library would not
-//! understand raises its version.
+//! The messages between a worker and its children. The protocol is private. A change that a released Python
+//! library would not understand must raise `VERSION`.
 //!
-//! Each message is a line of JSON on a socket, which is the child's standard input. Its output is the worker's own.
+//! Each message is a line of JSON on a socket, which is the child's standard input. The child's standard
+//! output and error are those of the worker.
 //!
 //! ```text
 //! parent                child
@@ -42,7 +43,7 @@ use crate::Error;
 
 pub(super) const VERSION: u32 = 1;
 
-/// What only a worker reads of a pipeline's description.
+/// The fields of a pipeline's description that only `tailcar worker` reads.
 #[derive(Deserialize)]
 pub(super) struct Described {
     #[serde(default)]
@@ -51,7 +52,8 @@ pub(super) struct Described {
     can_preload: bool,
     #[serde(default)]
     can_thread: bool,
-    /// Why the service would break in a forked process. The library says so only where preloading is merely the default.
+    /// Why the service would break in a forked process. The library reports this only if preloading is on by
+    /// default, and not if the user has asked for it.
     pub fork_hazard: Option<String>,
     job_types: Vec<DescribedType>,
 }
@@ -64,7 +66,8 @@ struct DescribedType {
     has_transaction: bool,
     #[serde(default)]
     is_movable: bool,
-    /// In seconds. The child keeps to it, unless it hangs.
+    /// The handler's timeout, in seconds. A solo child enforces it itself, and the worker steps in if the
+    /// child hangs or is threaded.
     timeout: Option<f64>,
 }
 
@@ -96,7 +99,8 @@ impl Described {
         self.job_types.iter().all(|known| known.has_transaction)
     }
 
-    /// The destinations that can have no job without a transaction.
+    /// Returns the destinations in which every job has a handler with a transaction. A destination may appear
+    /// more than once.
     pub fn transactional_destinations(&self) -> impl Iterator<Item = &str> {
         self.job_types.iter().map(|known| known.destination.as_str()).filter(|destination| {
             let mut served =
@@ -109,21 +113,24 @@ impl Described {
 #[derive(Serialize)]
 pub(super) struct Start {
     pub protocol: u32,
-    /// A pipe that the child has inherited. When it closes, the child kills its own process group.
+    /// The descriptor of a pipe that the child has inherited. When the pipe closes, the worker has gone, and
+    /// the child kills its own process group.
     pub lifeline: RawFd,
-    /// Another such pipe, which closes when the worker begins to shut down. An older library ignores it.
+    /// The descriptor of a second inherited pipe, which closes when the worker begins to shut down. An older
+    /// library ignores it.
     pub shutdown: RawFd,
-    /// In seconds.
+    /// The length of a lease, in seconds.
     pub lease: u32,
     pub threads: u16,
     pub preload: bool,
-    /// Whether the megabytes in `ready` matter. A forked process needs time to find out which pages it shares.
+    /// Whether `--max-megabytes` is set. Only then does a forked child take the time to find out which of its
+    /// pages are shared.
     pub limits_memory: bool,
-    /// An older library ignores this, and logs text.
+    /// Whether the child should log JSON. An older library ignores this, and logs text.
     pub logs_json: bool,
 }
 
-/// What the worker says to a threaded child.
+/// A message from the worker to one thread of a threaded child.
 #[derive(Serialize)]
 pub(super) struct ToThread<'a> {
     pub thread: usize,
@@ -147,7 +154,7 @@ pub(super) enum Stop {
     Interrupt,
 }
 
-/// What a child says.
+/// A message from a child to the worker. A solo child names no thread, which counts as thread 0.
 #[derive(Deserialize)]
 pub(super) struct Message {
     #[serde(default)]
@@ -159,7 +166,7 @@ pub(super) struct Message {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Answer {
-    /// With the most memory that it has used.
+    /// The child can take a job. `megabytes` is the most memory that it has used so far.
     Ready {
         megabytes: u64,
     },
@@ -169,16 +176,18 @@ pub(super) enum Answer {
     Pong {},
 }
 
-/// Why a child cannot work. It exits afterwards.
+/// Why a child cannot start, or cannot begin a job. The child exits afterwards.
 #[derive(Clone, Deserialize)]
 pub(super) struct Refusal {
     pub error: String,
-    /// Its database is unavailable.
+    /// Whether the cause is transient, as when the database is unavailable, so that a new process may
+    /// succeed.
     pub is_passing: bool,
 }
 
 impl Refusal {
-    /// The worker's own connections may outlive a login, so a child can be the first to notice its end.
+    /// Passes a transient failure on to the code that renews the login. The worker's own connections stay
+    /// open after a password or token has expired, so a child can be the first to notice.
     pub fn report(&self) {
         if self.is_passing {
             login::report_failure();
@@ -186,15 +195,17 @@ impl Refusal {
     }
 }
 
-/// Mostly the arguments of `tailcar_fail`.
+/// How an attempt has failed. All fields but `was_stopped` correspond to arguments of the SQL function
+/// `tailcar_fail`.
 #[derive(Deserialize)]
 pub(super) struct Failed {
     kind: Kind,
     error: String,
-    /// In seconds.
+    /// How long the handler has asked its job to wait, in seconds.
     wait: Option<f64>,
     reason: Option<String>,
-    /// The handler was cut off, so its threads and programs may still run.
+    /// Whether the handler was cut off. Its threads and programs may then still be running, so its process
+    /// has to end.
     pub was_stopped: bool,
 }
 
@@ -219,7 +230,8 @@ impl From<Failed> for Failure {
             Kind::Busy => Self::busy(wait, error),
             Kind::GroupBusy => Self::group_busy(wait, error),
             Kind::Blocked => {
-                // The child may have lost the database, as after a refusal.
+                // The child may have been unable to log in, so have the login checked, as `Refusal::report`
+                // does.
                 login::report_failure();
                 Excuse::Blocked(error).into()
             }
@@ -231,7 +243,8 @@ fn seconds(count: f64) -> Duration {
     Duration::try_from_secs_f64(count).unwrap_or_default()
 }
 
-/// A dead reason or an excuse is static, and a worker has few.
+/// Returns `word` as a `&'static str`, which is what `Failure` needs for a dead reason and for why a job was
+/// not started. Each distinct text is leaked only once, and a worker sees few of them.
 pub(super) fn interned(word: &str) -> &'static str {
     static WORDS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut words = WORDS.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! Keeps one of a pool's places filled: starts a process, and another whenever that one is retired.
+//! Keeps one of the worker's `--processes` running: starts a process, and a new one whenever that is retired.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +17,10 @@ use super::process::Process;
 use super::protocol::{Answer, Message, Refusal};
 use super::thread::{Address, Thread};
 
-/// Long, since all processes import the pipeline at once, perhaps on a share of one core.
+/// How long a new process may take to become ready. This is generous, since all processes import the pipeline
+/// at once, perhaps on a share of one core.
 const START_MAX: Duration = Duration::from_mins(5);
-/// After a process that has ended without a job.
+/// The backoff before the next start, after a process has failed to start or has ended without running a job.
 pub(super) const RESTART: Backoff =
     Backoff { base: Duration::from_millis(200), cap: Duration::from_secs(10) };
 
@@ -29,8 +30,9 @@ pub(super) async fn keep_filled(
     options: Arc<Options>,
     fork_server: Option<ForkServer>,
 ) {
-    // One long job must not idle all threads of a retired process, so its successor starts beside it. Only one does, since
-    // the process may have been retired for its memory.
+    // A threaded process that is retired may still have one long job, which must not leave all its other
+    // threads idle. So its successor starts beside it. At most one retired process is kept like that, since
+    // it may have been retired for using too much memory.
     let (threads, retired_max) = if kind == Kind::Threaded { (options.threads, 1) } else { (1, 0) };
     let turns: Vec<Arc<Mutex<()>>> = (0..threads).map(|_| Arc::default()).collect();
     let (mut processes, mut failures) = (JoinSet::new(), 0);
@@ -71,7 +73,8 @@ pub(super) async fn keep_filled(
     processes.join_all().await;
 }
 
-/// Returns a process that is ready, or tells the pool why there is none.
+/// Starts a process, and returns it once it is ready. If that fails, it records the reason in the pool and
+/// returns `None`.
 pub(super) async fn start(pool: &Pool, options: &Options, from: Option<&ForkServer>) -> Option<Process> {
     let started = try_start(pool, options, from).await;
     if let Err(refusal) = &started

@@ -23,9 +23,9 @@ use super::pool::{Kind, Order, Outcome, Pool};
 use super::process::STOP_TIME;
 use super::protocol::{Answer, Instruction, Stop, ToThread};
 
-/// For the end of a hook, after its job has ended.
+/// How long the user's hook may take to exit after its job has ended. After that the process is retired.
 const HOOK_MAX: Duration = Duration::from_secs(30);
-/// A process that was started on demand exits after so long without a job.
+/// A solo process that was started on demand exits after this long without a job.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
@@ -34,12 +34,13 @@ const BLOCKED: &str = "a job has blocked its process's interpreter or event loop
 pub(super) struct Thread {
     address: Address,
     answers: mpsc::UnboundedReceiver<Answer>,
-    /// `None` once this thread needs its process no more.
+    /// Keeps the process running. It is `None` once this thread no longer needs the process.
     keep_alive: Option<KeepAlive>,
     pool: Arc<Pool>,
     options: Arc<Options>,
 }
 
+/// Identifies one thread of one process, and sends messages to it.
 #[derive(Clone)]
 pub(super) struct Address {
     pub link: Arc<Link>,
@@ -57,7 +58,10 @@ impl Thread {
         Self { address, answers, keep_alive: Some(keep_alive), pool, options }
     }
 
-    /// The thread with this number in a retired process may still hold `turn`. Waiting for it keeps the jobs within `--threads`.
+    /// Runs jobs on this thread until its process is retired.
+    ///
+    /// It first locks `turn`, which the thread with the same number in a retired process may still hold. That
+    /// keeps the old process and its successor together within `--threads` jobs.
     pub async fn serve(mut self, turn: Arc<Mutex<()>>) {
         let link = Arc::clone(&self.address.link);
         let _turn = tokio::select! {
@@ -93,7 +97,8 @@ impl Thread {
         }
     }
 
-    /// Waits for the end of the job's hook.
+    /// Waits until the thread reports that it is ready, which is after the job's hook has exited. The process
+    /// is retired if that takes too long, or if it has used too much memory.
     async fn until_ready(&mut self) {
         let link = &self.address.link;
         match self.pool.unless_over(timeout(HOOK_MAX, self.answers.recv())).await {
@@ -112,6 +117,7 @@ impl Thread {
         link.advance(Phase::Retired);
     }
 
+    /// Runs one job, and stops it at its timeout, at a cancellation, or at the end of the grace period.
     /// Returns `None` if the handler has not begun.
     async fn run(&mut self, order: &mut Order) -> Option<Outcome> {
         let limit = order.timeout.unwrap_or(Duration::MAX);
@@ -138,23 +144,27 @@ impl Thread {
             answer => self.outcome(answer).await?,
         };
         Some(match (outcome, stop) {
-            // Only a worker that shuts down still listens.
+            // An interrupt means a cancellation or a shutdown. After a cancellation nobody reads this
+            // outcome, so it can be worded for a shutdown, which costs the job no attempt.
             (Err(Failure::Transient(_)), Stop::Interrupt) => {
                 Err(Excuse::Blocked(SHUT_DOWN.to_owned()).into())
             }
-            // Another job may be to blame. If this one is, its timeout counts once it runs alone.
+            // The process did not respond, so another job may have blocked it, and this timeout costs no
+            // attempt. If this job is to blame, it will time out again when it runs alone, and that counts.
             (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.blocked()),
             (outcome, _) => outcome,
         })
     }
 
-    /// Returns the job's answer, unless its process ends first, and whether the request has reached the job in time.
+    /// Tells the job to stop, and waits for its end. Returns its response, or `None` if its process ends
+    /// first, and whether the request reached the job in time.
     async fn stop(&mut self, stop: Stop) -> (Option<Answer>, bool) {
         let (Address { link, kind, number }, deadline) = (self.address.clone(), Instant::now() + STOP_TIME);
         let pong = pin!(link.pong(number));
         match (kind, stop) {
             (Kind::Threaded, _) => self.address.tell(Instruction::Stop(stop)),
-            // A solo process keeps to the timeout by itself.
+            // A solo process raises the timeout in its handler by itself, so only a deadline for killing it
+            // is needed.
             (Kind::Solo, Stop::Timeout) => link.kill_by(deadline),
             (Kind::Solo, Stop::Interrupt) => {
                 link.interrupt();
@@ -182,7 +192,11 @@ impl Thread {
         (self.answers.recv().await, was_heard)
     }
 
-    /// `answer` is `None` if the process has ended without one.
+    /// Converts the process's response into the job's outcome, and ends the process if it cannot be trusted
+    /// any more.
+    ///
+    /// `answer` is `None` if the process has ended without a response. The result is `None` if the handler
+    /// has not begun.
     async fn outcome(&mut self, answer: Option<Answer>) -> Option<Outcome> {
         let outcome = match answer {
             Some(Answer::Done {}) => return Some(Ok(())),
@@ -215,7 +229,7 @@ impl Thread {
 }
 
 impl Address {
-    /// Returns whether the process has got the job.
+    /// Sends the job to the process, and returns whether it could be written.
     async fn start(&self, job: &Assignment) -> bool {
         match self.kind {
             Kind::Solo => self.link.send(job).await,
@@ -229,8 +243,9 @@ impl Address {
         drop(self.link.send(&ToThread { thread: self.number, instruction }));
     }
 
-    /// Returns when the process is stuck, and this thread's job has had no chance to run for `patience`. A stuck job may hold
-    /// the interpreter's lock or the event loop, and then the others would never end.
+    /// Completes when another job of the process is stuck, and this thread has not responded to a ping for
+    /// `patience`. A stuck job may hold the interpreter's lock or block the event loop, and the other jobs
+    /// would then never end.
     async fn until_blocked(&self, patience: Duration) {
         if self.kind == Kind::Solo {
             return pending().await;
