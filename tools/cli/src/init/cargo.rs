@@ -1,4 +1,5 @@
-//! The user's Cargo package: which binary is its pipeline, and what that needs.
+//! Inspects the user's Cargo package: finds the binary that runs the pipeline, and asks it which resources
+//! its stack needs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -22,7 +23,7 @@ pub(super) struct Package {
     workspace_root: PathBuf,
 }
 
-/// What we need of `cargo metadata`.
+/// The fields that are used from the output of `cargo metadata`.
 #[derive(Deserialize)]
 struct Workspace {
     packages: Vec<Member>,
@@ -43,7 +44,8 @@ struct Target {
 }
 
 impl Package {
-    /// The package with the binary `wanted`, or with the only one in and below the current folder.
+    /// Finds the package that has the binary `wanted`. Without a name, there must be exactly one binary in or
+    /// below the current folder.
     pub fn with_binary(wanted: Option<&str>) -> Result<Self, Error> {
         let metadata = cargo(Command::new("cargo").args(["metadata", "--format-version=1", "--no-deps"]))?;
         let Workspace { packages, workspace_root } = serde_json::from_str(&metadata)?;
@@ -76,7 +78,10 @@ impl Package {
         })
     }
 
-    /// Runs the binary, whose `Pipeline::run` prints this and exits. As in Lambda it gets no `DATABASE_URL`.
+    /// Builds and runs the binary, whose `Pipeline::run` then prints its needs and exits.
+    ///
+    /// The binary gets no `DATABASE_URL`, as in Lambda, so that a `main` which depends on it fails now and
+    /// not after the deploy.
     pub fn needs(&self) -> Result<Needs, Error> {
         let mut run = Command::new(self.build()?);
         run.env("TAILCAR_FUNCTION", "describe").env_remove("DATABASE_URL").stderr(Stdio::inherit());
@@ -89,7 +94,7 @@ impl Package {
         ))?)
     }
 
-    /// Returns the path of the executable.
+    /// Builds the binary, and returns the path of its executable.
     fn build(&self) -> Result<String, Error> {
         let mut build = Command::new("cargo");
         build.args(["build", "--message-format=json-render-diagnostics", "--bin", &self.binary]);
@@ -103,7 +108,7 @@ impl Package {
         self.manifest.with_file_name("")
     }
 
-    /// Adds `panic = "unwind"` to the release profile, unless the user has chosen.
+    /// Adds `panic = "unwind"` to the release profile, unless the profile sets `panic` already.
     pub fn keep_unwinding(&self) -> Result<(), Error> {
         let path = self.workspace_root.join("Cargo.toml");
         let manifest = fs::read_to_string(&path)?;
@@ -128,7 +133,8 @@ fn cargo(command: &mut Command) -> Result<String, Error> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// `None` if the result would be no valid TOML, as when the profile has a `panic` already.
+/// Returns the manifest with `panic = "unwind"` added, or `None` if the result would be invalid TOML, as it
+/// is when the profile has a `panic` already.
 fn with_unwinding(manifest: &str) -> Option<String> {
     let changed = match manifest.split_inclusive('\n').find(|line| line.starts_with("[profile.release]")) {
         Some(header) => manifest.replacen(header, &format!("{header}{UNWIND}"), 1),

@@ -1,8 +1,8 @@
 //! Checks the values that a user has set in a template.
 //!
-//! Lambda would refuse some mistakes halfway through a deploy. With others the deploy succeeds, and then no consumer
-//! starts, or messages are delivered again while their jobs still run. A value that is no number, such as a
-//! `!Ref`, is left to CloudFormation.
+//! Lambda would refuse some mistakes only halfway through a deploy. With other mistakes the deploy succeeds,
+//! and then no consumer starts, or messages are delivered again while their jobs still run. A value that is
+//! not a number, such as a `!Ref`, is left for CloudFormation to check.
 
 use std::ops::RangeInclusive;
 
@@ -11,20 +11,21 @@ use yaml_rust2::{Yaml, YamlLoader};
 use super::render::logical;
 
 const WINDOW: &str = "MaximumBatchingWindowInSeconds";
-/// One receive from SQS. Lambda needs a window to gather more.
+/// One receive from SQS returns at most this many messages. Lambda needs a batching window to gather more.
 const BATCH_WITHOUT_WINDOW_MAX: i64 = 10;
-/// On a quiet queue Lambda may hold a message this long, however short the window is.
+/// With a batching window, Lambda may hold a message of a quiet queue this long, however short the window is.
 const QUIET_WAIT_SECONDS: i64 = 20;
-/// The oldest that the library supports.
+/// The minor version of the oldest Python that the library supports.
 const PYTHON_MINOR_MIN: u32 = 10;
 const DEPRECATED_RUNTIMES: [&str; 1] = ["python3.10"];
 const MEMORY_MB: RangeInclusive<i64> = 128..=10_240;
 const LOG_RETENTION_DAYS: [i64; 22] =
     [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
 
-/// Fails with the first mistake, after the name of its region.
+/// Checks the template in `text`. The error describes the first mistake, and begins with the name of the
+/// marked region in which it stands.
 pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a String>) -> Result<(), String> {
-    // This also refuses a repeated key, of which SAM would silently take the last.
+    // The parser also refuses a repeated key. SAM would silently take the key's last value.
     let documents = YamlLoader::load_from_str(text).map_err(|error| {
         let line = text.lines().take(error.marker().line()).last().unwrap_or_default();
         format!("invalid YAML near `{}`: {}", line.trim(), error.info())
@@ -43,7 +44,7 @@ pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a Strin
     Ok(())
 }
 
-/// The consumers' runtime, if Lambda no longer supports it.
+/// Returns the consumers' Python runtime if Lambda has deprecated it.
 pub(super) fn deprecated_runtime(text: &str) -> Option<&'static str> {
     let documents = YamlLoader::load_from_str(text).ok()?;
     let runtime = documents.first()?["Metadata"]["PythonRuntime"].as_str()?;
@@ -78,7 +79,8 @@ fn check_settings(template: &Yaml) -> Result<(), String> {
 }
 
 fn check_boundary(text: &str, template: &Yaml) -> Result<(), &'static str> {
-    // The parser drops tags, so only the text tells `!Ref Boundary` from a policy's bare name.
+    // The YAML parser drops tags, so only the raw text can tell `!Ref Boundary` from the bare name of a
+    // policy.
     let section = text.lines().skip_while(|line| !line.contains("# >>> permissions boundary"));
     let has_tag = (section.take_while(|line| !line.contains("# <<<")))
         .any(|line| line.split('#').next().is_some_and(|code| code.contains('!')));
@@ -121,7 +123,7 @@ fn check_function(properties: &Yaml) -> Result<(), String> {
     }
 }
 
-/// In seconds.
+/// A job's lease and its queue's visibility timeout, both in seconds.
 struct Times {
     lease: i64,
     visibility: i64,
@@ -131,7 +133,8 @@ impl Times {
     fn read(profile: &Yaml) -> Result<Self, String> {
         let seconds =
             |name, allowed| number(profile, name, allowed)?.ok_or(format!("{name} must be a whole number"));
-        // The upper limits are Lambda's and SQS's. A consumer keeps its last second for giving jobs back.
+        // The upper limits are those of Lambda and SQS. The timeout must be at least 3 s, since a consumer
+        // keeps its last second for giving jobs back.
         let lease = seconds("ConsumerTimeout", 3..=900)? + seconds("LeaseMargin", 1..=900)?;
         let visibility = seconds("Visibility", 1..=43_200)?;
         if visibility <= lease {
@@ -151,7 +154,8 @@ fn check_batches(source: &Yaml, times: &Times) -> Result<(), String> {
     if window == Some(0) && size.is_some_and(|size| size > BATCH_WITHOUT_WINDOW_MAX) {
         return Err(format!("a BatchSize above {BATCH_WITHOUT_WINDOW_MAX} needs `{WINDOW}: 1` or more"));
     }
-    // The visibility timeout already runs while Lambda gathers the batch.
+    // Count the wait for the batch too, since the visibility timeout is already running while Lambda gathers
+    // messages.
     let wait = window.filter(|window| *window > 0).map_or(0, |window| window.max(QUIET_WAIT_SECONDS));
     if times.visibility <= wait + times.lease {
         return Err(format!(
@@ -163,7 +167,7 @@ fn check_batches(source: &Yaml, times: &Times) -> Result<(), String> {
     Ok(())
 }
 
-/// `None` unless it is a whole number, with or without quotes.
+/// Returns the value if it is a whole number, with or without quotes.
 fn whole(value: &Yaml) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }

@@ -1,4 +1,10 @@
 //! `tailcar init`: writes the SAM template of the pipeline in the current folder, or brings it up to date.
+//!
+//! 1. `cargo` or `python` asks the user's pipeline for its description.
+//! 2. `render` makes a new template from that description.
+//! 3. `template_file` copies the user's own settings over from the old template.
+//! 4. `check` and `requirements` look for mistakes that would show only during or after a deploy.
+//! 5. This module writes the files, and `next_steps` prints the commands that deploy them.
 
 mod cargo;
 mod check;
@@ -23,9 +29,10 @@ use self::template_file::TemplateFile;
 use crate::python::App;
 use crate::{Error, output, samconfig};
 
-/// Lambda's names have 64 characters: the stack's, a hyphen and the function's.
+/// Lambda allows a function's name 64 characters. Ours consist of the stack's name, a hyphen and the
+/// function's own name.
 const FUNCTION_NAME_MAX: usize = 64;
-/// The file that SAM takes by default.
+/// The name of the template that SAM uses by default.
 const TEMPLATE: &str = "template.yaml";
 
 #[derive(Args)]
@@ -51,7 +58,7 @@ pub struct Init {
 }
 
 impl Init {
-    /// Returns `false` if `--check` found the template out of date.
+    /// Writes or checks the template. Returns `false` if `--check` has found it out of date.
     pub fn run(self, stack: Option<String>) -> Result<bool, Error> {
         if let Some(description) = &self.print {
             let description: Description = serde_json::from_str(description)?;
@@ -124,7 +131,10 @@ impl Init {
         .into()
     }
 
-    /// Asks the program. Only a `Pipeline` can answer; other kinds keep the description that their template has.
+    /// Asks the user's program for its description, and returns that with the Cargo package, if any.
+    ///
+    /// Only a program that runs a `Pipeline` can describe itself. A template of another `Kind` keeps the
+    /// description that is stored in it.
     fn describe(&self, old: Option<&Description>) -> Result<(Description, Option<Package>), Error> {
         let old_app =
             old.and_then(|old| old.python.as_ref()).filter(|_| self.bin.is_none()).map(|old| &old.app);
@@ -148,7 +158,10 @@ impl Init {
         Ok((description, Some(package)))
     }
 
-    /// An existing one stays, since it has the user's answers. But it must not lead to another template's stack.
+    /// Writes `samconfig.toml`, unless it exists.
+    ///
+    /// An existing file is kept, since it has the user's settings. But it is an error if that file seems to
+    /// belong to another template, whose stack a deploy would then replace.
     fn write_samconfig(
         &self,
         stack: Option<String>,
@@ -188,7 +201,9 @@ impl Init {
     }
 }
 
-/// SAM's build folder has a copy of each function. A `.gitignore` within it would be gone after `rm -r .aws-sam`.
+/// Adds SAM's build folder, which has a copy of each function, to the `.gitignore` beside the template.
+///
+/// A `.gitignore` inside the build folder would not do, since it would be gone after `rm -r .aws-sam`.
 fn ignore_builds(template: &Path) -> Result<(), Error> {
     let folder = std::path::absolute(template)?.with_file_name("");
     let ignores = |folder: &Path| {
@@ -204,14 +219,14 @@ fn ignore_builds(template: &Path) -> Result<(), Error> {
     Ok(output::line(format_args!("{} now ignores .aws-sam/", path.display()))?)
 }
 
-/// `folder` as `template` has to name it, with forward slashes.
+/// Returns the path of `folder` relative to the template's folder, with forward slashes.
 fn path_from(folder: &Path, template: &Path) -> Result<String, Error> {
     let path = pathdiff::diff_paths(folder, std::path::absolute(template)?.with_file_name(""));
     let path = path.ok_or("give --template without `..`")?.to_string_lossy().replace('\\', "/");
     Ok(if path.is_empty() { ".".to_owned() } else { path })
 }
 
-/// Replaces the file in one step, so that an interruption leaves the user's text whole.
+/// Replaces the file by a rename, so that an interruption cannot leave the user's file half written.
 fn write(path: &Path, text: &str) -> Result<(), Error> {
     let draft = path.with_added_extension("new");
     fs::create_dir_all(path.with_file_name(""))

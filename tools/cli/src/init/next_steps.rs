@@ -1,6 +1,7 @@
-//! The commands that lead from `tailcar init` to a tested stack.
+//! Prints the commands that lead from `tailcar init` to a deployed and tested stack.
 //!
-//! They save no parameters: CloudFormation keeps a stack's, and a second stack must not inherit the first one's database.
+//! The commands do not save their parameters in `samconfig.toml`. CloudFormation remembers a stack's
+//! parameters anyway, and a second stack must not inherit the first one's database.
 
 use std::path::Path;
 use std::{env, fmt};
@@ -16,20 +17,22 @@ const DEPLOY: &str = "sam deploy --no-confirm-changeset --parameter-overrides";
 const LOCAL: &str =
     ".\nThe present one is on this machine, so first export another, and give its name as DatabaseName";
 
-/// CloudFormation names a new cluster and its writer after the stack, and RDS refuses a longer name. The template cannot choose
-/// the cluster's name, since that would replace the clusters of deployed stacks.
+/// The longest name of a stack that can create an Aurora cluster. CloudFormation names the cluster and its
+/// writer after the stack, and RDS refuses the result if it is longer. The template cannot choose the
+/// cluster's name itself, since that would replace the clusters of deployed stacks.
 const AURORA_STACK_NAME_MAX: usize = 25;
 
 pub(super) struct NextSteps {
     build: String,
     stack: String,
-    /// The name in `DATABASE_URL`.
+    /// The name of the database in `DATABASE_URL`.
     database: Option<String>,
-    /// `DATABASE_URL` leads to this machine, and so is for development.
+    /// Whether `DATABASE_URL` leads to this machine, and so to a database that Lambda cannot reach.
     is_local: bool,
-    /// The parameters that only the user can answer, as `NAME=…`.
+    /// The template's parameters that have no default and that the user must fill in, each as `NAME=…`.
     required: Vec<String>,
-    /// The same for the template that was there before, whose stack may be deployed.
+    /// The required parameters of the previous template, if there was one. A deployed stack has their values
+    /// already.
     answered: Option<Vec<String>>,
 }
 
@@ -90,7 +93,9 @@ impl fmt::Display for NextSteps {
     }
 }
 
-/// Only a name that a shell takes as it is, and that cannot be a part of a badly encoded password.
+/// Returns the database's name from `url`, for printing in a shell command.
+///
+/// Returns `None` if the name would need quoting, or if it might be part of a badly encoded password.
 fn database_name(url: &str) -> Option<String> {
     let url = Url::parse(url).ok().filter(|url| !url[url::Position::BeforePath..].contains('@'))?;
     let name = url.path().strip_prefix('/').filter(|name| !name.is_empty())?;
@@ -99,7 +104,7 @@ fn database_name(url: &str) -> Option<String> {
 
 fn is_local(url: &str) -> bool {
     let Ok(url) = Url::parse(url) else { return false };
-    // The scheme is not one that `url` knows, so it leaves the host unparsed.
+    // The crate `url` does not know the scheme `postgres`, and so leaves the host unparsed.
     match url.host_str().map(Host::parse) {
         Some(Ok(Host::Ipv4(address))) => address.is_loopback(),
         Some(Ok(Host::Ipv6(address))) => address.is_loopback(),
@@ -117,8 +122,8 @@ fn required(template: &TemplateFile) -> Vec<String> {
         .collect()
 }
 
-/// The command leaves the user in the template's folder, so that `sam deploy` does not take another application's
-/// build or stack.
+/// Returns the shell command that builds the template. It leaves the user in the template's folder, so that
+/// `sam deploy` does not pick up another application's build or stack.
 fn build_command(template: &Path, is_python: bool) -> String {
     let (folder, file) =
         (quoted(template.parent().unwrap_or(template)), template.file_name().unwrap_or_default());
@@ -127,7 +132,8 @@ fn build_command(template: &Path, is_python: bool) -> String {
     if file == template {
         format!("sam build{option}")
     } else if is_python {
-        // The paths in requirements.txt start from the current folder.
+        // Build before changing the folder, since the paths in requirements.txt are relative to the current
+        // one.
         format!(
             "sam build --template {} --build-dir {folder}/.aws-sam/build && cd {folder}",
             quoted(template)

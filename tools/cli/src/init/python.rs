@@ -1,4 +1,5 @@
-//! The user's Python project, which is the current folder.
+//! Describes the user's Python project, which is in the current folder, and writes the Makefile that SAM
+//! needs for it.
 
 use std::path::Path;
 
@@ -8,13 +9,14 @@ use super::render::{Description, Kind};
 use crate::Error;
 use crate::python::App;
 
-/// Beside the template. SAM copies a function's whole folder before it builds it, so this one holds nothing else.
+/// The Makefile's path, relative to the template. It has a folder to itself, because SAM copies a function's
+/// whole folder before it builds the function.
 const MAKEFILE: &str = "tailcar-functions/Makefile";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Python {
     pub app: App,
-    /// Lambda's name for it.
+    /// Lambda's name for the version of Python, such as `python3.12`.
     runtime: String,
 }
 
@@ -24,7 +26,10 @@ struct Interpreter {
 }
 
 impl Python {
-    /// Imports the pipeline. A template keeps its name and runtime, whoever updates it in whichever folder.
+    /// Imports the pipeline, and returns its description.
+    ///
+    /// An existing template keeps its name and runtime, so that they do not change with the folder or the
+    /// Python of whoever updates it.
     pub fn describe(app: App, old: Option<&Description>, template: &Path) -> Result<Description, Error> {
         let (described, here) = (app.describe()?, std::env::current_dir()?);
         let (name, runtime) = if let Some(Description { name, python: Some(old), .. }) = old {
@@ -52,7 +57,7 @@ impl Python {
         template.with_file_name(MAKEFILE).exists()
     }
 
-    /// Whether the current folder is rather Python's than Cargo's.
+    /// Whether the current folder looks more like a Python project than a Cargo package.
     pub fn is_here() -> bool {
         let has = |name: &&str| Path::new(name).exists();
         let here = std::env::current_dir().unwrap_or_default();

@@ -19,18 +19,21 @@ const PARTS: [(&str, &str); 14] = parts!(
     "template" "parameters" "database" "network" "policies" "function" "migrator" "relay" "wake" "destination"
     "repair" "artifacts" "people" "alarms"
 );
-/// Leaves a stack's name 24 of the 64 characters of a consumer's.
+/// The longest name of a destination. A consumer's function name may have 64 characters, and this leaves 24
+/// of them for the stack's name.
 const DESTINATION_MAX: usize = 30;
-/// CloudFormation allows 200 outputs, and Lambda 4 KB for all variables, which hold each queue's URL.
+/// The most destinations in one stack. CloudFormation allows 200 outputs, and Lambda allows 4 KB for all
+/// environment variables, which hold each queue's URL.
 const DESTINATIONS_MAX: usize = 20;
 
-/// All that a template is made from.
+/// Everything that a template is rendered from. It is also stored in the template's last lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Description {
     pub kind: Kind,
     pub name: String,
     pub code_uri: String,
-    /// Of a pipeline whose consumers run Python. Its other functions are this command.
+    /// This is set for a pipeline whose consumers run Python. Its other functions run this command's own
+    /// binary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub python: Option<Python>,
     #[serde(flatten)]
@@ -40,11 +43,13 @@ pub(super) struct Description {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
-    /// The binary `name` is every function.
+    /// One binary, the description's `name`, serves as every function.
     Pipeline,
-    /// Each function is a `main` of `tailcar::serve`, and the template has the parameters of `new-template`.
+    /// Each function is a binary of its own that calls a `main` of `tailcar::serve`. The template has the
+    /// parameters of one that `new-template` made.
     Binaries,
-    /// Each binary has its function's name, and some read the market's configuration.
+    /// The market pipeline. Each binary is named after its function, and some read the market's
+    /// configuration.
     Market,
 }
 
@@ -68,7 +73,8 @@ impl Description {
         Ok(parts.get_template("template.yaml")?.render(values)?)
     }
 
-    /// How SAM builds a function that is no Python.
+    /// Returns the metadata that tells SAM how to build `function`, which is any function but a Python
+    /// consumer.
     fn build(&self, function: &str) -> String {
         if self.python.is_some() {
             format!("{{ BuildMethod: makefile, WorkingDirectory: {} }}", self.code_uri)
@@ -86,13 +92,13 @@ impl Description {
             (Kind::Binaries, "relay" | "dead-letter" | "monitor" | "migrator") => {
                 format!("{}-{function}", self.name)
             }
-            // Such a workspace may have no binary `api`.
+            // A workspace of this kind may have no binary `api`, so `operator` serves that function too.
             (Kind::Binaries, "api") => "operator".to_owned(),
             _ => function.to_owned(),
         }
     }
 
-    /// Refuses what AWS would refuse halfway through a deploy.
+    /// Refuses names and numbers of queues that AWS would refuse only halfway through a deploy.
     fn check_names(&self) -> Result<(), String> {
         let Needs { destinations, event_queues, .. } = &self.needs;
         if destinations.len() > DESTINATIONS_MAX {
@@ -125,7 +131,7 @@ impl Description {
     }
 }
 
-/// A name for CloudFormation: `BigOrders` for `big-orders`.
+/// Converts a name for use in a logical id of CloudFormation, such as `big-orders` into `BigOrders`.
 pub fn logical(name: &str) -> String {
     let words = name.split(['-', '_', '.']).filter_map(|word| word.split_at_checked(1));
     words.map(|(first, rest)| first.to_ascii_uppercase() + rest).collect()

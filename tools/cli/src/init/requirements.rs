@@ -1,4 +1,5 @@
-//! Finds the mistakes in `requirements.txt` with which a deploy succeeds, and then no consumer can even report its error.
+//! Looks for mistakes in `requirements.txt` with which a deploy would succeed, but no consumer could start or
+//! even report its error.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,8 @@ const NO_LIBPQ: &str =
     "has a driver without libpq, which Lambda lacks: use psycopg[binary] or psycopg2-binary";
 const COMMAND: &str = "has tailcar-cli, which no consumer needs";
 
-/// Only warns, since another package may bring what seems to be missing.
+/// Prints a warning for each mistake. None is an error, since another package may bring in what seems to be
+/// missing.
 pub(super) fn warn() {
     let mistakes = match fs::read_to_string("requirements.txt") {
         Ok(text) => mistakes(&text),
@@ -27,7 +29,8 @@ fn mistakes(text: &str) -> Vec<String> {
     let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
     let lines: Vec<_> = lines.map(str::trim).collect();
     let has = |test: fn(&str) -> bool| lines.iter().any(|line| test(&line.to_lowercase()));
-    // An option can name a further list, or an index of the user's own.
+    // An option such as `-r` can name a further list or the user's own index, so a package that is absent
+    // here need not be missing.
     let is_whole = !has(|line| line.starts_with('-') && !line.starts_with("--hash"));
     let of_list = [
         (is_whole && !has(is_library), NO_LIBRARY),
@@ -45,7 +48,8 @@ fn mistakes(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// `psycopg-binary` and `psycopg-pool` do not bring psycopg itself.
+/// Whether the line installs psycopg or psycopg2. `psycopg-binary` and `psycopg-pool` do not bring in psycopg
+/// itself.
 fn is_driver(line: &str) -> bool {
     line.contains("psycopg") && !line.replace('_', "-").starts_with("psycopg-")
 }

@@ -1,7 +1,8 @@
-//! A template that belongs partly to its user.
+//! Parses and updates a template that is partly generated and partly written by its user.
 //!
-//! The lines between `# >>> name` and `# <<<` are a *region*, and the user's. The last two lines hold the
-//! description and a digest of all others, by which a later release can tell whether they were edited.
+//! The lines between `# >>> name` and `# <<<` are a *region*. They belong to the user, and survive an update.
+//! The template's last two lines hold its description and a digest of the generated lines, by which a later
+//! release can tell whether those were edited.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,14 +14,15 @@ const BEGIN: &str = "# >>> ";
 const END: &str = "# <<<";
 const DESCRIPTION: &str = "# Made from: ";
 const DIGEST: &str = "# Digest: ";
-/// A region that earlier templates lack, and what they had in its place. Their relay must not get slower.
+/// The name of a region that earlier templates lack. An update fills it with `EARLIER_RELAY`, the setting
+/// that they had in its place, so that their relay does not get slower.
 const RELAY: &str = "properties of the relay";
 const EARLIER_RELAY: &str = "      MemorySize: 256 # it runs all the time, so memory is most of its cost";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TemplateFile {
     description: Description,
-    /// With the lines that begin and end regions.
+    /// All lines outside the regions, including the markers that begin and end a region.
     generated: Vec<String>,
     regions: BTreeMap<String, Vec<String>>,
     digest: String,
@@ -33,7 +35,7 @@ impl TemplateFile {
         Ok(Self { digest: file.actual_digest(), ..file })
     }
 
-    /// The error continues a sentence that begins with the file's name.
+    /// Parses a template. The error is worded to continue a sentence that begins with the file's name.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut generated, mut regions) = (Vec::new(), BTreeMap::new());
         let (mut description, mut digest) = (None, String::new());
@@ -75,13 +77,14 @@ impl TemplateFile {
         self.digest != self.actual_digest()
     }
 
-    /// The first line outside the regions that this release would not have written.
+    /// Returns the first line outside the regions that this release would not have written.
     pub fn first_foreign_line(&self) -> Option<&str> {
         let fresh = Self::new(&self.description).ok()?.generated;
         self.generated.iter().zip(fresh).find(|(line, fresh)| *line != fresh).map(|(line, _)| line.trim())
     }
 
-    /// Copies the regions that the user has changed in `old`; returns the names of those that have no place here.
+    /// Copies the regions that the user has changed in `old`. Returns the names of those that this template
+    /// no longer has.
     pub fn keep_regions_of(&mut self, old: &Self) -> Result<Vec<String>, Error> {
         let defaults = Self::new(&old.description)?.regions;
         if !old.regions.contains_key(RELAY) {

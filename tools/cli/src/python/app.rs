@@ -1,4 +1,4 @@
-//! Where a Python pipeline is, and the interpreter that loads it.
+//! Names a Python pipeline, and finds the interpreter that loads it.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 
-/// `MODULE:NAME`, or only the module if the name is `pipeline`.
+/// The name of a Python pipeline, as `MODULE:NAME`. The user may leave out `:NAME` if it is `pipeline`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub struct App(String);
 
 impl App {
-    /// Imports it, and returns its description.
+    /// Imports the pipeline in a new Python process, and returns its description as JSON.
     pub fn describe(&self) -> Result<String, Error> {
         let output = self.command("describe").stdin(Stdio::null()).stderr(Stdio::inherit()).output();
         let python = interpreter();
@@ -26,7 +26,7 @@ impl App {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// A process of a worker.
+    /// Returns the command that starts a child process of `tailcar worker`.
     pub fn child(&self) -> Command {
         let mut command = Command::new(interpreter());
         command.args(["-m", "tailcar._child", &self.0]);
@@ -40,14 +40,14 @@ impl App {
     }
 }
 
-/// Runs a task of the library's half of this command.
+/// Returns the command that runs `task` in `tailcar._local`, the Python half of this command.
 pub(super) fn local_command(task: &str) -> Command {
     let mut command = Command::new(interpreter());
     command.args(["-m", "tailcar._local", task]);
     command
 }
 
-/// What this command reads of the variable that `manage.py tailcar` sets.
+/// The fields that this command reads from `TAILCAR_MANAGE`, the variable that `manage.py tailcar` sets.
 #[derive(Deserialize)]
 pub(super) struct Handover {
     python: PathBuf,
@@ -61,7 +61,8 @@ impl Handover {
     }
 }
 
-/// That of `manage.py`, of the active virtual environment, or else of the one that this command was installed in.
+/// Returns the Python to run. The first choice is that of `manage.py`, then that of the active virtual
+/// environment, then the one beside this command, and last `python3` on the path.
 pub(super) fn interpreter() -> PathBuf {
     if let Some(Handover { python, .. }) = Handover::read() {
         return python;
@@ -75,7 +76,8 @@ pub(super) fn interpreter() -> PathBuf {
 impl FromStr for App {
     type Err = String;
 
-    /// Strict, since it is written into a template and a Makefile.
+    /// Accepts only Python identifiers, since the name is written into a template and a Makefile without
+    /// quoting.
     #[expect(clippy::case_sensitive_file_extension_comparisons, reason = "Python minds the case too")]
     fn from_str(text: &str) -> Result<Self, String> {
         let (module, name) = text.split_once(':').unwrap_or((text, "pipeline"));

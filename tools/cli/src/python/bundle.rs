@@ -1,4 +1,7 @@
-//! The code of a stack's functions other than its consumers: this program for Lambda, beside the pipeline's description.
+//! Builds the *bundle*, which is the code of all functions of a Python pipeline's stack except its consumers.
+//!
+//! A bundle consists of this program, built for Lambda, and the pipeline's description. At its start the
+//! program looks for that description, and if it finds one, it serves as a Lambda function.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -8,18 +11,20 @@ use tailcar::foreign;
 use super::{App, bytecode};
 use crate::Error;
 
-/// The name that Lambda starts.
+/// The name of the executable that Lambda starts in a custom runtime.
 const PROGRAM: &str = "bootstrap";
-/// A file, since Lambda allows only 4 KB of variables.
+/// The description is a file, since Lambda allows only 4 KB of environment variables.
 const DESCRIPTION: &str = "pipeline.json";
-/// The wheels for other systems install the program for Lambda under this name, beside the command.
+/// The wheels for systems unlike Lambda's also install a build for Lambda, under this name beside the
+/// command.
 const PROGRAM_IN_WHEEL: &str = "tailcar-bootstrap";
-/// SAM offers no step after it has built the consumers, but it builds this function after them.
+/// Bundling this function also compiles the consumers' bytecode. SAM offers no step after it has built the
+/// consumers, but it builds this function after them.
 const BUILT_LAST: &str = "OperatorFunction";
-/// `provided.al2023` has glibc 2.34.
+/// Lambda's runtime `provided.al2023` has glibc 2.34, so the program must not need a newer one.
 const GLIBC_MINOR_MAX: u32 = 34;
 
-/// `tailcar bundle`.
+/// Runs `tailcar bundle`: writes the program and the pipeline's description into `folder`.
 pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
     let description = app.describe()?;
     foreign::needs(&description)?;
@@ -35,7 +40,7 @@ pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// The description, if this process was started from a bundle.
+/// Returns the pipeline's description if this process was started from a bundle.
 pub fn own_description() -> Option<String> {
     let own = env::current_exe().ok().filter(|own| own.ends_with(PROGRAM))?;
     fs::read_to_string(own.with_file_name(DESCRIPTION)).ok()
@@ -49,10 +54,11 @@ fn program() -> Result<PathBuf, Error> {
     Ok(fitting.ok_or("this build of tailcar would not run in Lambda: install the Python package tailcar-cli, which has one that does")?)
 }
 
+/// Whether `program` is an ELF file for x86-64 that needs no newer glibc than Lambda has.
 fn runs_in_lambda(program: &[u8]) -> bool {
     const MACHINE_AT: usize = 18;
     const X86_64: [u8; 2] = [0x3e, 0];
-    /// The names of the versions that it needs are among the tables at its start.
+    /// The names of the glibc versions that a program needs are in the tables within its first 64 KiB.
     const TABLES_END: usize = 1 << 16;
     let minor = |name: &[u8]| str::from_utf8(name.strip_prefix(b"GLIBC_2.")?).ok()?.parse::<u32>().ok();
     let mut needed = program[..program.len().min(TABLES_END)].split(|byte| *byte == 0).filter_map(minor);

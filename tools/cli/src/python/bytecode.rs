@@ -1,6 +1,8 @@
-//! Compiles the consumers that SAM has built. Their folder in Lambda is read-only, so each cold start would do it again.
+//! Compiles the consumers that SAM has built to bytecode. Their folder in Lambda is read-only, so Python
+//! would otherwise compile them again at each cold start.
 //!
-//! Python checks this bytecode against a hash of its source, since SAM's zip files keep no times. So it is never stale.
+//! The bytecode is validated by a hash of its source, since SAM's zip files keep no modification times. So
+//! stale bytecode is never used.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,10 +11,12 @@ use std::{fs, io};
 use super::app::interpreter;
 use crate::Error;
 
-/// Of Lambda's 250 MiB, this leaves room for layers.
+/// A consumer that would be larger than this gets no bytecode. Lambda allows 250 MiB, and the rest is left
+/// for layers.
 const BYTES_MAX: u64 = 200 << 20;
 
-/// `build` has a folder for each function.
+/// Adds bytecode to each Python consumer in `build`, which is SAM's build folder and has a folder for each
+/// function.
 pub(super) fn add(build: &Path) -> Result<(), Error> {
     let mut consumers = entries(build)?;
     consumers.retain(|folder| {
@@ -20,7 +24,8 @@ pub(super) fn add(build: &Path) -> Result<(), Error> {
     });
     let Some((first, others)) = consumers.split_first() else { return Ok(()) };
     compile(first)?;
-    // They have the same code, and each compilation takes seconds.
+    // Copy the bytecode to the other consumers. They all have the same code, and each compilation takes
+    // seconds.
     for file in files(first)?.iter().filter(|file| has_extension(file, "pyc")) {
         for other in others {
             let copy = other.join(file.strip_prefix(first)?);
@@ -43,7 +48,8 @@ fn compile(folder: &Path) -> Result<(), Error> {
             .output()
     };
     let python = files.iter().find_map(|file| python_of(file)).unwrap_or_else(interpreter);
-    // Its status says little: many packages have a file that is not meant to be compiled.
+    // Ignore the exit status of `compileall`, since many packages have a file that is not meant to be
+    // compiled.
     compile_with(python).or_else(|_| compile_with(interpreter()))?;
     if !folder.join("tailcar/__pycache__").exists() {
         return Err("Python did not compile them".into());
@@ -51,14 +57,16 @@ fn compile(folder: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Bytecode is up to twice as long as its source.
+/// Estimates the size of `files` after compilation. Bytecode is up to twice as long as its source, so a
+/// source file counts three times.
 fn size_with_bytecode(files: &[PathBuf]) -> io::Result<u64> {
     let size =
         |file: &PathBuf| Ok(file.symlink_metadata()?.len() * if has_extension(file, "py") { 3 } else { 1 });
     files.iter().map(size).sum()
 }
 
-/// The Python for which SAM has installed pydantic. That is the template's, which need not be the project's.
+/// If `file` is pydantic's native module, returns the Python for which SAM has installed it. That is the
+/// template's runtime, which need not be the project's own Python.
 fn python_of(file: &Path) -> Option<PathBuf> {
     let (minor, _) = file.file_name()?.to_str()?.strip_prefix("_pydantic_core.cpython-3")?.split_once('-')?;
     Some(format!("python3.{minor}").into())

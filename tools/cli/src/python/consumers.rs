@@ -1,7 +1,8 @@
-//! The Python processes of a local run. Like a sandbox of Lambda, each takes one event at a time, and is ended at the timeout.
+//! The Python processes that run the handlers of `tailcar run`. Like a Lambda sandbox, each takes one event
+//! at a time, and is killed at the timeout.
 //!
-//! A request is a line on its standard input, and its response a line on its standard output. It exits when that input
-//! closes, so none outlives this process.
+//! A request is a line on the process's standard input, and the response is a line on its standard output. A
+//! process exits when its input closes, so none outlives the command.
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -17,7 +18,8 @@ use tokio::time::timeout;
 use super::App;
 use crate::Error;
 
-/// For importing the pipeline. Lambda does not count that against an invocation either.
+/// How long a new process may take to import the pipeline. As in Lambda, that time does not count against an
+/// invocation.
 const START_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Consumers {

@@ -1,4 +1,8 @@
-//! A pipeline in Python. Only its handlers run there: this command is its local run, and its stack's other functions.
+//! Support for pipelines in Python. Only their handlers run in Python, and this command does the rest.
+//!
+//! `app` names a pipeline, and starts its interpreter. `consumers` runs the handlers of `tailcar run`.
+//! `bundle` and `bytecode` prepare a stack's functions during `sam build`. `django` asks Django for its login
+//! to the database.
 
 mod app;
 pub mod bundle;
@@ -17,7 +21,7 @@ pub use self::django::Django;
 use crate::Error;
 use crate::database::UrlLogin;
 
-/// `tailcar run`.
+/// Runs `tailcar run`: the whole pipeline in this process, with its handlers in Python processes.
 pub async fn run(app: App) -> Result<(), Error> {
     let description = app.describe()?;
     let pipeline = foreign::pipeline(&description, Some(Rc::new(Consumers::of(app))))?;
