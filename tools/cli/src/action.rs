@@ -1,4 +1,8 @@
-//! The subcommands that change jobs or destinations. Each is recorded with who and why.
+//! The subcommands that change jobs or destinations. The audit log records who ran each, and why.
+//!
+//! This module parses their arguments, and turns them into requests. `order` carries out redrive, dismiss,
+//! cancel and run-now, and `privileged` carries out delete and copy. Pause and resume need no preview, and
+//! are sent from here.
 
 mod order;
 mod privileged;
@@ -48,7 +52,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Returns whether all of it was done.
+    /// Runs the subcommand. Returns whether it was done to everything that the user selected.
     pub async fn run(self, target: &Target, format: Format) -> Result<bool, Error> {
         let order = match self {
             Self::Redrive(jobs) => jobs.order(wire::Action::Redrive, target).await?,
@@ -101,9 +105,12 @@ impl DeadJobs {
                     selection.job_ids = Some(vec![jobs::only(name, &ids)?.try_into()?]);
                 }
                 Err(error) if !looks_like_cause(name) => return Err(error),
-                // A cause has to work where jobs cannot be searched: on an older stack, or without permission to read.
+                // No job has this name, so take it as a cause. This also covers a failed search, because a
+                // cause must work where jobs cannot be searched: on an older stack, or without permission to
+                // read.
                 _ => {
-                    // Not `looks_like_cause`, which misses the rare short ones.
+                    // Warn only if the name is not hexadecimal. `looks_like_cause` would be too strict here,
+                    // since it rejects the rare causes that are short.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
                         eprintln!(
                             "{name:?} is not a key, an id or a cause. To filter the dead jobs, use --reason, --destination, --type or --group."
@@ -123,7 +130,11 @@ fn rate(text: &str) -> Result<f64, &'static str> {
     rate.ok_or("give jobs a second from 0.01 to 1000, or leave it out to redrive all at once")
 }
 
-/// A cause is a hash of 64 bits in hex, without leading zeros. One in 65,536 is as short as the ids in our tables.
+/// Whether `name` looks like a cause, as `tailcar dead` prints it: a 64-bit hash in hex, without leading
+/// zeros.
+///
+/// A name of up to 12 digits is taken for the shortened job id that our tables show. Only one cause in 65,536
+/// is that short.
 fn looks_like_cause(name: &str) -> bool {
     (table::ID_SHOWN + 1..=16).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

@@ -1,7 +1,8 @@
 //! Reads a stack's outputs and parameters.
 //!
-//! The SDK's crate for this one call would be the slowest of the whole build. The settings for endpoints and for the
-//! number of attempts apply as they do there.
+//! This calls `DescribeStacks` by hand, because the SDK's crate for CloudFormation would be the slowest of
+//! the whole build to compile. The AWS settings for endpoints and for the number of attempts apply as they do
+//! in the SDK.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,7 +47,8 @@ impl Error {
             |_| Refusal { code: String::new(), message: status.to_string() },
             |ErrorResponse { error }| error,
         );
-        // CloudFormation has no code of its own for a missing stack, and throttles with status 400.
+        // CloudFormation has no error code for a missing stack, so the message has to tell. It throttles with
+        // status 400, so the status alone does not show whether to retry.
         if message.ends_with("does not exist") {
             return Self::NoStack(message);
         }
@@ -111,7 +113,7 @@ struct Stack {
     parameters: List<Entry>,
 }
 
-/// A list in the XML of AWS's older APIs.
+/// A list in the XML of AWS's older APIs, which wraps each item in an element `member`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct List<T> {

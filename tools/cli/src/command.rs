@@ -1,4 +1,4 @@
-//! The command `tailcar`: what the pages show and do, for terminals and scripts.
+//! The command line of `tailcar`: parses the arguments, and dispatches each subcommand to its module.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -130,6 +130,7 @@ impl Arguments {
 /// Runs the command that the process's arguments name.
 #[tokio::main(flavor = "current_thread")]
 pub async fn main() -> ExitCode {
+    // In Lambda, this program runs as a function of a Python pipeline's stack, and has no arguments to parse.
     let ended = match bundle::own_description() {
         Some(description) => serve(&description).await.map(|()| true),
         None => Box::pin(run(Arguments::read())).await,
@@ -144,12 +145,12 @@ pub async fn main() -> ExitCode {
     }
 }
 
-/// In Lambda: the function that `TAILCAR_FUNCTION` names.
+/// Serves in Lambda as the function that `TAILCAR_FUNCTION` names, for the pipeline in `description`.
 async fn serve(description: &str) -> Result<(), Error> {
     tailcar::foreign::pipeline(description, None)?.run().await
 }
 
-/// Returns `false` for the exit code 1.
+/// Runs the subcommand. Returns `false` if the process should exit with code 1.
 async fn run(Arguments { stack, account, database, json, table, command }: Arguments) -> Result<bool, Error> {
     match command {
         Command::Operate(operation) => {

@@ -1,24 +1,29 @@
 //! Compares the account's limit on concurrent executions with what a stack uses under a backlog.
 //!
-//! A new account has a limit of ten. Busy consumers can fill that, and Lambda then throttles the relay.
+//! A new AWS account may run only ten Lambda executions at once. Busy consumers can use them all, and Lambda
+//! then throttles the relay.
 
 use crate::Error;
 use crate::stack::Stack;
 
 pub const REMEDY: &str = "raise Lambda's quota \"Concurrent executions\" in Service Quotas, which is free";
-/// The executions that a stack needs beside its consumers, by the output that shows that it has the part.
+/// How many concurrent executions each part of a stack needs, apart from the consumers. A part counts if the
+/// stack has the output that is named here.
 const OTHERS: [(&str, u64); 8] = [
-    ("RelayFunctionName", 2), // its runs overlap
+    ("RelayFunctionName", 2), // Two runs of the relay overlap.
     ("WakeUrl", 1),
     ("ReconcilerFunctionName", 1),
     ("MonitorFunctionName", 1),
     ("JanitorFunctionName", 1),
     ("SweeperFunctionName", 1),
     ("CollectorFunctionName", 1),
-    ("ApiFunctionName", 1), // one person's command or console
+    ("ApiFunctionName", 1), // This serves one person's command or console.
 ];
 
-/// Only warns: a few test jobs pass under any limit, and the caller may lack the permission to read it.
+/// Prints a warning if the account's limit is below what the stack needs.
+///
+/// This never fails the smoke test: a few test jobs pass under any limit, and the caller may lack the
+/// permission to read the limit.
 pub async fn warn_if_too_low(stack: &Stack) {
     let limit = match account_limit(stack).await {
         Ok(limit) => limit,
@@ -48,7 +53,8 @@ async fn need(stack: &Stack) -> u64 {
     let mut need =
         OTHERS.iter().filter(|(output, _)| stack.output(output).is_ok()).map(|(_, count)| count).sum();
     for (_, consumer) in stack.outputs.iter().filter(|(output, _)| output.ends_with("ConsumerFunctionName")) {
-        // The template can give a destination another maximum than the parameter's.
+        // Ask Lambda for each consumer's own maximum, since the template can override the parameter for a
+        // destination.
         let path = format!("/2015-03-31/event-source-mappings?FunctionName={consumer}");
         let mappings = stack.read_lambda(&path).await.unwrap_or_default();
         let own = mappings["EventSourceMappings"][0]["ScalingConfig"]["MaximumConcurrency"].as_u64();

@@ -1,4 +1,5 @@
-//! `tailcar database-url`: the owner's login to a stack's database, with an IAM token as its password.
+//! `tailcar database-url`: builds a URL that logs in to a stack's database as the outbox's owner, with an IAM
+//! token as its password.
 
 use sqlx::ConnectOptions;
 use tailcar::database::Postgres;
@@ -12,7 +13,8 @@ const DEFAULT_PORT: u16 = 5432;
 const NO_OWNER: &str = "the stack has no output OutboxOwner: database-url is for one with NewDatabase=aurora or \
                         DatabaseOwner. Any other has its login in its secret";
 
-/// Signs the token as the functions do, with the caller's credentials. It does not connect.
+/// Returns the URL, with a token that is signed with the caller's credentials in the same way as the stack's
+/// functions sign theirs. It does not connect to the database.
 pub async fn sign(stack: &Stack) -> Result<Url, Error> {
     let mut url =
         Url::parse(&format!("postgresql://{}", stack.output("OutboxOwner").map_err(|_| NO_OWNER)?))?;
@@ -26,7 +28,8 @@ pub async fn sign(stack: &Stack) -> Result<Url, Error> {
     let settings = Database { access, connections_max: 1, tls: Tls::AsUrl, pooler: Pooler::None };
     let database = Postgres::new(&settings, &stack.aws)?;
     database.connectable().await?;
-    // sqlx percent-encodes the token, which is itself a URL. The rest of its URL has parameters that libpq refuses.
+    // Take only the password from sqlx's URL, whose other parameters libpq would refuse. sqlx has already
+    // percent-encoded the token, which is itself a URL.
     url.set_password(database.pool().connect_options().to_url_lossy().password()).map_err(|()| NO_OWNER)?;
     url.path_segments_mut().map_err(|()| NO_OWNER)?.push(name);
     url.set_query(Some("sslmode=verify-full"));

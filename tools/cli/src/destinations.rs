@@ -1,4 +1,4 @@
-//! What a command adds to its result about a destination: that it is paused, or unknown.
+//! Hints that a subcommand prints beside its result if a destination is paused or unknown.
 
 use serde_json::Value;
 
@@ -8,19 +8,20 @@ use crate::target::Target;
 pub struct Destinations(Vec<Value>);
 
 impl Destinations {
-    /// Empty if they cannot be read: an operator may be allowed only to act, and a hint must not fail the command.
+    /// Reads the destinations, or returns an empty list if that fails. An operator may be allowed to act but
+    /// not to read, and a hint must not fail the command.
     pub async fn read(target: &Target) -> Self {
         let pipeline = target.read("/v1/pipeline").await.unwrap_or_default();
         Self(pipeline["destinations"].as_array().cloned().unwrap_or_default())
     }
 
-    /// When the pause of `job`'s destination ends, if it has one.
+    /// Returns when the pause of `job`'s destination ends, or `None` if it is not paused.
     pub fn paused_until(&self, job: &Value) -> Option<&Value> {
         let destination = self.0.iter().find(|each| each["destination"] == job["destination"])?;
         destination.get("paused_until").filter(|until| !until.is_null())
     }
 
-    /// Says what follows if one of `jobs` is in a paused destination.
+    /// Prints a warning that ends with `effect` if any of `jobs` belongs to a paused destination.
     pub fn warn_if_paused(&self, jobs: &[Value], effect: &str) {
         if let Some(job) = jobs.iter().find(|job| self.paused_until(job).is_some()) {
             eprintln!("{} is paused: {effect}.", table::cell("destination", &job["destination"]));

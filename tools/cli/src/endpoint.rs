@@ -1,10 +1,11 @@
-//! The address of a service that the command calls without its SDK crate.
+//! Finds the endpoint of an AWS service that the command calls without the service's SDK crate.
 
 use aws_config::SdkConfig;
 use aws_sdk_sqs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
 use aws_types::service_config::ServiceConfigKey;
 
-/// `service` is its id in the SDK, such as `Lambda`.
+/// Returns the endpoint's URL, from the AWS settings or else from the region. `service` is the service's id
+/// in the SDK, such as `Lambda`.
 pub async fn endpoint(config: &SdkConfig, service: &str) -> Result<String, crate::Error> {
     let key = ServiceConfigKey::builder()
         .service_id(service)
@@ -15,7 +16,8 @@ pub async fn endpoint(config: &SdkConfig, service: &str) -> Result<String, crate
     if let Some(url) = configured.as_deref().or(config.endpoint_url()) {
         return Ok(url.to_owned());
     }
-    // SQS has the same rules for partitions, FIPS and dual stack, and its crate is compiled anyway.
+    // Borrow the resolver of SQS and replace the service's name. SQS has the same rules for partitions, FIPS
+    // and dual stack, and its crate is compiled anyway.
     let parameters = Params::builder()
         .set_region(config.region().map(ToString::to_string))
         .set_use_fips(config.use_fips())

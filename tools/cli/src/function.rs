@@ -15,7 +15,8 @@ use crate::Error;
 use crate::concurrency::REMEDY;
 use crate::signed::{Client, Request};
 
-/// The pause before each attempt. Lambda has not run a throttled request, so even an action can be repeated.
+/// The pause before each try of a request that Lambda throttles. Lambda has not run such a request, so even
+/// one that changes something is safe to repeat.
 const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_millis(500), Duration::from_millis(1_500)];
 
 pub enum Function {
@@ -24,7 +25,10 @@ pub enum Function {
 }
 
 impl Function {
-    /// Only an invoked function is told the `caller`. A URL takes it from the signature.
+    /// Sends an HTTP request to the function.
+    ///
+    /// `caller` is the identity for the audit log. It is passed only in a direct invocation, since a function
+    /// URL takes the identity from the request's signature.
     pub async fn send(
         &self,
         method: Method,
@@ -44,7 +48,8 @@ impl Function {
     }
 }
 
-/// A function that fails gives status 502, as at a URL.
+/// Invokes the function `name` through Lambda's API. If the function fails, the response has status 502, as
+/// it would from a function URL.
 pub async fn invoke(lambda: &Client, name: &str, event: &Value) -> Result<Response, Error> {
     let path = &format!("/2015-03-31/functions/{name}/invocations");
     let headers = &[("content-type", "application/json")];
@@ -77,7 +82,7 @@ async fn send_unless_throttled(
     .into())
 }
 
-/// The event that a function URL would make of the request: payload format 2.0.
+/// Builds the event that a function URL would make of the request, in payload format 2.0.
 fn url_event(method: &Method, request: Request<'_>, caller: Option<&str>) -> Result<Value, Error> {
     let url = Url::parse(&format!("https://localhost{}", request.path))?;
     let headers: HashMap<_, _> = request.headers.iter().copied().chain([("host", "localhost")]).collect();

@@ -1,6 +1,8 @@
-//! What a command adds to its result about a job type: that it is unknown, or was mistaken for a destination.
+//! Hints that a subcommand prints beside its result if a job type is unknown, or was mistaken for a
+//! destination.
 //!
-//! The API lists no types, so a recent job stands for its type. A search that fails gives no hint.
+//! The API does not list job types, so these functions search for a recent job of the type. If the search
+//! fails, there is no hint.
 
 use serde_json::Value;
 
@@ -18,7 +20,10 @@ pub async fn destination_of(target: &Target, name: &str) -> Option<String> {
     job["destination"].as_str().map(str::to_owned)
 }
 
-/// Null if there is none, and `None` if that is unknown: one may wait behind a backlog that was too long to search.
+/// Returns some job of the type, or JSON's null if there is none.
+///
+/// Returns `None` if that is unknown, because the search failed or the backlog was too long to search
+/// completely.
 async fn any_job(target: &Target, job_type: &str) -> Option<Value> {
     let found = Search::one_of_type(job_type).run(target).await.ok()?;
     Some(found["jobs"][0].clone()).filter(|job| !job.is_null() || found["partial_backlog"] != true)

@@ -1,4 +1,5 @@
-//! Finds jobs by state, by key, or by the start of their id.
+//! `tailcar jobs` and `tailcar show`, and the lookup of a job by its id, the start of its id, or its key,
+//! which the actions use too.
 
 use std::collections::HashSet;
 
@@ -18,13 +19,13 @@ use crate::stack::checked;
 use crate::target::Target;
 use crate::{Error, job_types, table};
 
-/// A shorter start of an id could be a mistyped key.
+/// The fewest characters that count as the start of an id. Anything shorter could be a mistyped key.
 const PREFIX_MIN: usize = 8;
 
-/// The longest list that the API gives.
+/// The most jobs that the API returns in one list.
 pub const LIMIT_MAX: u16 = 1_000;
 
-/// A time before which every finished job has finished.
+/// A value for `before` that includes every finished job.
 const END_OF_TIME: &str = "9999-12-31";
 const UNFINISHED: [JobState; 4] =
     [JobState::Retrying, JobState::Running, JobState::Queued, JobState::Scheduled];
@@ -88,7 +89,8 @@ impl Search {
         target.read(&self.path()).await
     }
 
-    /// Each step reads a bounded part of the history, so no statement runs for long.
+    /// Pages backwards through all finished jobs, and returns every match. Each request reads a bounded part
+    /// of the history, so no statement runs for long.
     async fn run_to_the_end(mut self, target: &Target) -> Result<Value, Error> {
         self.limit = Some(LIMIT_MAX.into());
         let mut all = Matches::default();
@@ -101,14 +103,16 @@ impl Search {
                     time.to_owned()
                 }
                 (None, _) if found["more"] != true => break,
-                // A full list with unfinished jobs or matches of keys has no time to go on from.
+                // The first list is full of unfinished jobs or matching keys, and so names no time to
+                // continue from. Fetch the unfinished jobs separately, and then start on the finished ones.
                 (None, None) => {
                     if !self.add_unfinished(target, &mut all).await? {
                         break;
                     }
                     END_OF_TIME.to_owned()
                 }
-                // Nor has one whose jobs have all finished in the last microsecond before its time.
+                // A later list names no time if all its jobs finished in the last microsecond before
+                // `before`. Step past that microsecond, and report that there may be more matches.
                 (None, Some(_)) => {
                     all.more = true;
                     self.last_instant()?
@@ -119,7 +123,8 @@ impl Search {
         Ok(serde_json::to_value(all)?)
     }
 
-    /// Gives each unfinished state a list of its own. Returns whether finished jobs are wanted too.
+    /// Adds the unfinished jobs to `all`, with one request for each state. Returns whether the search covers
+    /// finished jobs too.
     async fn add_unfinished(&self, target: &Target, all: &mut Matches) -> Result<bool, Error> {
         let states = UNFINISHED.map(JobState::as_str);
         if let Some(state) = &self.state {
@@ -135,7 +140,7 @@ impl Search {
         Ok(true)
     }
 
-    /// The last time that `before` includes.
+    /// Returns the latest time that `before` includes, which is one microsecond earlier.
     fn last_instant(&self) -> Result<String, Error> {
         let before = self.before.as_deref().unwrap_or_default();
         let before: DateTime<Utc> = before.parse().or_else(|_| format!("{before}T00:00:00Z").parse())?;
@@ -160,7 +165,7 @@ impl Search {
     }
 }
 
-/// The lists of several steps as one.
+/// The results of several requests, merged into one list without duplicates.
 #[derive(Default, Serialize)]
 struct Matches {
     jobs: Vec<Value>,
@@ -179,7 +184,8 @@ impl Matches {
     }
 }
 
-/// For a filter that has matched nothing: a misspelt name must not look like an empty queue.
+/// Warns if the destination or the job type does not exist. Call this after a filter has matched nothing, so
+/// that a misspelt name does not look like an empty queue.
 pub async fn warn_of_unknown_names(target: &Target, destination: Option<String>, job_type: Option<String>) {
     if let Some(name) = destination {
         Destinations::read(target).await.warn_if_unknown(&name);
@@ -189,11 +195,11 @@ pub async fn warn_of_unknown_names(target: &Target, destination: Option<String>,
     }
 }
 
-/// Prints a job with its payload as it is stored.
+/// Prints a job, with its payload exactly as it is stored.
 pub async fn show(target: &Target, name: &str, format: Format) -> Result<(), Error> {
     let id = resolve(target, name).await?;
     let text = target.read_text(&format!("/v1/pipeline/jobs/{id}")).await?;
-    // A stack of an earlier release puts JSON that it cannot read into a string.
+    // A stack of an earlier release wraps the response in a JSON string if it cannot parse it itself.
     let text = serde_json::from_str::<String>(&text).unwrap_or(text);
     let seen = inspect::with_payload_as_text(&text)?;
     Ok(output::line(match format {
@@ -202,7 +208,7 @@ pub async fn show(target: &Target, name: &str, format: Format) -> Result<(), Err
     })?)
 }
 
-/// The id of the one job that `name` stands for: its id, the start of that, or its whole key.
+/// Returns the id of the one job that `name` stands for. `name` is an id, the start of an id, or a whole key.
 pub async fn resolve(target: &Target, name: &str) -> Result<String, Error> {
     only(name, &candidates(target, name).await?)
 }
@@ -223,10 +229,11 @@ pub async fn candidates(target: &Target, name: &str) -> Result<Vec<String>, Erro
     if JobId::try_from(name.to_owned()).is_err() {
         return Ok(named(name, &search.run(target).await?));
     }
-    // A key can look like an id, as a SHA-256 does. The id wins, and needs no permission to read.
+    // A key can look like an id, as a SHA-256 hash does. Search for such a key only if there is certainly no
+    // job with that id. So a caller without the permission to read can still name a job by its id.
     if target.get(&format!("/v1/pipeline/jobs/{name}")).await?.status() == StatusCode::NOT_FOUND {
         let response = target.get(&search.path()).await?;
-        // A stack of the first release cannot search.
+        // A stack of the first release has no search, and responds with 404.
         if response.status() != StatusCode::NOT_FOUND {
             let ids = named(name, &serde_json::from_str(&checked(response).await?.text().await?)?);
             if !ids.is_empty() {
@@ -237,12 +244,14 @@ pub async fn candidates(target: &Target, name: &str) -> Result<Vec<String>, Erro
     Ok(vec![name.to_owned()])
 }
 
-/// The ids of the jobs that a search has `found`, and that `name` stands for.
+/// Returns the ids of those jobs in the search result `found` whose key is `name`, or whose id begins with
+/// it.
 fn named(name: &str, found: &Value) -> Vec<String> {
     let prefix = name.to_ascii_lowercase();
     let ids = found["jobs"].as_array().into_iter().flatten().filter_map(|job| {
         let id = job["job_id"].as_str()?;
-        // Only the start of a long key is stored, but the id was made from all of it.
+        // Compare by the id that the key would give. Only the start of a long key is stored, but the id was
+        // made from all of it.
         let has_key = Identity::new(job["job_type"].as_str()?).text("key", name).job_id().as_str() == id;
         (has_key || name.len() >= PREFIX_MIN && id.starts_with(&prefix)).then(|| id.to_owned())
     });

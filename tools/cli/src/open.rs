@@ -1,7 +1,9 @@
-//! Serves the console, and passes each request on with the credentials of this process.
+//! `tailcar open`: serves the console as a proxy, which passes each request on with the credentials of this
+//! process.
 //!
-//! On a stack, reading goes to the function `api`, acting to `operator`. Whoever reaches this port would act in the
-//! caller's name, so each request needs the key, and no other site can post.
+//! On a stack, reads go to the function `api`, and actions to `operator`. Whoever reaches this port would act
+//! in the name of the user who started it. So `key` demands a key with each request, and `origin` refuses the
+//! forms of other sites.
 
 mod key;
 mod origin;
@@ -26,7 +28,7 @@ use crate::{Error, output};
 const FORM: &str = "application/x-www-form-urlencoded";
 const JSON: &str = "application/json";
 
-/// Headers of an answer that the browser needs.
+/// The response headers that are passed on to the browser.
 const FORWARDED: [header::HeaderName; 6] = [
     header::REFRESH,
     header::LOCATION,
@@ -60,10 +62,10 @@ impl Open {
     }
 }
 
-/// The settings of a console that is safe to serve.
+/// The settings of a console. `new` has checked that it has a key which is fit for its address.
 pub struct Console {
     address: SocketAddr,
-    /// The flag that has named the address.
+    /// The command-line flag that set the address, for the error message if the port cannot be opened.
     flag: &'static str,
     key: Key,
     is_read_only: bool,
@@ -116,7 +118,7 @@ async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response 
         Method::GET | Method::HEAD => {
             proxy.target.get(uri.path_and_query().map_or("/", |path| path.as_str())).await
         }
-        // The extractor has the same limit for a form as the routes behind this proxy.
+        // This extractor limits the body to the same size as the routes behind this proxy do.
         Method::POST => match String::from_request(request, &()).await {
             Ok(body) => proxy.post(uri.path(), if is_json { JSON } else { FORM }, &body).await,
             Err(refusal) => return refusal.into_response(),
@@ -128,7 +130,8 @@ async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response 
 }
 
 impl Proxy {
-    /// The client's own query is left out, so that it has no say in the audit log.
+    /// Forwards an action. With a shared key it adds a query that says so, for the audit log. The client's
+    /// own query is dropped, so that the client cannot influence that record.
     async fn post(&self, path: &str, content_type: &str, body: &str) -> Result<reqwest::Response, Error> {
         let path = match self.key {
             Key::Random(_) => path.to_owned(),

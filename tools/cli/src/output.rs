@@ -1,11 +1,12 @@
-//! Standard output, which may be a terminal, a file, or a pipe that nobody reads any more.
+//! Writes to standard output, which may be a terminal, a file, or a pipe that nobody reads any more.
 
 use std::fmt::Display;
 use std::io::{self, ErrorKind, IsTerminal, Write, stdout};
 
 use serde::Serialize;
 
-/// A reader such as `head` may leave early. The command then still finishes, with its usual exit code.
+/// Writes `text`, and ignores a closed pipe. A reader such as `head` may exit early, and the command should
+/// then still finish with its usual exit code.
 pub fn write(text: impl Display) -> io::Result<()> {
     match write!(stdout(), "{text}") {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -17,13 +18,15 @@ pub fn line(text: impl Display) -> io::Result<()> {
     write(format_args!("{text}\n"))
 }
 
-/// Whether a terminal may obey the character: a control, a break of the line, or a change of the text's direction.
+/// Whether a terminal may act on the character instead of showing it: a control character, a line break, or a
+/// change of the text's direction.
 pub fn is_obeyed(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The same JSON with escapes for those characters. JSON itself demands them only below a space.
+/// Returns the same JSON with `\u` escapes for the characters that a terminal may act on. JSON itself demands
+/// escapes only for those below U+0020.
 pub fn escaped(json: &str) -> String {
     let mut safe = String::with_capacity(json.len());
     for character in json.chars() {

@@ -10,14 +10,16 @@ use crate::init::logical;
 use crate::stack::{Stack, checked};
 use crate::{Error, concurrency, output, subscribers, table};
 
-/// A relay may take a minute to start, and a new queue's poller another.
+/// How long to wait for the test jobs. A new relay may take a minute to start, and a new queue's poller
+/// another.
 const PATIENCE: Duration = Duration::from_mins(3);
 const POLL: Duration = Duration::from_secs(2);
 /// The problems of a destination that keep even a job without effects from running.
 /// `blocked` is left out, since each destination of a new stack is blocked until its relay has started.
 const OBSTACLES: [&str; 2] = ["paused", "cannot_start"];
 
-/// Returns whether all jobs succeeded, and the wake-up of a stack that has one.
+/// Runs the smoke test. Returns whether all jobs succeeded and, on a stack with wake-ups, whether a wake-up
+/// reached the relay.
 pub async fn run(stack: &Stack) -> Result<bool, Error> {
     concurrency::warn_if_too_low(stack).await;
     subscribers::warn_if_none(stack).await;
@@ -59,7 +61,8 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
     Ok(wakes && jobs.iter().all(has_succeeded))
 }
 
-/// Jobs would not show that wake-ups are broken, since a scheduled run sends them too.
+/// Sends wake-ups, and returns whether one reached the relay. The test jobs would not reveal broken wake-ups,
+/// since the relay's scheduled run sends them anyway.
 async fn try_wake_up(stack: &Stack) -> Result<bool, Error> {
     eprintln!("Waiting up to {} minutes for a wake-up to reach the relay", PATIENCE.as_secs() / 60);
     let (wake, began) = (json!({ "action": "wake_smoke" }), Instant::now());
@@ -85,8 +88,8 @@ async fn wait_for(stack: &Stack, job_ids: &Value) -> Result<Vec<Value>, Error> {
         if jobs.iter().all(has_succeeded) || began.elapsed() >= PATIENCE {
             return Ok(jobs);
         }
-        // A problem does not end the wait, since a deploy may just have fixed it. An error is ignored, since the caller
-        // may lack the permission to read.
+        // Print each problem that holds up a test job, but keep waiting, since a deploy may just have fixed
+        // it. Ignore an error in reading the problems, since the caller may lack the permission to read.
         for problem in problems(stack).await.unwrap_or_default() {
             let (kind, destination) = (&problem["kind"], &problem["destination"]);
             let is_awaited =

@@ -1,4 +1,5 @@
-//! Accepts what people type out of habit, in every subcommand that has the argument.
+//! Adds the spellings that people type out of habit to every subcommand: `retry` for `redrive`, `-y` for
+//! `--yes`, and states and reasons in either case.
 
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Command};
@@ -17,7 +18,7 @@ fn of_argument(argument: Arg) -> Arg {
             let states = PossibleValuesParser::new(argument.get_possible_values());
             argument.ignore_case(true).value_parser(states.map(|state| state.to_ascii_lowercase()))
         }
-        // Dead reasons are in capitals, so any other spelling would silently match no job.
+        // Dead reasons are stored in capitals, so any other spelling would silently match no job.
         Some("reason") => {
             argument.value_parser(StringValueParser::new().map(|reason| reason.to_ascii_uppercase()))
         }

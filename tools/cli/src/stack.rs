@@ -1,4 +1,4 @@
-//! A deployed stack: finds its functions, and asks them.
+//! A deployed stack: finds its functions through its outputs, and sends them requests.
 
 use std::path::Path;
 
@@ -15,17 +15,18 @@ use crate::signed::{Client, Request};
 use crate::table::plain;
 use crate::{Error, samconfig};
 
-/// There is no stack to be found, as opposed to one that cannot be reached.
+/// The error for a stack that does not exist, as opposed to one that cannot be reached. A missing region
+/// gives this error too.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NoStack(String);
 
 pub struct Stack {
-    /// The function `api`.
+    /// The function `api`, which serves all reads.
     reads: Function,
-    /// The function `operator`.
+    /// The function `operator`, which carries out all actions.
     acts: Function,
-    /// Lambda's own API.
+    /// A client of Lambda's own API.
     lambda: Client,
     pub aws: SdkConfig,
     pub outputs: Values,
@@ -73,7 +74,8 @@ impl Stack {
         Ok(self.outputs.get(name).ok_or(format!("the stack has no output {name}"))?)
     }
 
-    /// Not by its URL, which takes only the actions of people. Needs `lambda:InvokeFunction`.
+    /// Invokes the function `operator` directly, which needs the permission `lambda:InvokeFunction`. Its URL
+    /// takes only the actions of people, and not events such as those of the smoke test.
     pub async fn invoke_operator(&self, event: &Value) -> Result<Value, Error> {
         let response = function::invoke(&self.lambda, self.output("OperatorFunctionName")?, event).await?;
         let has_failed = !response.status().is_success();
@@ -85,7 +87,7 @@ impl Stack {
         }
     }
 
-    /// Reads from Lambda's own API.
+    /// Sends a GET request to Lambda's own API, and returns the JSON of its response.
     pub async fn read_lambda(&self, path: &str) -> Result<Value, Error> {
         let request = Request { service: "lambda", path, headers: &[], body: "" };
         let response = self.lambda.send(Method::GET, request).await?;
@@ -111,7 +113,7 @@ impl Stack {
             .await
     }
 
-    /// The ARN of the credentials, for the audit log. Asking for it needs no permission.
+    /// Returns the ARN of the caller's credentials, for the audit log. Asking STS for it needs no permission.
     async fn caller(&self) -> Result<Option<String>, Error> {
         let identity = Box::pin(aws_sdk_sts::Client::new(&self.aws).get_caller_identity().send()).await;
         Ok(identity
@@ -120,7 +122,8 @@ impl Stack {
     }
 }
 
-/// `sam deploy` also reads its region and profile from a file, and so may have deployed the stack elsewhere.
+/// Words the error for a missing stack. `sam deploy` also reads a region and a profile from `samconfig.toml`,
+/// and so may have deployed the stack elsewhere. The message then names the flags that would look there.
 fn not_found(message: &str, region: &str, account: &Account) -> String {
     let searched = [("region", Some(region.to_owned())), ("profile", account.profile())];
     let flags = searched.into_iter().filter_map(|(name, searched)| {
@@ -133,7 +136,7 @@ fn not_found(message: &str, region: &str, account: &Account) -> String {
     }
 }
 
-/// The response, or an error with its explanation if its status is not a success.
+/// Returns the response if its status is a success, and otherwise an error with the API's explanation.
 pub async fn checked(response: Response) -> Result<Response, Error> {
     let status = response.status();
     if status.is_success() {
@@ -152,7 +155,8 @@ pub async fn checked(response: Response) -> Result<Response, Error> {
     Err(format!("{status}: {detail}{hint}").into())
 }
 
-/// What the migrator reported. A stack of an earlier release has only its parameters, which may not name it.
+/// Describes the stack's database, preferably as its migrator has reported it. A stack of an earlier release
+/// lacks that output, and has only its parameters, which may not name the database.
 fn database(outputs: &Values, parameters: &Values) -> String {
     let given = |name: &str| parameters.get(name).filter(|value| !value.is_empty());
     if let Some(reported) = outputs.get("OutboxDatabase") {
@@ -167,7 +171,8 @@ fn database(outputs: &Values, parameters: &Values) -> String {
     }
 }
 
-/// The emulator serves a function's URL under a path of its own address.
+/// Returns the address at which a function's `url` can be reached. The local emulator serves it under a path
+/// of its own address.
 fn reachable(url: &str, emulator: Option<&str>) -> String {
     let id = url.trim_start_matches("https://").split('.').next().unwrap_or_default();
     emulator.map_or_else(|| url.to_owned(), |emulator| format!("{emulator}/_aws/lambda-url/{id}"))

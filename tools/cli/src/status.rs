@@ -1,4 +1,4 @@
-//! `tailcar status`: the verdict, and each destination.
+//! `tailcar status`: prints the pipeline's problems, and the counts of jobs for each destination.
 
 use reqwest::StatusCode;
 use serde_json::{Value, json};
@@ -9,8 +9,8 @@ use crate::stack::checked;
 use crate::target::Target;
 use crate::{Error, table};
 
-/// Returns `false` for the exit code 1: with `check` on any problem, and otherwise on dead jobs and on destinations that are paused
-/// or blocked.
+/// Prints the status. Returns `false`, for exit code 1, if there are dead jobs or a destination is paused or
+/// blocked. With `check`, any other problem counts too.
 pub async fn print(target: &Target, format: Format, check: bool) -> Result<bool, Error> {
     let response = target.get("/v1/pipeline").await?;
     if check && response.status() == StatusCode::SERVICE_UNAVAILABLE {
@@ -23,7 +23,8 @@ pub async fn print(target: &Target, format: Format, check: bool) -> Result<bool,
     Ok(are_well && !(check && now["problems"].get(0).is_some()))
 }
 
-/// A locked outbox cannot be read, but unlike other failures that is a finding.
+/// Reports a locked outbox as a problem that `--check` has found, and not as a failure of the command. Any
+/// other response with status 503 is an error.
 fn print_lock(body: &str, format: Format) -> Result<(), Error> {
     let refusal: Value = serde_json::from_str(body).unwrap_or_default();
     let detail = refusal["detail"].as_str().unwrap_or(body);

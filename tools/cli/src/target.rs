@@ -1,6 +1,8 @@
-//! What the command works on: a deployed stack, or the same routes in this process, on a database.
+//! The *target* is what a subcommand works on: either a deployed stack, or a database. For a database, the
+//! routes that a stack's functions serve run in this process.
 //!
-//! An error never chooses between them, and the choice is named on standard error.
+//! A failure to reach one target never makes the command fall back to the other, which might change the wrong
+//! jobs. The chosen target is named on standard error.
 
 use axum::Router;
 use axum::body::to_bytes;
@@ -38,8 +40,12 @@ impl Target {
         }
     }
 
-    /// Scripts that mean the default stack may have a `DATABASE_URL` for other reasons. So that counts only if its
-    /// outbox cannot be the market's, or if there is no such stack. One that cannot be read might have been meant.
+    /// Chooses the target if neither `--stack` nor `--database` was given.
+    ///
+    /// A script that means the default stack may have a `DATABASE_URL` for other reasons. So the database is
+    /// chosen only if its outbox has a schema of its own, and so cannot be the market's, or if the default
+    /// stack does not exist. A `DATABASE_URL` that cannot be read is an error, since it might have been
+    /// meant.
     async fn by_default(account: &Account) -> Result<Self, Error> {
         let layout = async {
             if !Database::has_url() {
@@ -75,7 +81,8 @@ impl Target {
 
     async fn database(database: Database) -> Result<Self, Error> {
         eprintln!("Using {database}");
-        // The routes log why the database refused, and there is no function's log to look into.
+        // Print the routes' errors here. They log why the database refused a request, and without a stack
+        // there is no function's log in which to read that.
         let shown =
             Targets::new().with_default(Level::ERROR).with_target("tailcar::lambda::sqs::waker", Level::WARN);
         tracing_subscriber::fmt()

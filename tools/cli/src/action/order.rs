@@ -1,4 +1,8 @@
-//! Carries out an action on jobs: previews it, asks, and does exactly what was previewed.
+//! Carries out an action on jobs in three steps: it previews the action, asks for confirmation, and then does
+//! exactly what was previewed.
+//!
+//! One action takes a limited number of jobs. With `--all` the steps repeat, without asking again, until no
+//! matching job is left.
 
 use std::io::{IsTerminal, stdin};
 use std::time::Duration;
@@ -13,8 +17,8 @@ use crate::output::Format;
 use crate::target::Target;
 use crate::{Error, jobs, table};
 
-/// With `--all` and a rate, one action takes the jobs of this many seconds. So an interruption leaves few of them
-/// scheduled, and the repeated command does not add its rate to theirs.
+/// With `--all` and a rate, one action takes only as many jobs as that rate starts in this many seconds. An
+/// interruption then leaves few jobs scheduled, so running the command again does not double the rate.
 const PACED_SECONDS: f64 = 10.0;
 
 #[derive(Args)]
@@ -40,6 +44,7 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
+    /// Returns whether the user agrees, either with `--yes` or by answering a prompt that shows `preview`.
     pub fn is_given(&self, preview: &str) -> Result<bool, Error> {
         if self.yes {
             return Ok(true);
@@ -56,6 +61,7 @@ impl Confirmation {
     }
 }
 
+/// An action as the user has asked for it: which jobs, how it is confirmed, and at what rate.
 pub struct Order {
     pub selection: Request,
     pub consent: Consent,
@@ -63,7 +69,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// Returns whether all of it was done.
+    /// Previews, confirms and applies the action. Returns whether it was done to all selected jobs.
     pub async fn carry_out(mut self, target: &Target, format: Format) -> Result<bool, Error> {
         if self.selection.filter.is_some() {
             self.selection.limit = Some(self.limit().try_into()?);
@@ -133,12 +139,13 @@ impl Order {
         paced.map_or(JOBS_MAX, |rate| ((rate * PACED_SECONDS) as usize).clamp(1, JOBS_MAX))
     }
 
+    /// Whether the preview of a filter has reached its limit, so that further jobs may match.
     fn may_have_more(&self, preview: &Report) -> bool {
         self.selection.filter.is_some()
             && preview.done().len() + preview.with(Outcome::Stale).len() >= self.limit()
     }
 
-    /// Carries out `preview`; returns the report, and whether it did all that the preview said.
+    /// Carries out `preview`. Returns the report, and whether the action did all that the preview announced.
     async fn apply(&self, target: &Target, preview: &Report) -> Result<(Report, bool), Error> {
         let request = Request {
             preview: Some(preview.action_id),
@@ -156,7 +163,9 @@ impl Order {
         Ok((report, is_whole))
     }
 
-    /// Each action is a transaction of its own, so an interruption loses nothing. Adds their jobs to `total`.
+    /// Repeats the action until no job matches, and adds the changed jobs to `total`.
+    ///
+    /// Each action is a transaction of its own, so an interruption keeps what has been done.
     async fn apply_to_the_rest(&self, target: &Target, total: &mut Report) -> Result<bool, Error> {
         let (mut is_whole, mut last) = (true, total.done().len());
         loop {
@@ -166,7 +175,8 @@ impl Order {
                 return Ok(is_whole);
             }
             if let Some(rate) = self.rate {
-                // An action spreads only its own jobs.
+                // The rate spreads out only the jobs within one action. So wait until those of the previous
+                // action are due, or the two would add up.
                 tokio::time::sleep(Duration::from_secs_f64(f64::from(u32::try_from(last)?) / rate)).await;
             }
             let (report, was_whole) = self.apply(target, &preview).await?;
@@ -179,7 +189,8 @@ impl Order {
     }
 }
 
-/// The notes go to standard error, so that a person sees them with `--yes` and with JSON too.
+/// Sends `request`, and prints the notes of its report. They go to standard error, so that a person sees them
+/// with `--yes` and with JSON output too.
 async fn act_and_print_notes(target: &Target, request: &Request) -> Result<Report, Error> {
     let answer = target.act_with_notes(request).await?;
     for note in &answer.notes {

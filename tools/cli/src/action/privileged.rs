@@ -1,4 +1,7 @@
 //! `tailcar delete` and `tailcar copy`: each previews, asks, and does exactly what was previewed.
+//!
+//! Both are *privileged*, since they erase data or run work with a new payload. So they need a `Permission`
+//! that other actions do not.
 
 use axum::Extension;
 use clap::Args;
@@ -50,7 +53,7 @@ impl Copying {
     }
 }
 
-/// Returns whether it was done to every named job.
+/// Previews, confirms and applies `request`. Returns whether it was done to every job in `names`.
 async fn carry_out(
     mut request: Request,
     names: &[String],
@@ -76,7 +79,8 @@ async fn carry_out(
         return Ok(false);
     }
     if confirmation.yes {
-        // The report of the confirmation has neither the preview's warnings nor the jobs that it left out.
+        // With `--yes` nobody has seen the preview, and the final report has neither its warnings nor the
+        // jobs that it left out. So print those here.
         eprintln!("{}", details(&preview).join("\n"));
     }
     (request.job_ids, request.preview, request.why) = (None, Some(preview.action_id), confirmation.why);
@@ -103,7 +107,7 @@ fn outcomes(report: &Report) -> String {
     [vec![count], details(report)].concat().join("\n")
 }
 
-/// A line for each job that was left alone, and for each note.
+/// Returns a line for each job that was left unchanged, and for each note of the report.
 fn details(report: &Report) -> Vec<String> {
     let left_alone = report.left_alone().flat_map(|(outcome, job_ids)| {
         job_ids.iter().map(move |id| format!("{id:.*}: {}", table::ID_SHOWN, outcome.replace('_', " ")))

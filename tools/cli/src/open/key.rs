@@ -1,7 +1,8 @@
-//! The key without which the console answers nobody.
+//! Authenticates the console's visitors with a key.
 //!
-//! A browser sends a cookie to every port of a host. So it keeps the key as a login of HTTP authentication, which it
-//! sends only to this one. That needs no session either, so replicas with the same key can share an address.
+//! A browser would send a cookie to every port of the host, and so to other local servers. It therefore keeps
+//! the key as the password of HTTP Basic authentication, which it sends only to this port. That needs no
+//! session on the server either, so replicas with the same key can share an address.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -18,19 +19,20 @@ use uuid::Uuid;
 use super::text;
 
 pub const VARIABLE: &str = "TAILCAR_CONSOLE_KEY";
-/// Nothing slows down guessing, so a key must be too long for it.
+/// Failed logins are not rate-limited, so a key must be too long to guess.
 const LENGTH_MIN: usize = 32;
 const REMEDY: &str = "make one with `openssl rand -hex 32`";
 
 pub enum Key {
-    /// New at each start, and part of the printed address.
+    /// A key that is made anew at each start, and is part of the printed address.
     Random(String),
-    /// From the environment. It is never printed, nor taken from an address, which proxies log.
+    /// A key from the environment. It is never printed, and never accepted in a URL, since proxies log those.
     Shared(String),
 }
 
 impl Key {
-    /// `given` is the variable's value, which no error quotes.
+    /// Uses the key in `given`, which is the value of `TAILCAR_CONSOLE_KEY`, or else makes a random one if
+    /// `address` is a loopback address. No error quotes the key.
     pub fn choose(given: Option<OsString>, address: IpAddr) -> Result<Self, String> {
         let Some(given) = given else {
             if address.to_canonical().is_loopback() {
@@ -40,9 +42,10 @@ impl Key {
                 "others can reach {address}, so the console needs a key in {VARIABLE}: {REMEDY}"
             ));
         };
-        // A secret that was made from a file often ends with a line break.
+        // Trim the key, since a secret that was made from a file often ends with a line break.
         let key = given.to_string_lossy().trim().to_owned();
-        // Clients do not agree on how to encode other characters in a login.
+        // Allow only printable ASCII, since clients do not agree on how to encode other characters in a
+        // password.
         if !key.chars().all(|character| matches!(character, ' '..='~')) {
             return Err(format!("{VARIABLE} may have only printable ASCII characters: {REMEDY}"));
         }
@@ -59,7 +62,8 @@ impl Key {
         }
     }
 
-    /// The response to a request that lacks the key or is a step of the login. `None` lets it pass.
+    /// Returns the response to a request that lacks the key or is a step of the login. `None` means that the
+    /// request may pass.
     pub fn log_in(&self, request: &Request) -> Option<Response> {
         if let Some(pair) = request.uri().query().filter(|query| self.is_in_pair(query)) {
             return Some(welcome(request, pair));
@@ -87,7 +91,8 @@ impl Key {
         matches!(self, Self::Random(_)) && pair.strip_prefix("key=").is_some_and(|key| self.is(key))
     }
 
-    /// Compares hashes, so that the time it takes does not tell how much of a guess is right.
+    /// Whether `guess` is the key. It compares hashes, so that the time it takes does not reveal how much of
+    /// a guess is right.
     fn is(&self, guess: &str) -> bool {
         let (Self::Random(key) | Self::Shared(key)) = self;
         sha256_hex(guess.as_bytes()) == sha256_hex(key.as_bytes())
@@ -100,12 +105,14 @@ fn password(headers: &HeaderMap) -> Option<String> {
     Some(String::from_utf8_lossy(&login).split_once(':')?.1.to_owned())
 }
 
-/// Responds to the printed address. A script, which cannot run the login page, gets a cookie for its own jar.
+/// Responds to a request for the printed address, which has the key in its query. A browser gets the login
+/// page. A script, which cannot run that page, gets a cookie instead.
 fn welcome(request: &Request, pair: &str) -> Response {
     if text(request.headers(), "accept").is_some_and(|types| types.contains("text/html")) {
         return Html(include_str!("../login.html")).into_response();
     }
-    // Through a tunnel, the client's port is not the one that we listen on.
+    // Take the port from `Host`: through an SSH tunnel, the client's port differs from the one that we listen
+    // on.
     let port = text(request.headers(), "host").and_then(|host| host.parse::<Authority>().ok()?.port_u16());
     let port = port.map(|port| format!("; Port={port}")).unwrap_or_default();
     let cookie = format!("{pair}; HttpOnly; SameSite=Lax; Path=/{port}");

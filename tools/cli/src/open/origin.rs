@@ -1,4 +1,5 @@
-//! Tells the console's own forms from those of other sites, to which a browser would add the key as well.
+//! Protects the console against cross-site request forgery. A browser would add the key to another site's
+//! form as well, so each form must be shown to come from the console itself.
 
 use std::net::SocketAddr;
 
@@ -9,16 +10,19 @@ use super::text;
 pub const REFUSAL: &str = "This form belongs to another site. If it does not, have your proxy pass on the header Host. \
                            A script must send the console's address in the header Origin.";
 
-/// A tunnel or a proxy gives the console another name, port or scheme than the `address` on which it listens.
+/// Whether a request comes from one of the console's own pages. Behind a tunnel or a proxy, those have
+/// another host, port or scheme than the `address` on which the console listens.
 pub fn is_own(headers: &HeaderMap, address: SocketAddr) -> bool {
-    // Browsers send this only over HTTPS or to localhost. It is right whatever a proxy does to `Host`.
+    // Prefer `Sec-Fetch-Site`, which is right whatever a proxy does to `Host`. Browsers send it only over
+    // HTTPS or to localhost.
     if let Some(site) = text(headers, "sec-fetch-site") {
         return matches!(site, "same-origin" | "none");
     }
     let Some((_, origin)) = text(headers, "origin").and_then(|origin| origin.split_once("://")) else {
         return false;
     };
-    // No page can add `X-Forwarded-Host` to a request to another site. Each further proxy appends to it.
+    // `X-Forwarded-Host` can be trusted here, since no page can add it to a request to another site. Each
+    // proxy appends to it, so its first entry is the host that the browser used.
     let forwarded = text(headers, "x-forwarded-host").and_then(|hosts| hosts.split(',').next());
     let address = address.to_string();
     let names = [text(headers, "host"), forwarded, Some(&address)];

@@ -1,4 +1,4 @@
-//! What an action would change, and what it has changed.
+//! Formats the reports of actions: what an action would change, and what it has changed.
 
 use serde_json::Value;
 use tailcar::repair::operator::wire::{Entry, Report};
@@ -6,12 +6,13 @@ use tailcar::repair::operator::wire::{Entry, Report};
 use super::jobs::job_list;
 use super::layout::{cell, plain};
 
-/// The first of the jobs that an action would change, which a stack of 0.1.0 does not describe, and its outcomes.
+/// Formats a preview: the first of the jobs that the action would change, and its outcomes. A stack of 0.1.0
+/// does not describe the jobs, so there only the outcomes appear.
 pub fn preview(report: &Report) -> String {
     with_jobs(report.jobs.as_deref().unwrap_or_default(), report.done().len(), &outcomes(report))
 }
 
-/// A preview of `wanted` jobs, of which the first are `described`.
+/// Formats the preview of an action on `wanted` jobs. `described` has the first of them, which are listed.
 pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
     let jobs = job_list(described, "");
     let jobs = match described.len() {
@@ -22,19 +23,19 @@ pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
     format!("{jobs}This would be the result:\n{outcomes}")
 }
 
-/// How many jobs were changed, and which were left alone.
+/// Says how many jobs were changed, and lists those that were left unchanged.
 pub fn outcomes(report: &Report) -> String {
     format!("{} {}\n{}", report.done().len(), report.action.done(), left_alone(report)).trim_end().to_owned()
 }
 
-/// A line for each job that an action did not change, with the reason.
+/// Returns a line for each job that an action did not change, with the reason.
 pub fn left_alone(report: &Report) -> String {
     let lines = report.left_alone().flat_map(|(outcome, entries)| {
         entries.iter().map(move |entry| {
             let state = match entry {
                 Entry::InState { state, .. } => format!(" ({})", plain(state)),
                 Entry::InStatus { status, .. } if status == "SUCCEEDED" => " (succeeded)".to_owned(),
-                // A status does not tell which of the unfinished states it is.
+                // The row's status alone does not tell whether the job is scheduled, queued or retrying.
                 Entry::InStatus { .. } => " (unfinished)".to_owned(),
                 _ => String::new(),
             };

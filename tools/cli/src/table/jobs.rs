@@ -1,4 +1,4 @@
-//! One job, lists of jobs, and the causes of dead ones.
+//! Formats a single job, a list of jobs, and the causes of dead jobs.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -52,7 +52,8 @@ pub(super) fn job_list(jobs: &[Value], if_none: &str) -> String {
     table(&jobs.iter().map(|job| with_short_error(&with_exact_state(job))).collect(), &JOB_COLUMNS, if_none)
 }
 
-/// In a list, a traceback would bury the line that names the cause. `tailcar show` prints it.
+/// Cuts the row's error down to its first line. In a list, a traceback would bury the line that names the
+/// cause; `tailcar show` prints all of it.
 fn with_short_error(row: &Value) -> Value {
     let mut short = row.clone();
     if let Some((first, _)) = row["error"].as_str().and_then(|error| error.trim().split_once('\n')) {
@@ -61,7 +62,8 @@ fn with_short_error(row: &Value) -> Value {
     short
 }
 
-/// Says what the released word for a state leaves out.
+/// Makes the job's `state` more exact if its lease has ended or it is snoozed. The API reports those facts in
+/// separate fields, since the released names of the states do not cover them.
 fn with_exact_state(job: &Value) -> Value {
     let mut marked = job.clone();
     if job["lease_ended"] == true {
@@ -72,7 +74,7 @@ fn with_exact_state(job: &Value) -> Value {
     marked
 }
 
-/// `pause` is when that of its destination ends.
+/// Formats a job for `tailcar show`. `pause` is when the pause of the job's destination ends, if it has one.
 pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let seen = &with_exact_state(seen);
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
@@ -97,7 +99,8 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         &["redrive_generation", "attempt", "failed_at", "error"],
         "No failed attempts.",
     );
-    // A finished job has no reason, and neither has any job of a stack before 0.1.4.
+    // The API explains why a job is waiting. There is no such reason for a finished job, or from a stack
+    // before 0.1.4.
     let reason = seen["reason"].is_object().then(|| problem(&seen["reason"]));
     [Some(record(&job, &fields, width())), reason, Some(failures)]
         .into_iter()
@@ -106,7 +109,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         .join("\n\n")
 }
 
-/// Another job's id with one of its fields, as in `5f1c0e9a77d2 (succeeded)`.
+/// Formats another job's id with one of its fields, as in `5f1c0e9a77d2 (succeeded)`.
 fn linked(other: &Value, field: &str) -> String {
     format!("{} ({})", cell("job_id", &other["job_id"]), cell(field, &other[field]))
 }

@@ -1,4 +1,4 @@
-//! Values as cells, and rows as tables that fit the terminal.
+//! Formats JSON values as cells, and rows as tables that fit the terminal.
 
 use chrono::{DateTime, Utc};
 use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle, Width};
@@ -7,13 +7,15 @@ use terminal_size::terminal_size;
 
 use crate::output::is_obeyed;
 
-/// Enough of an id to name its job in a command.
+/// How many characters of a job's id a table shows. That is enough to name the job in a command.
 pub const ID_SHOWN: usize = 12;
-/// No column is squeezed below this, so that reasons and times stay whole and sentences readable.
+/// No column is squeezed below this width, so that reasons and times stay on one line and sentences stay
+/// readable.
 const COLUMN_MIN: u16 = 24;
 const PADDING: u16 = 2;
 
-/// Text from outside without the control characters that a terminal would obey.
+/// Replaces the characters that a terminal would act on with spaces. Use it for any text that comes from
+/// outside, such as an error or a key.
 pub fn plain(text: &str) -> String {
     text.chars().map(|character| if is_obeyed(character) { ' ' } else { character }).collect()
 }
@@ -41,7 +43,7 @@ pub fn cell(field: &str, value: &Value) -> String {
 }
 
 fn heading(field: &str) -> String {
-    // An action's list has only a few of its jobs.
+    // The audit log lists only the first few jobs of an action, so the heading says so.
     if field == "job_ids" { "first jobs".to_owned() } else { field.replace('_', " ") }
 }
 
@@ -57,7 +59,8 @@ pub(super) fn table(rows: &Value, columns: &[&str], if_empty: &str) -> String {
     if items(rows).is_empty() { if_empty.to_owned() } else { fitted(items(rows), columns, width()) }
 }
 
-/// One row for each object, with those of its fields that any has. Where they do not fit side by side, one block.
+/// Formats a table with a row for each object, and leaves out the columns that are empty in all rows. If the
+/// columns do not fit into `width`, each object is printed as a block of lines instead.
 fn fitted(rows: &[Value], columns: &[&str], width: u16) -> String {
     let columns: Vec<_> =
         columns.iter().copied().filter(|column| rows.iter().any(|row| !row[column].is_null())).collect();

@@ -1,13 +1,13 @@
-//! The audit log and the quarantine, of which the API lists only the newest entries.
+//! Formats the audit log and the quarantine. The API lists only the newest entries of each.
 
 use serde_json::Value;
 
 use super::layout::{items, table};
 
-/// The length of the audit log's and the quarantine's lists.
+/// The most entries that the API returns from the audit log or the quarantine.
 const NEWEST_MAX: usize = 100;
 
-/// Without the previews, which changed nothing.
+/// Formats the audit log. Previews are left out, since they changed nothing.
 pub fn actions(actions: &Value) -> String {
     let done = items(actions).iter().filter(|action| action["dry_run"] == false).cloned().collect();
     table(&done, &["acted_at", "action", "result", "destination", "job_ids", "who", "why"], "No actions yet.")
@@ -19,7 +19,7 @@ pub fn quarantine(found: &Value) -> String {
     table(&found["messages"], &columns, "No quarantined messages.") + &cap(&found["messages"], "messages")
 }
 
-/// Marks a list that may have been cut.
+/// Returns a note for a list that is so long that the API may have cut it, or else an empty string.
 fn cap(list: &Value, noun: &str) -> String {
     if items(list).len() < NEWEST_MAX {
         String::new()

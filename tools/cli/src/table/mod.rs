@@ -1,4 +1,8 @@
-//! The API's responses as text for a terminal.
+//! Formats the API's responses as text for a terminal.
+//!
+//! `layout` builds cells and tables. The other modules each format one kind of response: `status` the
+//! pipeline and its workers, `jobs` jobs and their causes of death, `actions` previews and results, and
+//! `logs` the audit log and the quarantine.
 
 mod actions;
 mod jobs;

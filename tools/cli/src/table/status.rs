@@ -1,4 +1,4 @@
-//! The verdict, the destinations and the workers.
+//! Formats the output of `tailcar status` and `tailcar workers`.
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -19,7 +19,8 @@ pub fn status(now: &Value) -> String {
     }
     let mut parts: Vec<_> = items(&now["problems"]).iter().map(problem).collect();
     if now["problems"].is_null() {
-        // A stack of an earlier release has no verdict.
+        // A stack of an earlier release reports no list of problems, so show each destination's `trouble`
+        // instead.
         columns.push("trouble");
     } else if parts.is_empty() {
         let has_retries = items(&now["destinations"]).iter().any(|each| each["retrying"].as_u64() > Some(0));
@@ -31,7 +32,8 @@ pub fn status(now: &Value) -> String {
     parts.join("\n\n")
 }
 
-/// What was measured of a backlog that is too large for the table.
+/// Describes the last measurement of a backlog that is too large for the table, whose counts stop at
+/// `COUNT_MAX`. Returns `None` for a smaller backlog.
 fn large_backlog(destination: &Value, read_at: &Value) -> Option<String> {
     let backlog = &destination["backlog"];
     let jobs = backlog["jobs"]
@@ -61,7 +63,7 @@ pub fn problem(problem: &Value) -> String {
     ["summary", "advice"].map(|name| cell(name, &problem[name])).join("\n  ")
 }
 
-/// Marks the counts that mean "this many or more".
+/// Appends `+` to each count that has reached the API's limit, and so means "this many or more".
 fn with_caps(destination: &Value) -> Value {
     let mut marked = destination.clone();
     for count in ["scheduled", "unfinished", "running", "retrying", "parked", "dead"] {
@@ -86,7 +88,8 @@ pub fn workers(found: &Value) -> String {
         "seen_at",
         "health",
     ];
-    // The line of the health check is worth a column only where it says more than the state.
+    // Show a worker's health only where it says more than its state does. The column then disappears if it is
+    // empty for all workers.
     let mut listed = found["workers"].clone();
     for worker in listed.as_array_mut().into_iter().flatten() {
         if worker["health"] == worker["state"]
