@@ -10,7 +10,7 @@ use crate::fault::FaultPoint;
 /// The most jobs that are counted in one destination.
 pub(crate) const SIZE_MAX: i64 = 2_000_000;
 
-pub(super) async fn measure(db: impl PgExecutor<'_>) -> Result<(), Error> {
+pub(crate) async fn measure(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!("-- backlog::measure\nselect from tailcar_outbox.tailcar_measure_backlogs($1)", SIZE_MAX)
         .execute(db)
         .fault_point("backlog::measure")

@@ -88,9 +88,12 @@ pub(crate) async fn record_within(db: &PgPool, time: TimeLeft) {
 /// Counts the minutes of the last day that are missing or may have changed, newest first, and removes older ones. Also
 /// measures the backlogs.
 pub async fn record(db: &PgPool) -> Result<(), Error> {
-    record_on(&BoundedPool::whole(db)).await
+    let db = BoundedPool::whole(db);
+    record_on(&db).await?;
+    db.run(async |db| backlog::measure(db).await).await
 }
 
+/// Like [`record`], but leaves the backlogs to the caller.
 pub(crate) async fn record_on(db: &BoundedPool) -> Result<(), Error> {
     let mut counted = None;
     for _ in 0..MINUTES_PER_RUN {
@@ -99,7 +102,6 @@ pub(crate) async fn record_on(db: &BoundedPool) -> Result<(), Error> {
             break;
         }
     }
-    db.run(async |db| backlog::measure(db).await).await?;
     db.run(async |db| compact(db).await).await
 }
 

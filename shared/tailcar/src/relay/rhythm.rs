@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The longest time for which a relay reads on in a lane before it considers a rescan.
+/// The longest time for which a relay reads on in a lane, and so the longest time between two rescans.
 pub(crate) const PASS_MAX: Duration = Duration::from_secs(3);
 /// How long a lane is read at the shortest interval after something was found.
 const ACTIVE: Duration = Duration::from_secs(1);
@@ -14,10 +14,8 @@ const ACTIVE_POLL: Duration = Duration::from_millis(10);
 /// The longest pause between two polls of a lane.
 pub(crate) const IDLE_POLL: Duration = Duration::from_millis(180);
 /// The time from one rescan to the next, as a multiple of the time that the rescan took. So rescans take at most one twentieth
-/// of the time, unless that would put them more than [`RESCAN_WAIT_MAX`] apart.
+/// of the time, unless that would put them more than [`PASS_MAX`] apart.
 const RESCAN_SPACING: u32 = 20;
-/// The longest time between two rescans, and so the longest wait of an event whose transaction was open for long.
-const RESCAN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) struct Rhythm {
     /// The next pause, unless something is found.
@@ -58,7 +56,7 @@ impl Rhythm {
     /// Records a rescan, and schedules the next one. A rescan is cheap, unless an old snapshot keeps published events in the
     /// index. So the longer this one took, the later the next one comes, up to a limit.
     pub(crate) fn rescanned(&mut self, began: Instant, took: Duration) {
-        self.rescan_at = began + (took * RESCAN_SPACING).min(RESCAN_WAIT_MAX);
+        self.rescan_at = began + (took * RESCAN_SPACING).min(PASS_MAX);
     }
 }
 
@@ -85,6 +83,6 @@ mod tests {
         rhythm.rescanned(began, Duration::from_millis(50));
         assert_eq!(rhythm.rescan_at, began + Duration::from_secs(1));
         rhythm.rescanned(began, Duration::from_secs(2));
-        assert_eq!(rhythm.rescan_at, began + RESCAN_WAIT_MAX);
+        assert_eq!(rhythm.rescan_at, began + PASS_MAX);
     }
 }

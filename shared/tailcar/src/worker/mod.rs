@@ -21,6 +21,7 @@
 //! | `recorder` | records failures, and any other outcomes that the exchange does not |
 //! | `leases` | renews the claims of running jobs, and writes the heartbeat |
 //! | `supervisor`, `upkeep` | own the pipeline, and run the reconciler, the schedules and the janitor |
+//! | `throttle` | spaces out the scans that an old snapshot makes slow |
 //! | `status`, `routes`, `metrics` | the health check, the console and the metrics |
 //! | `context` | what the destinations share |
 //!
@@ -57,6 +58,7 @@ pub(crate) mod source;
 mod start;
 mod status;
 mod supervisor;
+mod throttle;
 mod transactions;
 pub(crate) mod upkeep;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::select;
@@ -22,6 +22,7 @@ use tracing::{info, warn};
 use super::options::Options;
 use super::start::{Started, patiently, start};
 use super::status::{Phase, Status};
+use super::throttle::Throttle;
 use super::upkeep::{STEP, Upkeep, step};
 use crate::Pipeline;
 use crate::database::bounded_pool::BoundedPool;
@@ -180,7 +181,7 @@ async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack:
 /// for events that were deleted, or that a stack sent before it was removed.
 async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
-    let (pause, position) = (options.lease.min(STEP), Mutex::default());
+    let (pause, position, mut throttle) = (options.lease.min(STEP), Mutex::default(), Throttle::default());
     // The retention is rounded as the database stores it, so that equal settings compare equal.
     let own_s = interval(options.retention).microseconds.unsigned_abs() / 1_000_000;
     let mut known = BTreeSet::from([own_s]);
@@ -190,7 +191,14 @@ async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: 
         let chosen = step("choice of a reconciler", volunteer).await;
         is_reconciler.set(chosen == Some(Reconciler::This));
         match chosen {
-            Some(Reconciler::This) => upkeep.reconcile(&pace, &position).await,
+            // While this worker rests it goes on volunteering, or another one would make the same slow scan.
+            Some(Reconciler::This) if throttle.is_due() => {
+                let began = Instant::now();
+                // A run that has repaired something was slow for a good reason, and may have left more to do.
+                if upkeep.reconcile(&pace, &position).await.is_some_and(|report| report.requeued == 0) {
+                    throttle.record(began.elapsed());
+                }
+            }
             Some(Reconciler::Another { retention: Some(other) }) if known.insert(other.as_secs()) => {
                 warn!(own_s, other_s = other.as_secs(), "{OTHER_RETENTION}");
             }

@@ -12,14 +12,15 @@ use chrono::TimeDelta;
 use tokio::time::sleep;
 
 use super::leases::Contact;
+use super::throttle::Throttle;
 use crate::database::Declarations;
 use crate::database::bounded_pool::BoundedPool;
-use crate::monitor::throughput;
+use crate::monitor::{backlog, throughput};
 use crate::periodic::PeriodicJobs;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 use crate::repair::janitor::{self, Retention};
-use crate::repair::reconciler::{self, Pace, Position};
+use crate::repair::reconciler::{self, Pace, Position, ReconcilerReport};
 
 /// The time limit of one round of the reconciler or the janitor. No further statement begins after it.
 pub(crate) const STEP: Duration = Duration::from_mins(1);
@@ -42,8 +43,8 @@ pub(crate) struct Upkeep {
 }
 
 impl Upkeep {
-    pub async fn reconcile(&self, pace: &Pace, position: &Mutex<Position>) {
-        step("reconciler", reconciler::run_briefly(&self.db, pace, TimeLeft::lasting(STEP), position)).await;
+    pub async fn reconcile(&self, pace: &Pace, position: &Mutex<Position>) -> Option<ReconcilerReport> {
+        step("reconciler", reconciler::run_briefly(&self.db, pace, TimeLeft::lasting(STEP), position)).await
     }
 
     pub async fn enqueue_periodic(&self) -> Infallible {
@@ -104,10 +105,17 @@ impl Upkeep {
     /// Records the counts for the console's charts. It does so only while this process `is_reconciler`, since each further
     /// process would count the same jobs again.
     pub async fn record_throughput(&self, is_reconciler: impl Fn() -> bool) -> Infallible {
+        let mut throttle = Throttle::default();
         loop {
             sleep(5 * self.tick).await;
-            if is_reconciler() {
-                step("record of throughput", throughput::record_on(&self.db)).await;
+            if !is_reconciler() {
+                continue;
+            }
+            step("record of throughput", throughput::record_on(&self.db)).await;
+            if throttle.is_due() {
+                let began = Instant::now();
+                step("measurement of backlogs", self.db.run(async |db| backlog::measure(db).await)).await;
+                throttle.record(began.elapsed());
             }
         }
     }

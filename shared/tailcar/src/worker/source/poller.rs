@@ -1,7 +1,8 @@
 //! Polls all of a worker's idle destinations with one statement, and wakes those that have work.
 //!
-//! An ordinary poll, or *look*, sees only the events that became due in the last few seconds. A *rescan* reads each destination
-//! from the start, and so finds the events that committed behind its cursor.
+//! An ordinary poll, or *look*, sees only the events that became due in the last few seconds. A *rescan* reads further back, and
+//! so finds the events that committed behind a destination's cursor. It reads from the very start whenever that is cheap. While
+//! an old snapshot makes that slow, most rescans read only the last minutes, and whatever the one before has left.
 //!
 //! The poller only wakes destinations and moves their cursors back. After an error it does so for all of them, and each then
 //! reports its own error.
@@ -11,6 +12,7 @@ use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -22,6 +24,7 @@ use crate::job::hint;
 use crate::job::values::interval;
 use crate::relay::outbox::Cursor;
 use crate::relay::rhythm::Rhythm;
+use crate::worker::throttle::Throttle;
 
 /// The pause before the first look after an enqueue in this process, whose commit is still to come. Each further pause is twice
 /// as long.
@@ -36,9 +39,14 @@ const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
 /// How far back a look reads. An event is due from the start of its writer's transaction, so a look finds the events of
 /// transactions that took no longer than this. A rescan finds the others.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
+/// How far back every rescan reads. The events of a transaction that took longer wait for a rescan from the very start.
+const RESCAN_REACH: Duration = Duration::from_mins(2);
 
 /// The destinations that have work. After a rescan, each comes with the position at which its due events begin.
 type Found = Vec<(String, Option<Cursor>)>;
+
+/// The destinations to rescan, each with the time from which to read it. `None` stands for the very start.
+type Starts = BTreeMap<String, Option<DateTime<Utc>>>;
 
 #[derive(Default)]
 pub(in crate::worker) struct Poller {
@@ -52,9 +60,8 @@ pub(in crate::worker) struct Poller {
 impl Poller {
     /// Runs the poller's three loops.
     ///
-    /// While an old snapshot is open, a rescan has to pass every event since that snapshot, which is slow. So rescans have a
-    /// loop of their own, and use the connections for `upkeep`. Otherwise a rescan and two slow repairs could take all
-    /// connections from the jobs.
+    /// Rescans can be slow, so they have a loop of their own, and use the connections for `upkeep`. Otherwise a rescan and two
+    /// slow repairs could take all connections from the jobs.
     pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
             never = self.rescan(upkeep) => never,
@@ -65,12 +72,19 @@ impl Poller {
 
     /// Rescans as often as that is cheap. The same statement looks at the idle destinations.
     async fn rescan(&self, db: &BoundedPool) -> Infallible {
-        let mut rhythm = Rhythm::new();
+        let (mut rhythm, mut from_start, mut starts) = (Rhythm::new(), Throttle::default(), Starts::new());
         loop {
-            if rhythm.is_rescan_due() {
-                let (began, all) = (Instant::now(), names(self.first_due().keys()));
-                self.look(db, &all).await;
-                rhythm.rescanned(began.into_std(), began.elapsed());
+            let (began, is_from_start) = (Instant::now(), from_start.is_due());
+            if is_from_start || rhythm.is_rescan_due() {
+                for name in self.first_due().keys() {
+                    starts.entry((*name).to_owned()).or_default();
+                }
+                self.look_and_rescan(db, &mut starts, is_from_start).await;
+                if is_from_start {
+                    from_start.record(began.elapsed());
+                } else {
+                    rhythm.rescanned(began.into_std(), began.elapsed());
+                }
                 self.rescanned.notify_one();
             }
             sleep(IDLE).await;
@@ -81,7 +95,7 @@ impl Poller {
     async fn look_between_rescans(&self, db: &BoundedPool) -> Infallible {
         loop {
             if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
-                self.look(db, &[]).await;
+                self.look(db).await;
             }
         }
     }
@@ -94,7 +108,7 @@ impl Poller {
             let was_resting = pause == IDLE;
             tokio::select! {
                 () = sleep_until(look_at), if !was_resting => {
-                    let has_woken = self.look(db, &[]).await;
+                    let has_woken = self.look(db).await;
                     pause = (pause * 2).clamp(if has_woken { ACTIVE } else { HINTED }, IDLE);
                     look_at = Instant::now() + pause;
                 }
@@ -145,16 +159,26 @@ impl Poller {
         });
     }
 
-    /// Looks at the idle destinations, and reads those of `rescanned` from the start. Returns whether any has work.
-    async fn look(&self, db: &BoundedPool, rescanned: &[String]) -> bool {
-        let idle = names(self.idle.borrow().iter());
-        if idle.is_empty() && rescanned.is_empty() {
+    /// Looks at the idle destinations. Returns whether any has work.
+    async fn look(&self, db: &BoundedPool) -> bool {
+        self.look_and_rescan(db, &mut Starts::new(), false).await
+    }
+
+    /// Like [`look`](Self::look), but also rescans the destinations of `starts`, and moves their starts on.
+    async fn look_and_rescan(&self, db: &BoundedPool, starts: &mut Starts, is_from_start: bool) -> bool {
+        let idle: Vec<_> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
+        if idle.is_empty() && starts.is_empty() {
             return false;
         }
-        let found = db.run(async |db| ask(db, &idle, rescanned).await).await.unwrap_or_else(|_| {
-            let rewound = rescanned.iter().map(|name| (name.clone(), Some(Cursor::START)));
-            idle.iter().map(|name| (name.clone(), None)).chain(rewound).collect()
-        });
+        let found =
+            db.run(async |db| ask(db, &idle, starts, is_from_start).await).await.unwrap_or_else(|_| {
+                // A cursor goes back only to its destination's start. If a timeout has ended a rescan from the very start, it would
+                // end an exchange from there too.
+                let at = |next_attempt_at| Cursor { next_attempt_at, sequence: 0 };
+                let rewound =
+                    starts.iter().map(|(name, start)| (name.clone(), Some(start.map_or(Cursor::START, at))));
+                idle.iter().map(|name| (name.clone(), None)).chain(rewound).collect()
+            });
         for (name, first) in &found {
             if let Some(known) = self.first_due().get_mut(name.as_str()) {
                 *known = first.or(*known);
@@ -167,24 +191,39 @@ impl Poller {
     }
 }
 
-fn names<'a>(destinations: impl Iterator<Item = &'a &'static str>) -> Vec<String> {
-    destinations.map(|name| (*name).to_owned()).collect()
-}
-
-async fn ask(db: &mut PgConnection, idle: &[String], rescanned: &[String]) -> Result<Found, Error> {
+async fn ask(
+    db: &mut PgConnection,
+    idle: &[String],
+    starts: &mut Starts,
+    is_from_start: bool,
+) -> Result<Found, Error> {
+    let (rescanned, since): (Vec<_>, Vec<_>) =
+        starts.iter().map(|(name, start)| (name.clone(), start.filter(|_| !is_from_start))).unzip();
     let rows = sqlx::query!(
         r#"
         -- poller::ask
-        select queue as "destination!", due_at, place from tailcar_outbox.tailcar_first_due($3)
+        select queue as "destination!", due_at, place, next_start from tailcar_outbox.tailcar_first_due($3, $4, $5)
          union all
-        select unnest(tailcar_outbox.tailcar_due_destinations($1, $2)), null, null
+        select unnest(tailcar_outbox.tailcar_due_destinations($1, $2)), null, null, null
         "#,
         idle,
         interval(RECENT),
-        rescanned,
+        &rescanned,
+        &since as &[Option<DateTime<Utc>>],
+        interval(RESCAN_REACH),
     );
-    let rows = rows.fetch_all(db).fault_point("poller::ask").await?;
-    // A cursor stands just before the event that is read next.
-    let before = |(next_attempt_at, place): (_, i64)| Cursor { next_attempt_at, sequence: place - 1 };
-    Ok(rows.into_iter().map(|row| (row.destination, row.due_at.zip(row.place).map(before))).collect())
+    let mut found = Found::new();
+    for row in rows.fetch_all(db).fault_point("poller::ask").await? {
+        // A cursor stands just before the event that is read next.
+        let before = |(next_attempt_at, place): (_, i64)| Cursor { next_attempt_at, sequence: place - 1 };
+        let (first, is_rescan) = (row.due_at.zip(row.place).map(before), row.next_start.is_some());
+        if is_rescan {
+            starts.insert(row.destination.clone(), row.next_start);
+        }
+        // The rescan has a row for every destination, and the look only for those that have work.
+        if first.is_some() || !is_rescan {
+            found.push((row.destination, first));
+        }
+    }
+    Ok(found)
 }

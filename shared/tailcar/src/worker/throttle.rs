@@ -1,0 +1,50 @@
+//! Spaces out a recurring scan by what it costs.
+//!
+//! A scan that reads an index from its start usually takes a millisecond. While an old snapshot keeps the dead rows, it can take
+//! many seconds, and push the rows that jobs need out of the database's cache. At a fixed pace such scans would soon run without
+//! a break.
+
+use std::time::{Duration, Instant};
+
+/// The rest after a scan is this many times as long as the scan.
+const REST_FACTOR: u32 = 20;
+/// The longest rest, so that the scan is back at its usual pace soon after the snapshot has ended.
+const REST_MAX: Duration = Duration::from_mins(5);
+
+#[derive(Default)]
+pub(super) struct Throttle {
+    last_took: Duration,
+    rest_until: Option<Instant>,
+}
+
+impl Throttle {
+    pub fn is_due(&self) -> bool {
+        self.rest_until.is_none_or(|until| until <= Instant::now())
+    }
+
+    /// Records a scan that has just ended. The shorter of the last two counts, since a single slow one has probably only waited
+    /// for a lock or an outage.
+    pub fn record(&mut self, took: Duration) {
+        let cost = took.min(std::mem::replace(&mut self.last_took, took));
+        self.rest_until = Some(Instant::now() + (cost * REST_FACTOR).min(REST_MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_two_slow_scans_in_a_row_cause_a_rest_and_that_is_bounded() {
+        let (mut throttle, slow) = (Throttle::default(), Duration::from_hours(1));
+        for took in [slow, Duration::ZERO, slow] {
+            throttle.record(took);
+            assert!(throttle.is_due());
+        }
+
+        throttle.record(slow);
+
+        assert!(!throttle.is_due());
+        assert!(throttle.rest_until <= Some(Instant::now() + REST_MAX));
+    }
+}
