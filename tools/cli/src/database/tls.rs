@@ -43,10 +43,9 @@ impl Tls {
         let (mode, roots) = match (mode, roots) {
             (PgSslMode::Disable, _) => (mode, None),
             (_, Some(roots)) if roots == SYSTEM => (PgSslMode::VerifyFull, Some(roots)),
-            // If libpq cannot verify in these modes, it connects without TLS. So roots would protect nothing.
-            (PgSslMode::Allow | PgSslMode::Prefer, _) => (mode, None),
             (PgSslMode::Require, Some(roots)) if exists(&roots) => (PgSslMode::VerifyCa, Some(roots)),
-            (PgSslMode::Require, _) => (mode, None),
+            // With `allow` and `prefer`, libpq goes on without TLS if it cannot verify. So roots would protect nothing.
+            (PgSslMode::Allow | PgSslMode::Prefer | PgSslMode::Require, _) => (mode, None),
             // libpq refuses this. Anybody can get a certificate from a public authority, so only its name proves anything.
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, None) => (PgSslMode::VerifyFull, None),
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, roots) => (mode, roots),

@@ -97,7 +97,7 @@ fn server(url: &Url, login: &PgConnectOptions) -> Server {
 fn needs_tunnel(tls: &Tls, failure: &sqlx::Error) -> bool {
     match failure {
         sqlx::Error::Tls(_) => true,
-        sqlx::Error::Io(error) => error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()),
+        sqlx::Error::Io(error) => matches!(error.get_ref(), Some(cause) if cause.is::<rustls::Error>()),
         // In this mode libpq tries TLS after a refusal, and sqlx never does.
         refusal => matches!(tls.mode, PgSslMode::Allow) && is_refused(refusal),
     }

@@ -81,7 +81,7 @@ impl Source for Login {
             match self.access {
                 Access::Url(_) => return Ok(None),
                 Access::Iam { .. } if failure.is_some_and(is_refused) => {
-                    self.signer.require_unexpired().await?
+                    self.signer.require_unexpired().await?;
                 }
                 _ => {}
             }
