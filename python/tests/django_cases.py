@@ -16,7 +16,7 @@ from django.test import TestCase, override_settings
 from django.utils import timezone
 from shop.models import Order
 from tailcar.django import Django
-from tailcar.django.tasks import Backend, add_tasks, cancel, options
+from tailcar.django.tasks import Backend, add_tasks, cancel, death, options
 from tailcar.django.testing import queued, run_queued
 
 if django.VERSION >= (6, 0):
@@ -31,6 +31,17 @@ TWINS = (lambda: 1, lambda: 2)
 def hook(job):
     Order.objects.create(email=job.job_type)
     yield
+
+
+@task
+async def mourn(email, *, times):
+    await Order.objects.acreate(email=f"{email} {times} {death().reason} {death().job_id[:32]}")
+
+
+@task
+@options(on_failure=mourn)
+def doomed(email, *, times):
+    raise tailcar.Permanent("REFUSED")
 
 
 @task(priority=10)
@@ -172,11 +183,19 @@ class Tasks(TestCase):
         self.assertRaisesMessage(ImproperlyConfigured, "test_cases.<lambda>", add_tasks, tailcar.Pipeline(Django()), "twins")
 
     def test_bad_arguments_are_refused_and_the_transaction_goes_on(self):
-        for bad in (Order(), float("nan"), "\0", "x" * 70_000):
+        for bad in (Order(), float("nan"), "\0", "x" * 1_100_000):
             self.assertRaises((TypeError, ValueError), plain.enqueue, bad)
         plain.enqueue((1, {2: None}), then=2**70)
 
         self.assertEqual([job.payload for job in queued()], [{"args": [[1, {"2": None}]], "kwargs": {"then": 2**70}}])
+
+    def test_task_that_dies_is_followed_by_its_failure_task_with_the_same_arguments(self):
+        dead = doomed.enqueue("buyer", times=2)
+
+        self.assertEqual([outcome.state for outcome in run_queued()], ["dead", "succeeded"])
+
+        self.assertEqual((Order.objects.get().email, death()), (f"buyer 2 REFUSED {dead.id}", None))
+        self.assertRaisesMessage(TypeError, "decorate the function with @task", options, on_failure=hook)
 
     def test_task_is_cancelled_by_its_whole_id_and_no_other_is(self):
         kept, dropped = plain.enqueue("kept"), plain.enqueue("dropped")

@@ -27,8 +27,10 @@ def mail(kind, _):
 
 
 def write_part(part):
-    if part.number == 1 and is_first("part"):
+    if part.export_id == 1 and part.number == 1 and is_first("part"):
         os._exit(1)
+    if part.export_id == 3 and part.number == 0 and is_first("refused part"):
+        raise tailcar.Permanent("REFUSED")
 
 
 def compress(export_id):
@@ -47,8 +49,8 @@ def render(_, page):
         assert tailcar.stop_signal().wait(60)
 
 
-def upload(export_id):
-    if export_id == 1:
+def upload(upload_id):
+    if upload_id == 1:
         raise tailcar.Permanent("REFUSED")
 
 

@@ -323,11 +323,11 @@ def test_unset_fields_arrive_unset_only_if_the_type_asks_for_it(outbox, exclude_
     [
         (Line(Decimal(1), float("nan")), "JSON cannot hold"),
         (Order(uuid4(), TOMORROW, [Parcel(Decimal(1), 1.0, "fragile")], 1), "another value for lines"),
-        (Profile(userId=1, extra=[1e300] * 300), "64 KiB"),
+        (Profile(userId=1, extra=[1e300] * 4000), "longer than 1 MiB"),
         (Line(Decimal(1), "heavy"), "weight"),
         (Work("a\0"), "NUL"),
         (Work("\ud800"), "JSON cannot hold"),
-        (Work("a" * 65536), "64 KiB"),
+        (Work("я" * 2**19), r"it has 10485\d\d bytes; store the data and refer to it"),
         (Profile(userId=1, token="secret"), "another value for token"),
         (Profile(userId=1, extra=TOMORROW), "another value for extra"),
         (Profile(userId=1, extra=object()), "JSON cannot hold"),

@@ -69,7 +69,7 @@ class Misbehaviour:
             WORK.enqueue(self.db, Work(name), key="key")
 
     def enqueues_a_bad_payload(self):
-        WORK.enqueue(self.db, Work("x" * 70_000))
+        WORK.enqueue(self.db, Work("x" * 1_100_000))
 
     def publishes_a_conflicting_event(self):
         for body in ("one", "two"):

@@ -2,9 +2,11 @@
 
 import runpy
 from collections import Counter
+from functools import partial
 from types import SimpleNamespace
 
 import manual
+import psycopg
 import pytest
 from subject import until
 
@@ -27,7 +29,8 @@ def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path, recipes):
         job_type.enqueue(db, recipes.About(17))
     for export_id, parts in ((1, 5), (2, 0)):
         recipes.begin_export(db, export_id, parts)
-        recipes.begin_upload(db, export_id)
+        db.execute("insert into upload values (%s)", [export_id])
+        recipes.upload.enqueue(db, recipes.About(export_id))
 
     start("tailcar", "worker", "recipes", "--processes=2", cwd=tmp_path)
 
@@ -37,7 +40,21 @@ def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path, recipes):
     assert Counter(calls) == once | {"newsletter": 20, "part": 2, "progress (50, None)": 2, "bus": 2}
     assert calls[calls.index("password-mail") :].count("newsletter") > 10
     exports = db.execute("select parts_left, url, has_failed from export order by id").fetchall()
-    assert exports == [(0, "/exports/1.zip", True), (0, "/exports/2.zip", None)]
+    assert exports == [(0, "/exports/1.zip", False), (0, "/exports/2.zip", None)]
+    assert outbox.value("select array(select state from upload order by id)") == ["failed", "done"]
+
+
+def test_dead_part_fails_its_export_and_a_copy_counts_only_if_its_part_is_missing(tailcar_jobs, outbox, recipes, monkeypatch):
+    monkeypatch.setattr(recipes.service, "connect", partial(psycopg.connect, outbox.url))
+    jobs, export = tailcar_jobs(recipes.pipeline, outbox.url), "select array[parts_left, has_failed::integer] from export"
+    recipes.begin_export(outbox.db, 3, 2)
+    assert Counter(outcome.state for outcome in jobs.run_queued()) == {"dead": 1, "succeeded": 2}
+
+    jobs.run(recipes.part, recipes.Part(3, 1))
+    assert (outbox.value(export), jobs.run_queued()) == ([1, 1], [])
+
+    jobs.run(recipes.part, recipes.Part(3, 0))
+    assert (outbox.value(export), [outcome.state for outcome in jobs.run_queued()]) == ([0, 0], ["succeeded"])
 
 
 def test_long_job_resumes_after_a_deploy_and_repeats_no_page(outbox, start, tmp_path, recipes):

@@ -11,7 +11,7 @@ welcome.enqueue(connection, Welcome(user_id=17), key="user:17")
 
 from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, SchemaTooOld
 from ._events import publish, publish_async
-from ._handler import Job
+from ._handler import Death, Job
 from ._job_type import JobState, JobType
 from ._login import connection_parameters
 from ._pipeline import Pipeline
@@ -23,6 +23,7 @@ from ._wake import wake, wake_async
 __all__ = [
     "Busy",
     "Conflict",
+    "Death",
     "Enqueued",
     "Error",
     "GroupBusy",

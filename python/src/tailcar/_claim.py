@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, TypeVar
 
-from ._handler import Job
+from ._handler import Death, Job
 from ._job_type import JobType
 
 P = TypeVar("P")
@@ -17,6 +17,7 @@ P = TypeVar("P")
 CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
                   date_part('epoch', enqueued_at), current_setting('tailcar.job')
              from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
+DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death")
 PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+)?", re.ASCII)
 
 
@@ -37,11 +38,13 @@ class Claim:
     dead_reason: str | None = None
     """Only if this claim has found that the job cannot run again, as after a crash in its last attempt."""
     last_error: str | None = None
+    death: dict[str, Any] | None = None
+    """Only a failure job has this."""
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
         *columns, more = row
-        return cls(*columns, *map(json.loads(more).get, ("job_type", "group", "trace_header", "dead_reason", "last_error")))
+        return cls(*columns, *map(json.loads(more).get, DETAILS))
 
     def job(self, job_type: JobType[P]) -> Job[P]:
         return self._with(job_type._codec.decode(self.payload))
@@ -52,7 +55,8 @@ class Claim:
     def _with(self, payload: P) -> Job[P]:
         tick, counts = self._tick(), (self.attempt, self.max_attempts, self.deferrals)
         enqueued_at = tick or datetime.fromtimestamp(self.enqueued_at, timezone.utc)
-        return Job(self.job_id, payload, self.key, *counts, enqueued_at, self.group, tick, self.job_type, self.trace_header)
+        origin = (self.job_type, self.trace_header, read_death(self.death))
+        return Job(self.job_id, payload, self.key, *counts, enqueued_at, self.group, tick, *origin)
 
     def _tick(self) -> datetime | None:
         """From the key, since a job that is enqueued after its tick is stored as due at once."""
@@ -60,3 +64,7 @@ class Claim:
             with suppress(ValueError):
                 return datetime.fromisoformat(f"{found[1]}+00:00")
         return None
+
+
+def read_death(fields: dict[str, Any] | None) -> Death | None:
+    return Death(fields["job_id"], fields["reason"], fields["error"]) if fields else None

@@ -19,6 +19,18 @@ ISOLATIONS: tuple[Isolation, ...] = get_args(Isolation)
 
 
 @dataclass(frozen=True)
+class Death:
+    """Why a job has died, as its failure job gets it. It stays the same if the dead job is redriven or deleted."""
+
+    job_id: str
+    """The id of the dead job."""
+    reason: str
+    """A word in capitals, such as `ATTEMPTS_EXHAUSTED`, `EXPIRED`, or the reason of a `Permanent`."""
+    error: str | None
+    """The dead job's last error. A job that has expired before its first attempt has none."""
+
+
+@dataclass(frozen=True)
 class Job(Generic[P]):
     """What a handler gets."""
 
@@ -42,6 +54,8 @@ class Job(Generic[P]):
     """The name of its type."""
     trace_header: str | None = field(default=None, compare=False)
     """The trace that it was enqueued in: see `trace_with`."""
+    death: Death | None = field(default=None, compare=False)
+    """For a failure job: which job has died, and why. See `Pipeline.on_failure`."""
 
 
 @dataclass(frozen=True)
@@ -86,6 +100,7 @@ class Handler:
         return self.job_type._describe() | {
             "has_transaction": self.has_transaction,
             "checks_kind": True,
+            "reads_death": True,
             "is_movable": self.is_movable,
             "timeout": timeout,
         }

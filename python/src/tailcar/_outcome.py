@@ -1,11 +1,24 @@
 """What the helpers for pytest and for Django's tests share."""
 
+import json
 from dataclasses import dataclass
+from typing import Any
 
 from ._job_type import JobState
+from ._pipeline import Pipeline
 
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
 UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
+# In production the command writes these rows. Without them the database would enqueue no failure job.
+DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
+                                                         failure_job_type, digest, failure_digest, held_until)
+             select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', 'test', now()
+               from json_to_recordset(%s::text::json) as (name text, destination text, max_attempts integer,
+                                                          backoff_base interval, backoff_cap interval, failure_type text)
+                 on conflict (job_type) do update
+                set (destination, max_attempts, failure_job_type, digest, failure_digest)
+                        = (excluded.destination, excluded.max_attempts, excluded.failure_job_type, 'test', 'test')
+             returning job_type"""
 
 
 @dataclass(frozen=True)
@@ -15,3 +28,10 @@ class Outcome:
     state: JobState
     error: BaseException | None
     """What its handler raised, if anything."""
+
+
+def declarations(pipeline: Pipeline[Any]) -> str:
+    """The parameter of `DECLARE`."""
+    failure_types = {each["job_type"]: each["failure_type"] for each in pipeline._failure_jobs}
+    handlers = pipeline._handlers.items()
+    return json.dumps([handler.describe() | {"failure_type": failure_types.get(name)} for name, handler in handlers])

@@ -14,7 +14,8 @@ from ._errors import PayloadError
 
 P = TypeVar("P")
 
-BYTES_MAX = 64 * 1024
+BYTES_MAX = 1024 * 1024
+COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 class Codec(Generic[P]):
@@ -42,14 +43,18 @@ class Codec(Generic[P]):
                 exclude_unset=self._exclude_unset,
                 warnings="error",
             )
-            text = _json(dump(mode="json"), dump())
+            plain = dump(mode="json")
+            # The exact text is never shorter than this one, but takes ten times as long. So a huge payload is refused without it.
+            text = COMPACT.encode(plain)
+            if len(text) <= BYTES_MAX:
+                text = _json(plain, dump())
             size = len(text.encode())
         except ValueError as error:
             raise PayloadError(f"JSON cannot hold the payload: {error}") from None
         if not text.startswith("{"):
             raise PayloadError("the payload is not an object in JSON")
         if size > BYTES_MAX:
-            raise PayloadError("the payload is longer than 64 KiB; store the data and refer to them")
+            raise PayloadError(f"the payload is longer than 1 MiB: it has {size} bytes; store the data and refer to it")
         sent, arrived = _fields(payload), _fields(self.decode(text))
         if changed := [name for name in sent if _comparable(sent[name]) != _comparable(arrived.get(name))]:
             raise PayloadError(f"the handler would get another value for {', '.join(changed)}")

@@ -22,7 +22,7 @@ P = TypeVar("P")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-DESCRIPTION_VERSION = 3
+DESCRIPTION_VERSION = 4
 WORKER_PROTOCOL = 1
 
 External = Callable[[Job[P]], Awaitable[None] | None]
@@ -63,6 +63,7 @@ class Pipeline(Generic[Db]):
         self._hook: Hook | None = None
         self._schedules: list[dict[str, object]] = []
         self._limits: list[dict[str, object]] = []
+        self._failure_jobs: list[dict[str, str]] = []
 
     def transaction(
         self, job_type: JobType[P], *, isolation: Isolation | None = None, timeout: timedelta | None = None
@@ -126,6 +127,16 @@ class Pipeline(Generic[Db]):
         for rule in rules(concurrency, in_order, latest, group_rate, destination_rate):
             self._limits.append({"destination": str(destination), "rule": rule, "place": _place_of_caller()})
 
+    def on_failure(self, job_type: JobType[Any], failure_type: JobType[Any]) -> None:
+        """Has a *failure job* of `failure_type` enqueued whenever a job of `job_type` dies, also of a crash or an expiry.
+
+        It has the dead job's payload, and `job.death` says why that job has died. A cancelled or stale job gets none. It is
+        skipped if the dead job is redriven before it starts. Both types need a handler in this pipeline.
+        """
+        if not (isinstance(job_type, JobType) and isinstance(failure_type, JobType)):
+            raise TypeError(f"on_failure takes two JobTypes, not {job_type!r} and {failure_type!r}")
+        self._add_failure_job(job_type.name, failure_type.name, _place_of_caller())
+
     def leave_to_workers(self, destination: str) -> None:
         """Has a stack leave the jobs of `destination` to `tailcar worker --queue`, where they may run for hours."""
         self._for_workers.add(str(destination))
@@ -141,6 +152,9 @@ class Pipeline(Generic[Db]):
             }
         )
 
+    def _add_failure_job(self, job_type: str, failure_type: str, place: str) -> None:
+        self._failure_jobs.append({"job_type": job_type, "failure_type": failure_type, "place": place})
+
     def _add(self, handler: Handler) -> None:
         name = handler.job_type.name
         if name in self._handlers:
@@ -150,8 +164,8 @@ class Pipeline(Generic[Db]):
     def _describe(self) -> dict[str, object]:
         """For the command, which is all of the pipeline but its handlers."""
         return {
-            # An older command can honour all the rest.
-            "version": DESCRIPTION_VERSION if self._for_workers else 2,
+            # The lowest that has all the parts in use, so that an older command refuses only what it would ignore.
+            "version": DESCRIPTION_VERSION if self._failure_jobs else 3 if self._for_workers else 2,
             "worker_protocol": WORKER_PROTOCOL,
             "can_preload": True,
             "can_thread": True,
@@ -161,6 +175,7 @@ class Pipeline(Generic[Db]):
             "event_queues": self._event_queues,
             "limits": self._limits,
             "for_workers": sorted(self._for_workers),
+            "failure_jobs": self._failure_jobs,
         }
 
 

@@ -21,6 +21,8 @@ TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}
 
 PART_JOBS_MAX = 2_000
 """So many small jobs take the server some megabytes, and make the round trip negligible."""
+PART_CHARACTERS_MAX = 16 * 1024 * 1024
+"""A part is also full with this much payload, which the server holds several times over."""
 
 
 @dataclass(frozen=True)
@@ -133,7 +135,7 @@ Written = tuple[int, str, str]
 
 def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
     """Statements for a large batch, by id so that overlapping calls do not deadlock. None if that changes a group's order."""
-    if len(jobs) <= PART_JOBS_MAX or not all(isinstance(job, JobRequest) for job in jobs):
+    if not all(isinstance(job, JobRequest) for job in jobs) or len(_cut(jobs, range(len(jobs)))) == 1:
         return []
     order = sorted(range(len(jobs)), key=lambda at: jobs[at]._id_of_key())
     last: dict[str, int] = {}
@@ -147,7 +149,20 @@ def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
         whole = enqueuing([jobs[at] for at in positions])
         return Call(whole.sql, whole.parameters, lambda row: list(zip(positions, row[0], row[1], strict=True)), bool(last))
 
-    return [part(order[start : start + PART_JOBS_MAX]) for start in range(0, len(order), PART_JOBS_MAX)]
+    return list(map(part, _cut(jobs, order)))
+
+
+def _cut(jobs: Sequence[JobRequest], order: Iterable[int]) -> list[list[int]]:
+    """Divides the positions in `order` among parts that are not too large for one statement."""
+    parts: list[list[int]] = [[]]
+    characters = 0
+    for at in order:
+        characters += len(jobs[at]._payload)
+        if len(parts[-1]) == PART_JOBS_MAX or characters > PART_CHARACTERS_MAX:
+            parts.append([])
+            characters = len(jobs[at]._payload)
+        parts[-1].append(at)
+    return parts
 
 
 def _in_order(jobs: Sequence[JobRequest], written: list[Written]) -> list[Enqueued]:

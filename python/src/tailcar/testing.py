@@ -21,7 +21,7 @@ from ._driver import Psycopg
 from ._errors import Error
 from ._job_type import JobType
 from ._login import of_url
-from ._outcome import STATE, UNPARK, Outcome
+from ._outcome import DECLARE, STATE, UNPARK, Outcome, declarations
 from ._pipeline import Pipeline
 from ._request import enqueuing
 
@@ -44,7 +44,7 @@ CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event
 
 
 class Jobs:
-    """Runs a pipeline's jobs in a test. Those that a handler enqueues stay queued until `run_queued`."""
+    """Runs a pipeline's jobs in a test. Those that a handler enqueues, and failure jobs, stay queued until `run_queued`."""
 
     def __init__(self, pipeline: Pipeline[Any], parameters: Mapping[str, str]) -> None:
         self._pipeline = pipeline
@@ -99,6 +99,8 @@ class Jobs:
         return self._deliver_message(job_type.destination, job_id, message)
 
     def _deliver_message(self, destination: str, job_id: str, message: str) -> Outcome:
+        if self._pipeline._failure_jobs:
+            self._consumer.database.call(DECLARE, [declarations(self._pipeline)], patience=0)
         delivered = self._consumer.deliver(destination, message, Deadline(TIMEOUT_SECONDS, 0))
         if isinstance(delivered.error, pytest.fail.Exception | pytest.skip.Exception):
             raise delivered.error

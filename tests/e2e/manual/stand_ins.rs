@@ -29,12 +29,16 @@ jobs! {
     Reminder { user_id: i64 },
     Report { day: chrono::NaiveDate } report,
     Sync { account_id: i64 } sync,
+    Upload { id: i64 },
     Video {} render_video,
     Welcome { user_id: i64 } mail send_mail,
 }
 
 fn any<T>() -> T { unimplemented!() }
 async fn clean_up(_: &mut PgConnection, _: Job<CleanUp>) -> io::Result<()> { any() }
+async fn upload(_: &mut PgConnection, _: Job<Upload>) -> io::Result<()> { any() }
+async fn mark_failed(_: &mut PgConnection, _: Job<Upload>) -> io::Result<()> { any() }
+fn pipeline() -> Pipeline { any() }
 async fn bonus(_: &PgPool, _: &Job<Bonus>) -> anyhow::Result<()> { any() }
 async fn credit(_: &mut PgConnection, _: i64, _: i64) -> io::Result<()> { any() }
 async fn welcome(_: &Mailer, _: Job<Welcome>) -> anyhow::Result<()> { any() }

@@ -22,13 +22,16 @@ from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._call import Call
+from .._claim import read_death
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
+from .._handler import Death
 from .._job_type import Cancellation, JobType
+from .._log import current_job
 from .._pipeline import Pipeline
 from . import Django
 
-__all__ = ["Backend", "add_tasks", "cancel", "options"]
+__all__ = ["Backend", "add_tasks", "cancel", "death", "options"]
 
 log = logging.getLogger("tailcar")
 
@@ -54,7 +57,7 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every"}
+        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every", "on_failure"}
         self._database = given.pop("database", DEFAULT_DB_ALIAS)
         self._hook = given.pop("hook", None)
         if unknown := given.keys() - known:
@@ -106,13 +109,19 @@ def options(
     max_age: timedelta | None = None,
     timeout: timedelta | None = None,
     every: str | None = None,
+    on_failure: Task[..., Any] | None = None,
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
     With `atomic`, its rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks it is
-    enqueued without arguments. The others are those of `JobType` and of a handler.
+    enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies. The others
+    are those of `JobType` and of a handler.
     """
     given = {name: value for name, value in locals().items() if value is not None}
+    if on_failure is not None:
+        if not hasattr(on_failure, "module_path"):
+            raise TypeError(f"on_failure takes a task, not {on_failure!r}: decorate the function with @task")
+        given["on_failure"] = on_failure.module_path
     if retry_for:
         # Otherwise the backend's default would win.
         given.setdefault("max_attempts", None)
@@ -137,6 +146,12 @@ def cancel(result_id: str, backend: str = "default") -> Cancellation:
     return outcome
 
 
+def death() -> Death | None:
+    """In a task that runs as the `on_failure` of another: which job has died, and why. Anywhere else it is `None`."""
+    claim = current_job.get()
+    return read_death(claim.death) if claim else None
+
+
 def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     """Gives `pipeline` a handler for each task of `backend`: those in each app's module `tasks`, and any imported before."""
     found = _backend(backend)
@@ -150,6 +165,8 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
         pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, timeout=chosen.timeout))
         if chosen.every:
             pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
+        if chosen.on_failure:
+            pipeline._add_failure_job(path, chosen.on_failure, path)
     # A destination exists through its job types, but `using` can send a task to a queue for which none is declared.
     for queue in sorted(found.queues - {handler.job_type.destination for handler in pipeline._handlers.values()}):
         pipeline.external(JobType(f"queue:{queue}", Arguments, destination=queue))(lambda _: None)
@@ -163,6 +180,8 @@ class _Options:
     max_age: timedelta | None = None
     timeout: timedelta | None = None
     every: str | None = None
+    on_failure: str | None = None
+    """The path of a task."""
 
 
 def _backend(alias: str) -> Backend:

@@ -22,7 +22,8 @@ from .._errors import Error
 from .._failure import Failure
 from .._handler import Handler, Job
 from .._hook import around
-from .._outcome import STATE, UNPARK, Outcome
+from .._log import about
+from .._outcome import DECLARE, STATE, UNPARK, Outcome, declarations
 from .._pipeline import Pipeline
 from . import Django
 
@@ -48,7 +49,7 @@ def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
 
 
 def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
-    """Runs each of them that is due once, and then those that they enqueue. No limit and no timeout applies.
+    """Runs each of them that is due once, and then those that they enqueue and their failure jobs. No limit and no timeout applies.
 
     Without `pipeline` it runs the service's tasks, as `manage.py tailcar worker` does.
     """
@@ -56,6 +57,8 @@ def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
     if not isinstance(pipeline._driver, Django):
         raise TypeError("only a Pipeline(Django()) can run in a test's transaction")
     using = pipeline._driver._using
+    if pipeline._failure_jobs:
+        _rows(using, DECLARE, declarations(pipeline))
     outcomes: dict[str, Outcome] = {}
     while found := _rows(using, NEXT, list(outcomes)):
         [(job_id, job_type, destination, message)] = found
@@ -70,7 +73,7 @@ def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
 
 def _attempt(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | None:
     handler = pipeline._handlers[claim.job_type]
-    with _kept_open(), around(pipeline._hook, claim) as seen:
+    with _kept_open(), about(claim), around(pipeline._hook, claim) as seen:
         try:
             with transaction.atomic(using) if handler.has_transaction else _like_autocommit(using):
                 _call(handler, claim, using)
