@@ -19,7 +19,7 @@ LIMITS = {
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
     "a stored error": (f"{BASE}/job", "ERROR_TEXT_MAX"),
-    "an integration event": ("schema", "when bytes > "),
+    "an integration event": ("schema/outbox/functions/api/tailcar_publish.sql", "when bytes > "),
     "its attributes": ("schema", "when count > "),
     "its ordering key": ("schema", r"octet_length\(ordering_key\) not between 1 and "),
     "its id": ("schema", r"octet_length\(id\) not between 1 and "),
