@@ -2,17 +2,18 @@
 //!
 //! ```text
 //! ask_for_document ──▶ document + event + job ──┬─▶ the archive's queue
-//!                                               └─▶ documents ──▶ workflow ──▶ DONE or FAILED
+//!                                               └─▶ documents ─┬─▶ workflow ──▶ DONE or FAILED
+//!                                                              └─▶ the job dies ──▶ failure job ──▶ FAILED
 //! ```
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sqlx::PgPool;
 use sqlx::migrate::Migrator;
+use sqlx::{PgConnection, PgPool};
 use tailcar::serve::Start;
 use tailcar::workflow::{Starter, Workflows};
-use tailcar::{Failed, JobType, Payload, Pipeline};
+use tailcar::{Failed, Job, JobType, Payload, Pipeline};
 
 static MIGRATIONS: Migrator = sqlx::migrate!();
 
@@ -24,12 +25,15 @@ pub fn pipeline<W: Workflows + 'static>(
         .migrations(&MIGRATIONS)
         .event_queue("document-archive")
         .handler_with(Document::TYPE, async |start| Ok(starter(connect(start).await?)))
+        .transaction(mark_failed)
+        .on_failure(Document::TYPE.name, NotStarted::TYPE.name)
 }
 
 /// The handler: starts the workflow, and writes its run into the document's row.
 pub fn starter<W: Workflows>(workflows: W) -> Starter<W> {
     Starter::new(Document::TYPE, workflows).recording(
-        "update document set run = $1 where name = $2 ->> 'name' and revision = ($2 ->> 'revision')::integer",
+        "update document set run = $1, start_failure = null
+          where name = $2 ->> 'name' and revision = ($2 ->> 'revision')::integer",
     )
 }
 
@@ -43,6 +47,26 @@ pub struct Document {
 impl Payload for Document {
     const TYPE: JobType =
         JobType::new("document").destination("documents").retry_for(Duration::from_hours(6));
+}
+
+/// The failure job of a [`Document`] whose workflow could not be started.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NotStarted(pub Document);
+
+impl Payload for NotStarted {
+    const TYPE: JobType = JobType::new("document-not-started").destination("documents");
+}
+
+/// Marks the document as failed, unless a redrive has started its workflow meanwhile.
+pub async fn mark_failed(tx: &mut PgConnection, job: &Job<NotStarted>) -> Result<(), sqlx::Error> {
+    let NotStarted(document) = &job.payload;
+    sqlx::query("update document set start_failure = $3 where name = $1 and revision = $2 and run is null")
+        .bind(&document.name)
+        .bind(document.revision)
+        .bind(job.death().map(|death| &death.reason))
+        .execute(tx)
+        .await?;
+    Ok(())
 }
 
 /// The workflow's last step. It may be repeated.

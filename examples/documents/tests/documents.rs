@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use documents::{Document, finish, pipeline, starter};
+use documents::{Document, finish, mark_failed, pipeline, starter};
 use sqlx::PgPool;
+use tailcar::repair::operator;
 use tailcar::workflow::{Starter, Workflows, conflict};
-use tailcar::{Failure, JobId};
+use tailcar::{Failure, JobId, transaction};
 use tailcar_testkit::HandlerKit;
 
 /// The inputs of its workflows, by their ids.
@@ -89,6 +90,28 @@ async fn same_request_is_known_and_the_next_revision_is_a_new_run(db: PgPool) {
             .await,
         2
     );
+}
+
+#[sqlx::test(migrations = false)]
+async fn document_whose_job_dies_is_failed_until_a_redrive_starts_it(db: PgPool) {
+    let kit = kit(db).await;
+    tailcar_testkit::declare(&kit.db, &pipeline(async |_| Ok(Service::default()))).await;
+    let failures = HandlerKit::install(kit.db.clone(), transaction(mark_failed)).await;
+    ask(&kit, 1).await;
+    let job = job(&kit, 1).await;
+    let taken = BTreeMap::from([(format!("{job}-0"), "another input".to_owned())]);
+    let kit = HandlerKit::install(kit.db, starter(Service(Mutex::new(taken)))).await;
+
+    kit.deliver(&job).await;
+    assert_eq!(failures.deliver_all().await, 0);
+
+    assert_eq!(states(&kit).await, ["FAILED"]);
+    assert_eq!(kit.count("select count(*) from document where start_failure = 'WORKFLOW_CONFLICT'").await, 1);
+    let redrive =
+        serde_json::json!({ "action": "redrive", "job_ids": [job], "who": "ada", "why": "renamed" });
+    operator::answer(&kit.db, &redrive).await.unwrap();
+    kit.deliver(&job).await;
+    assert_eq!(states(&kit).await, ["STARTED"]);
 }
 
 #[test]
