@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use system_tests::Result;
+use system_tests::invariants::UNMATCHED_DEATHS;
 use system_tests::sandbox::Sandbox;
 use system_tests::servers::Servers;
 use system_tests::workers::{Call, Credit, Hanger, Killer, Payout, Workers};
@@ -103,6 +104,7 @@ async fn kill_workers(world: &World, seed: u64) -> Result<Counts> {
     Ok(vec![
         ("lost_three_attempts_to_a_neighbour", world.count(victims).await?),
         ("wrongly_blamed_or_spared", world.count(misjudged).await?),
+        ("deaths_without_one_failure_job", world.count(UNMATCHED_DEATHS).await?),
         ("not_applied_once_in_crashes", workers.wrongly_credited().await?),
     ])
 }

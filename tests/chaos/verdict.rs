@@ -167,6 +167,7 @@ async fn figures(site: &Site) -> Result<Map<String, Value>> {
         "jobs": count("select count(*) from job").await?,
         "succeeded": count("select count(*) from job where status = 'SUCCEEDED'").await?,
         "dead": count("select count(*) from job where status = 'DEAD'").await?,
+        "failure_jobs": count("select count(death) from job").await?,
         "in_groups": count("select count(group_name) from job").await?,
         "events": count("select count(*) from outbox_event").await?,
         "rounds": count("select coalesce(sum(send_round), 0)::bigint from outbox_event").await?,

@@ -9,7 +9,7 @@ use system_tests::Result;
 use system_tests::functions::Consumers;
 use system_tests::mapping::{Batch, Mapping};
 use system_tests::sandbox::{Handle, Sandbox};
-use system_tests::subject::{DESTINATION, FINISH_MODE, FINISH_MODES};
+use system_tests::subject::{DESTINATION, FINISH_MODE, FINISH_MODES, WATCHED};
 use system_tests::turns::{self, Produced};
 use system_tests::world::{FUNCTION_TIMEOUT, Stack, timeout_of};
 use tokio::time::Instant;
@@ -147,7 +147,9 @@ async fn is_behind(site: &Site) -> bool {
 
 /// Runs the producer once. Returns whether it reported everything as committed.
 async fn enqueue(site: &Site, turn: u64, produced: Produced, fault: Option<&str>) -> Result<bool> {
-    let name = format!("batch-{turn}");
+    // Only the test program has a handler for the jobs that get a failure job.
+    let is_watched = site.consumers == Consumers::Subject && turn.is_multiple_of(2);
+    let name = format!("{}-{turn}", if is_watched { WATCHED.name } else { "batch" });
     let environment = site.environment("subject", DESTINATION);
     let environment = fault.map_or(environment.clone(), |fault| environment.with_fault(fault));
     let count = produced.count.to_string();

@@ -41,8 +41,21 @@ const PROTOCOL: [Invariant; 7] = [
     ),
 ];
 
+/// Counts the deaths that have not exactly one failure job, and the failure jobs without a death.
+pub const UNMATCHED_DEATHS: &str = "select count(*) from subject_death \
+    full join (select death ->> 'job_id' as job_id, (death -> 'redrive_generation')::integer as redrive_generation, \
+                      count(*) as failure_jobs from job where death is not null group by 1, 2) as enqueued \
+         using (job_id, redrive_generation) \
+   where subject_death.job_id is null or failure_jobs is distinct from 1";
+
 /// Further invariants for test jobs.
-const SUBJECT: [Invariant; 5] = [
+const SUBJECT: [Invariant; 7] = [
+    ("each death has exactly one failure job", UNMATCHED_DEATHS),
+    (
+        "a failure job has succeeded, unless its dead job was redriven",
+        "select count(*) from job as failure join job as dead on dead.job_id = failure.death ->> 'job_id' \
+         where failure.status <> 'SUCCEEDED' and dead.redrive_generation = (failure.death -> 'redrive_generation')::integer",
+    ),
     ("no group ran more jobs than its limit", "select count(*) from subject_excess"),
     (
         "every job that succeeded had its effect exactly once, or none but a call outside",
@@ -53,7 +66,7 @@ const SUBJECT: [Invariant; 5] = [
     (
         "a job is dead only if it was meant to fail, or for what a fault or a person did to it",
         "select count(*) from job where dead_reason not in ('ATTEMPTS_EXHAUSTED', 'CANCELLED', 'UNSENDABLE') \
-         and payload ->> 'behave' not in ('panic', 'refuse', 'stale')",
+         and payload ->> 'behave' not in ('panic', 'refuse', 'stale') and death is null",
     ),
     (
         "no job that failed had an effect",

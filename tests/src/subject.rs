@@ -17,6 +17,10 @@ pub const ATTEMPTS_MAX: i32 = 3;
 pub const JOB_TYPE: JobType = JobType::new("subject").destination(DESTINATION).max_attempts(ATTEMPTS_MAX);
 /// A second type in the same queue, so that the consumer has to choose a handler.
 pub const FOLLOW_UP: JobType = JobType { name: "follow-up", ..JOB_TYPE };
+/// The jobs whose name begins with this type's have it instead, and get the failure job [`FAILED`] when they die.
+pub const WATCHED: JobType = JobType { name: "watched", ..JOB_TYPE };
+/// It has so many attempts that no fault ends it.
+pub const FAILED: JobType = JobType { name: "failed", max_attempts: 50, ..JOB_TYPE };
 
 /// The migration of the test program notes each claim beyond it.
 pub const LIMIT: Limit = Limit::concurrency(2);
@@ -41,7 +45,8 @@ fn identity(name: &str, number: i64) -> Identity {
 /// A job whose handler behaves as `behave` says.
 pub fn job(name: &str, number: i64, behave: &str) -> NewJob {
     let payload = json!({ "name": name, "number": number, "behave": behave });
-    NewJob::new(&JOB_TYPE, identity(name, number), payload)
+    let job_type = if name.starts_with(WATCHED.name) { WATCHED } else { JOB_TYPE };
+    NewJob::new(&job_type, identity(name, number), payload)
 }
 
 /// Puts every third of many jobs into one of five groups.

@@ -72,6 +72,14 @@ impl Payload for Killer {
     const TYPE: JobType = JobType::new("killer").destination(DESTINATION).max_attempts(5);
 }
 
+/// The failure job of a [`Killer`].
+#[derive(Serialize, Deserialize)]
+pub struct KillerFailed {}
+
+impl Payload for KillerFailed {
+    const TYPE: JobType = JobType::new("killer-failed").destination(DESTINATION).max_attempts(ATTEMPTS);
+}
+
 /// A job that writes a row of `subject_booking`, in the order of its group.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Booking {

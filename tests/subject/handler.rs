@@ -37,7 +37,8 @@ impl Handler for Subject {
 
     async fn prepare(&self, job: &Job<Value>) -> Result<(), Failure> {
         // Without a wait, so that such jobs are ready at the same time and share a transaction for certain.
-        if matches!(text(job, "behave"), "quick" | "apply-fails") {
+        // A failure job has the payload of a job that has failed, and must not do the same.
+        if matches!(text(job, "behave"), "quick" | "apply-fails") || job.death().is_some() {
             return Ok(());
         }
         sqlx::query("insert into subject_run (job_id, attempt) values ($1, $2)")
@@ -71,6 +72,9 @@ impl Handler for Subject {
             .bind(job.id().as_str())
             .execute(&mut *tx)
             .await?;
+        if job.death().is_some() {
+            return Ok(());
+        }
         if text(job, "behave") == "apply-fails" && job.attempt() == 1 {
             return Err(Failure::Transient("once".into()));
         }

@@ -11,7 +11,9 @@ mod worker;
 use handler::{External, Subject};
 use mail::Mail;
 use sqlx::migrate::Migrator;
-use system_tests::subject::{DESTINATION, FINISH_MODE, FOLLOW_UP, JOB_TYPE, LIMIT, MAIL, MAIL_PROVIDER};
+use system_tests::subject::{
+    DESTINATION, FAILED, FINISH_MODE, FOLLOW_UP, JOB_TYPE, LIMIT, MAIL, MAIL_PROVIDER, WATCHED,
+};
 use tailcar::serve::{self, ConsumerSettings};
 use tailcar::{Failed, FinishMode, JobType, Pipeline};
 
@@ -39,7 +41,10 @@ fn pipeline() -> Pipeline {
     let mut pipeline = Pipeline::new()
         .migrations(&MIGRATIONS)
         .limit(DESTINATION, LIMIT)
-        .handler_with(FOLLOW_UP, async move |start| Ok(subject(FOLLOW_UP, start)));
+        .on_failure(WATCHED.name, FAILED.name);
+    for job_type in [FOLLOW_UP, WATCHED, FAILED] {
+        pipeline = pipeline.handler_with(job_type, async move |start| Ok(subject(job_type, start)));
+    }
     if let Ok(provider) = std::env::var(MAIL_PROVIDER) {
         pipeline = pipeline.handler_with(MAIL, async move |_| Mail::new(&provider));
     }

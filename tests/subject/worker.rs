@@ -9,7 +9,8 @@ use std::time::Duration;
 use sqlx::{PgConnection, PgPool};
 use system_tests::subject::{DESTINATION, LIMIT};
 use system_tests::workers::{
-    BESIDE_STACK, BOOKINGS_A_SECOND, Booking, Call, Credit, Hanger, Killer, LEASE, Payout, WITH_LEDGER,
+    BESIDE_STACK, BOOKINGS_A_SECOND, Booking, Call, Credit, Hanger, Killer, KillerFailed, LEASE, Payout,
+    WITH_LEDGER,
 };
 use tailcar::{Failed, Job, JobId, Limit, Payload, Pipeline, Worker};
 use tokio::time::sleep;
@@ -27,6 +28,8 @@ pub async fn run(calls: &str) -> Result<(), Failed> {
             .external(async move |job: Job<Call>| call(&calls, job.id(), job.payload.milliseconds).await)
             .external(async move |job: Job<Payout>| call(&payouts, job.id(), job.payload.milliseconds).await)
             .external(kill)
+            .external(async |_: Job<KillerFailed>| std::io::Result::Ok(()))
+            .on_failure(Killer::TYPE.name, KillerFailed::TYPE.name)
             .transaction(hang)
             .timeout(Hanger::TYPE.name, Duration::from_secs(1))
             .transaction(credit)

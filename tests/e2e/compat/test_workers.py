@@ -44,6 +44,11 @@ class Bank:
             yield
             interrupt(process)
 
+    def in_python(self, code):
+        """The options of a process that runs `bank_in_python` with that library."""
+        own = {"PYTHONPATH": str(code.root / "python/src"), "WORKER": code.name}
+        return {"cwd": Path(__file__).with_name("bank_in_python"), "env": environment.variables() | self.variables | own}
+
     def done(self, job_type):
         """The numbers, in the order of their effects."""
         return [number for (number,) in self.rows(f"select number from effect where job_type = '{job_type}' order by place")]
@@ -80,8 +85,7 @@ class PythonBank(Bank):
     def _migrated(self, code):
         """Migrates, as the program in Rust does first; returns the options of a process with that library."""
         subprocess.check_call([code.program("tailcar"), "migrate"], env=self.environment)
-        own = {"PYTHONPATH": str(code.root / "python/src"), "WORKER": code.name}
-        return {"cwd": Path(__file__).with_name("bank_in_python"), "env": environment.variables() | self.variables | own}
+        return self.in_python(code)
 
 
 @pytest.mark.releases(*WITH_WORKERS)

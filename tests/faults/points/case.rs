@@ -29,6 +29,8 @@ pub enum Case {
     ConsumerOfSuspects,
     ConsumerOutOfTime,
     ConsumerOfGroups,
+    /// Jobs that die in their handler or at their claim, and get a failure job.
+    ConsumerOfDeaths,
     /// Apart from other failures, whose messages are hidden only if they end before the pause begins.
     ConsumerPausing,
     Starter,
@@ -60,7 +62,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 49] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -82,6 +84,7 @@ impl Case {
         Self::ConsumerOfSuspects,
         Self::ConsumerOutOfTime,
         Self::ConsumerOfGroups,
+        Self::ConsumerOfDeaths,
         Self::ConsumerPausing,
         Self::Starter,
         Self::Collector,
@@ -134,6 +137,7 @@ impl Case {
             Self::ConsumerOfSuspects => "points: consumer, jobs tried before",
             Self::ConsumerOutOfTime => "points: consumer, no time to start",
             Self::ConsumerOfGroups => "points: consumer, a busy group",
+            Self::ConsumerOfDeaths => "points: consumer, deaths with failure jobs",
             Self::ConsumerPausing => "points: consumer, a busy destination",
             Self::Starter => "points: workflow starter",
             Self::Collector => "points: collector",
@@ -182,6 +186,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::News
             | Self::NewsRevised => "news-consumer",
@@ -223,6 +228,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::Starter
             | Self::News

@@ -46,6 +46,10 @@ impl Subjects<'_> {
                 self.commit_in_group("group-busy-once").await?;
                 functions.relay().await.map(drop)
             }
+            Case::ConsumerOfDeaths => {
+                self.commit_doomed().await?;
+                functions.relay().await.map(drop)
+            }
             Case::ConsumerPausing => self.send(functions, &["busy-once"]).await,
             Case::Consumer => self.send(functions, &BEHAVIOURS).await,
             Case::ConsumerChaining | Case::ConsumerSharing => self.send(functions, &["quick"; 3]).await,
@@ -110,6 +114,19 @@ impl Subjects<'_> {
         let jobs: Vec<_> =
             (0..).zip(behaviours).map(|(number, behave)| subject::job(&name, number, behave)).collect();
         subject::commit(&self.world.db, &jobs).await
+    }
+
+    /// One job is refused, one fails its last attempt, and one has no attempt left.
+    async fn commit_doomed(&self) -> Result<()> {
+        let name = format!("{}-{}", subject::WATCHED.name, self.round);
+        let jobs = [(0, "refuse"), (1, "fail"), (2, "fail")]
+            .map(|(number, behave)| subject::job(&name, number, behave));
+        subject::commit(&self.world.db, &jobs).await?;
+        self.run(
+            "update job set status = 'RETRY', attempt_count = max_attempts - 2 + (payload -> 'number')::integer \
+              where status = 'PENDING' and payload ->> 'behave' = 'fail' and death is null",
+        )
+        .await
     }
 
     async fn preview_of_a_finished_job(&mut self, functions: &mut Functions<'_>) -> Result<()> {
