@@ -75,7 +75,7 @@ const SUBJECT: [Invariant; 7] = [
     (
         "a follow-up is there exactly when its parent had its effect",
         "select count(*) from (select payload ->> 'name' || '-follow-up' as name, payload ->> 'number' as number, job_id \
-           from job join subject_effect using (job_id) where payload ->> 'behave' = 'follow-up') as parent \
+           from job join subject_effect using (job_id) where payload ->> 'behave' = 'follow-up' and death is null) as parent \
          full join (select payload ->> 'name' as name, payload ->> 'number' as number, job_id from job \
            where payload ->> 'name' like '%-follow-up') as child using (name, number) \
          where parent.job_id is null or child.job_id is null",
