@@ -42,7 +42,7 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      aurora: the stack creates an Aurora cluster, which costs from $43 a month and stays when the stack is deleted. Of the
+      aurora: the stack creates an Aurora cluster, which costs money even when idle and stays when the stack is deleted. Of the
       database's and the network's parameters, then give only DatabaseName. none: it uses a server that you have.
     Type: String
     Default: none
@@ -592,7 +592,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 1b327d7ca774b76c
+      SchemaHash: 78f460d385b75be8
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here
@@ -1469,7 +1469,7 @@ Resources:
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -1486,21 +1486,21 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination explain are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination explain are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "explain" }]
 
   NewsDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination news are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination news are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "news" }]
 
   PriceDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination price are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination price are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "price" }]
 
   DeadLetterAlarm:
@@ -1508,7 +1508,7 @@ Resources:
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -1516,7 +1516,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -1526,7 +1526,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -1546,7 +1546,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -1891,4 +1891,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: b11218236655b1be
+# Digest: bc366528fa6380fc

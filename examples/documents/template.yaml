@@ -38,7 +38,7 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      aurora: the stack creates an Aurora cluster, which costs from $43 a month and stays when the stack is deleted. Of the
+      aurora: the stack creates an Aurora cluster, which costs money even when idle and stays when the stack is deleted. Of the
       database's and the network's parameters, then give only DatabaseName. none: it uses a server that you have.
     Type: String
     Default: none
@@ -511,6 +511,7 @@ Resources:
       Timeout: !FindInMap [Times, !Ref Profile, MigratorTimeout]
       LoggingConfig: { LogGroup: !Ref MigratorLog }
       AutoPublishAlias: deployed # new code gets a new version, which makes Schema run it
+      VersionDeletionPolicy: Delete # a version that outlived a rollback could keep the same code from being deployed again
       Environment:
         Variables:
           TAILCAR_FUNCTION: migrator
@@ -1195,7 +1196,7 @@ Resources:
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -1212,7 +1213,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination documents are dead. Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Jobs of the destination documents are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "documents" }]
 
   DeadLetterAlarm:
@@ -1220,7 +1221,7 @@ Resources:
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -1228,7 +1229,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. More in Tailcar's manual: Respond to alarms, Failing"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -1238,7 +1239,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -1258,7 +1259,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -1456,4 +1457,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":45}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: f51203544cc1fd44
+# Digest: eea18163f9a791da

@@ -51,7 +51,11 @@ class Alarms(unittest.TestCase):
         mails = {alarm["Dimensions"][1]["Value"]: alarm["AlarmDescription"] for alarm in dead}
         self.assertEqual(set(mails), {*queues("Queue"), "(other)"})
         for name in queues("Queue"):
-            self.assertIn(f"destination {name} are dead. Run `tailcar dead --stack STACK`", mails[name])
+            self.assertIn(f"destination {name} are dead. Run `tailcar dead --stack STACK --region ", mails[name])
+
+    def test_each_command_that_names_the_stack_names_its_region(self):
+        texts = " ".join(alarm["AlarmDescription"] for alarm in alarms().values())
+        self.assertEqual(texts.count("--stack STACK --region "), texts.count("--stack"))
 
     def test_alarm_on_a_count_of_troubles_fires_at_the_first(self):
         counts = [alarm for alarm in alarms().values() if not re.search("Seconds|Heartbeat|Fallbacks", alarm["MetricName"])]

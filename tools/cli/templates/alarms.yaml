@@ -1,6 +1,6 @@
 {% macro more(section) %}More in Tailcar's manual: Respond to alarms, {{ section }}{% endmacro %}
 {% macro silent(name, time) %}!Sub "The {{ name }} has had no successful run for {{ time }}. Its log, /aws/lambda/${AWS::StackName}-{{ name }}, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. {{ more("Heartbeat") }}"{% endmacro %}
-{% set remedy = "Run `tailcar dead --stack ${AWS::StackName}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. " ~ more("DeadJobs") %}
+{% set remedy = "Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. " ~ more("DeadJobs") %}
   {{ heading("Alarms: to one topic") }}
 
   AlarmTopic:
@@ -42,7 +42,7 @@
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. {{ more("DeadLetter") }}"
+      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: find their sender, then delete them. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. {{ more("DeadLetter") }}"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -50,7 +50,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. {{ more("Failing") }}"
+      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` names the error. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. If the consumer cannot start, correct it and deploy. {{ more("Failing") }}"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -60,7 +60,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). `tailcar status --stack ${AWS::StackName}` says whether jobs are unsent, retrying, paused or behind, and what helps. {{ more("OldestJob") }}"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` says whether jobs are unsent, retrying, paused or behind, and what helps. {{ more("OldestJob") }}"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -80,7 +80,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. {{ more("LanesBackingOff") }}"
+      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. {{ more("LanesBackingOff") }}"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10

@@ -16,6 +16,7 @@
       EventInvokeConfig: { MaximumRetryAttempts: 2, MaximumEventAgeInSeconds: 600 } # CloudFormation asks only once
       {% else %}
       AutoPublishAlias: deployed # new code gets a new version, which makes Schema run it
+      VersionDeletionPolicy: Delete # a version that outlived a rollback could keep the same code from being deployed again
       {% endif %}
       Environment:
         Variables:

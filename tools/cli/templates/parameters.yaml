@@ -1,7 +1,7 @@
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      aurora: the stack creates an Aurora cluster, which costs from $43 a month and stays when the stack is deleted. Of the
+      aurora: the stack creates an Aurora cluster, which costs money even when idle and stays when the stack is deleted. Of the
       database's and the network's parameters, then give only DatabaseName. none: it uses a server that you have.
     Type: String
     Default: none
