@@ -130,7 +130,7 @@ proofs-own-schema: ## Try many more cases of the protocol's model and of ordered
 	MODEL_CASES=200 MODEL_SEED=$(or $(MODEL_SEED),2) ORDER_EVENTS=100 $(TOOL) test --store -- model::long:: relay::sqs::
 
 .PHONY: database-tls
-database-tls: ## Test certificates and changed secrets with a PostgreSQL that has TLS and passwords
+database-tls: ## Test certificates, tokens that expire, changed passwords and failovers with a PostgreSQL that has TLS and passwords
 	$(E2E)/database --capture=no -m "not slow"
 
 .PHONY: test-deploy

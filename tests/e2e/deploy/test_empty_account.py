@@ -33,6 +33,11 @@ class TestEmptyAccount:
 
     def test_pipeline_passes_smoke_is_operated_under_an_unverified_name_and_leaves_its_cluster(self):
         self.deploy(orders.TEMPLATE)
+        assert "did not exist" not in self.outputs["OutboxDatabase"]
+        with sql.session(self.now["postgres"], "shop") as holder:
+            [[process]] = holder.run("begin; lock tailcar_outbox.job; select pg_backend_pid()")
+            # This is the first request to the function `api`.
+            assert f"pg_terminate_backend({process})" in self.tailcar("status", code=2)
         self.smoke()
 
         url = self.tailcar("database-url").strip()

@@ -28,6 +28,7 @@ class Gateway(socketserver.ThreadingTCPServer):
         self.upstream, self.port, self.accepts = ("127.0.0.1", server["port"]), self.server_address[1], accepts
         self.room, self.clients, self.peak, self.refusals, self.users = 15, set(), 0, 0, set()
         self.roles = {}  # of the users who have another name on the server
+        self.refused_logins, self.takes_options = [], True
         folder = Path(server["folder"])
         self.root, self.tls = certificates.make(folder, "gateway", HOST), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.tls.load_cert_chain(folder / "gateway.crt", folder / "gateway.key")
@@ -49,7 +50,11 @@ class Client(socketserver.BaseRequestHandler):
         send(client, b"R", SEND_PASSWORD)
         exactly(client, 1)
         if not gateway.accepts(startup["user"], receive(client)[:-1].decode()):
+            gateway.refused_logins.append(startup["user"])
             send(client, b"E", b"SFATAL\0C28P01\0Mpassword authentication failed\0\0")
+        elif startup.get("options") and not gateway.takes_options:
+            gateway.refused_logins.append(f"{startup['user']} with options")
+            send(client, b"E", b"SFATAL\0C0A000\0Mstartup options are not supported\0\0")
         elif len(gateway.clients) >= gateway.room:
             gateway.refusals += 1
             send(client, b"E", b"SFATAL\0CXX000\0M(EMAXCONNSESSION) max clients reached in session mode\0\0")
@@ -93,7 +98,7 @@ def exactly(peer, count):
 
 @contextmanager
 def before(server, accepts):
-    """`accepts(user, password)` decides about each login."""
+    """`accepts(user, password)` decides about each login. A test that expects a refusal has to clear `refused_logins`."""
     [[logins]] = sql.execute(server, "show hba_file")
     Path(logins).write_text("host all all 127.0.0.1/32 trust\n")
     sql.execute(server, "select pg_reload_conf()")
@@ -103,3 +108,4 @@ def before(server, accepts):
             yield gateway
         finally:
             gateway.shutdown()
+    assert not gateway.refused_logins, f"logins were refused: {gateway.refused_logins}"
