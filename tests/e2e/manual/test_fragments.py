@@ -22,7 +22,7 @@ QUOTED = {
 }
 """A block with these words is an excerpt of that file, which the workspace compiles."""
 
-UNCHECKED = ("StepFunctions::new", '.queue("video"')
+UNCHECKED = ("StepFunctions::new", "tailcar::connect(", '.queue("video"')
 """These need the AWS SDK, of which another build takes minutes."""
 
 VARIABLES = """

@@ -9,7 +9,8 @@ from tools.stack.paths import PROJECT
 BASE, MARKET, CLI = "shared/tailcar/src", "shared/intraday/src", "tools/cli/src"
 WORD = "[A-Z][A-Z0-9_]+"
 
-DEFINED_BY_AWS = {"AWS_ENDPOINT_URL", "AWS_LAMBDA_RUNTIME_API"}
+DEFINED_BY_OTHERS = {"AWS_ENDPOINT_URL", "AWS_LAMBDA_RUNTIME_API", "AWS_PROFILE", "PGHOSTADDR", "APPDATA"}
+"""AWS, libpq and Windows define these."""
 
 LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
@@ -75,7 +76,7 @@ class ReferencePage(unittest.TestCase):
         read |= strings(code(CLI), after="const VARIABLE: &str =")
         read |= strings(code(*(PROJECT / BASE).rglob("settings.rs")))
         read |= set(re.findall(f'"((?:DATABASE|LEASE|STACK|TAILCAR)_{WORD})"', code(*PROJECT.glob("python/src/tailcar/*.py"))))
-        self.assertEqual(documented("Environment variables"), read - DEFINED_BY_AWS)
+        self.assertEqual(documented("Environment variables"), read - DEFINED_BY_OTHERS)
 
     def test_dead_reasons_are_those_that_are_written(self):
         written = strings(code(BASE, MARKET), after=r"permanent\(") | strings(code(f"{BASE}/handler/failure.rs"))
