@@ -116,11 +116,13 @@ async fn slow_rescan_and_slow_upkeep_leave_a_connection_to_the_jobs(db: PgPool) 
     let obstacles = "begin; select pg_advisory_xact_lock(1); select from tailcar_runner for update";
     let obstacles = db.begin_with(obstacles).await.unwrap();
     let slow_rescan =
-        "create or replace function tailcar_first_due(queues text[], starts timestamptz[], reach interval)
+        "create or replace function tailcar_outbox.tailcar_first_due(queues text[], starts timestamptz[], reach interval)
                        returns table (queue text, due_at timestamptz, place bigint, next_start timestamptz)
-                       language plpgsql as $$ begin perform pg_advisory_xact_lock_shared(1); end $$";
+                       language plpgsql as $$ begin perform pg_advisory_xact_lock_shared(1) from unnest(queues); end $$";
     execute(&db, slow_rescan).await;
-    // By then the worker has begun another rescan, and has volunteered as the reconciler again.
+    let waiting = "select count(*) > 0 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+    until_true(&db, waiting).await;
+    // By then the worker wants both to rescan and to volunteer as the reconciler.
     sleep(2 * LEASE).await;
 
     execute(&db, "select tailcar_enqueue_job('call', destination => 'calls')").await;
@@ -134,9 +136,9 @@ async fn slow_rescan_and_slow_upkeep_leave_a_connection_to_the_jobs(db: PgPool) 
 async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_start(db: PgPool) {
     // Only the first two rescans from the start find anything, and they are slow.
     let slow_from_start = "
-        create sequence from_start;
+        create sequence tailcar_outbox.from_start;
         alter function tailcar_first_due rename to first_due;
-        create function tailcar_first_due(queues text[], starts timestamptz[], reach interval)
+        create function tailcar_outbox.tailcar_first_due(queues text[], starts timestamptz[], reach interval)
         returns table (queue text, due_at timestamptz, place bigint, next_start timestamptz) language plpgsql as $$ begin
             if queues <> '{}' and starts[1] is null then
                 perform pg_sleep(1);
@@ -144,12 +146,13 @@ async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_sta
             end if;
             return query select * from tailcar_outbox.first_due(queues, starts, reach);
         end $$";
-    execute(&db, slow_from_start).await;
-    add(&db, Call {}, 1).await;
-    let hour_old_pause = "insert into lane (destination, pause_count, paused_until) values ('calls', 1, now() + interval '1 h');
+    let hour_old_pause = "update lane set pause_count = 1, paused_until = now() + interval '1 h';
+                          select tailcar_enqueue_job('call', destination => 'calls');
                           update outbox_event set next_attempt_at = now() - interval '1 h'";
-    execute(&db, hour_old_pause).await;
     let worker = Running::spawn(Service::quick().worker(&db));
+    worker.until_health("200").await;
+    execute(&db, hour_old_pause).await;
+    execute(&db, slow_from_start).await;
     until_true(&db, "select last_value >= 2 from from_start").await;
 
     execute(&db, "update lane set pause_count = 0, paused_until = null").await;
