@@ -120,7 +120,7 @@ def options(
     given = {name: value for name, value in locals().items() if value is not None}
     if on_failure is not None:
         if not hasattr(on_failure, "module_path"):
-            raise TypeError(f"on_failure takes a task, not {on_failure!r}: decorate the function with @task")
+            raise TypeError(f"on_failure takes a task, not {on_failure!r}: pass the function itself, with @task on it")
         given["on_failure"] = on_failure.module_path
     if retry_for:
         # Otherwise the backend's default would win.
