@@ -20,25 +20,31 @@ NUMBER = struct.Struct("!i")
 
 class ForkServer:
     def __init__(self, lifeline: int) -> None:
-        """Create it before the service is imported."""
+        """Must be called before the service is imported, so that it can tell later what the import has left behind."""
         self._id, self._lifeline = os.getpid(), lifeline
         self._leftovers = Leftovers()
         self._status_sockets: dict[int, int] = {}
-        # `select` takes only descriptors below 1024, and the import may use those up.
+        # Open these sockets now: `select` takes only descriptors below 1024, and the import may use those up.
         self._wakeup_sockets = socket.socketpair()
-        # Registered first, so it runs after the service's own exit handlers.
+        # Exit handlers run in reverse order, so this one, which is registered first, runs after the service's own.
         atexit.register(self._exit_without_destructors)
 
     def prepare(self) -> None:
         self._leftovers.close_or_warn()
         self._finalizers = instances(weakref.finalize)
-        # A collection writes to each object that it visits, and so would copy the shared pages.
+        # Hide the existing objects from the garbage collector. It writes to each object that it visits, which would make every
+        # forked process copy the shared pages.
         gc.freeze()
-        # systemd and Heroku send it to every process, but the worker needs this one until its jobs have ended.
+        # Ignore SIGTERM. systemd and Heroku send it to every process, but the worker needs the fork server until its jobs have
+        # ended.
         signal.signal(signal.SIGTERM, lambda *_: None)
 
     def serve(self, requests: socket.socket) -> bool:
-        """Returns `True` in each new process, where `requests` is then its own socket, and `False` when the worker ends."""
+        """Forks a process for each request that arrives on `requests`.
+
+        Returns `True` in each new process, where `requests` is then that process's own socket to the worker. In the fork server
+        itself it returns `False`, when the worker ends.
+        """
         woken, waker = self._wakeup_sockets
         with woken, waker:
             waker.setblocking(False)
@@ -49,7 +55,7 @@ class ForkServer:
                         woken.recv(4096)
                         self._report_exits()
                     elif not (descriptors := socket.recv_fds(requests, 1, 3)[1]):
-                        # So that destructors run at the exit.
+                        # The worker has closed the socket. Undo `gc.freeze`, so that destructors run when this process exits.
                         gc.unfreeze()
                         return False
                     elif self._fork(requests.fileno(), *descriptors):
@@ -59,10 +65,11 @@ class ForkServer:
                 signal.signal(signal.SIGCHLD, handler or signal.SIG_DFL)
 
     def _fork(self, requests: int, messages: int, lifeline: int, status: int) -> bool:
-        # Otherwise each process would print what is buffered.
+        # Flush before forking, or each new process would print the buffered output again.
         _flush()
         if child := os.fork():
-            # Both set the group, so that it exists before the worker or the lifeline can signal it.
+            # Parent and child both set the child's process group, so that it exists before the worker or the lifeline can signal
+            # it.
             with suppress(OSError):
                 os.setpgid(child, child)
             os.close(messages)
@@ -77,13 +84,14 @@ class ForkServer:
             os.close(descriptor)
         _lifeline.hold(self._lifeline)
         _tell_multiprocessing()
-        # A `TemporaryDirectory` of the import belongs to all processes.
+        # Do not run the import's finalizers at this process's exit. They might delete a `TemporaryDirectory` that all processes
+        # use.
         for finalizer in self._finalizers:
             finalizer.atexit = False
         return True
 
     def _report_exits(self) -> None:
-        # By id, since the import may have started programs for which it waits itself.
+        # Wait for each forked process by its id. Waiting for any child could reap a program that the service's own code waits for.
         for child in list(self._status_sockets):
             has_ended, status = os.waitpid(child, os.WNOHANG)
             if has_ended:
@@ -91,23 +99,29 @@ class ForkServer:
                 os.close(self._status_sockets.pop(child))
 
     def _exit_without_destructors(self) -> None:
-        """In a forked process they would destroy what the others still use, such as a `NamedTemporaryFile`."""
+        """Ends a forked process without running destructors.
+
+        They would destroy what the other processes still use, such as a `NamedTemporaryFile`.
+        """
         if os.getpid() != self._id:
             logging.shutdown()
             _flush()
-            # The interpreter sets this attribute after an uncaught exception.
+            # Exit with 1 after an uncaught exception, which the interpreter marks by setting `sys.last_value`.
             os._exit(int(hasattr(sys, "last_value")))
 
 
 def _tell_multiprocessing() -> None:
-    """As after its own forks. Otherwise its queues would send nothing, and this process's exit would end those of the import."""
+    """Resets `multiprocessing` in a new process, as it does after its own forks.
+
+    Otherwise its queues would send nothing, and this process's exit would end the processes that the import has started.
+    """
     if util := sys.modules.get("multiprocessing.util"):
         util.process._children.clear()
         util._run_after_forkers()
 
 
 def _send(descriptor: int, number: int) -> None:
-    # The worker may have given the process up.
+    # The worker may have given up on the process and closed this socket.
     with suppress(ConnectionError):
         os.write(descriptor, NUMBER.pack(number))
 

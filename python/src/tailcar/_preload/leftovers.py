@@ -1,4 +1,8 @@
-"""Clears up after the import: forked processes would all share its connections, and none would have its threads."""
+"""Cleans up after the service's import, before any process is forked.
+
+Forked processes would all share the import's connections, and none would have its threads. Connections that reopen by themselves
+are closed. Anything else is reported, either as a warning or as a reason not to fork.
+"""
 
 import gc
 import logging
@@ -19,7 +23,7 @@ REMEDY = "Unless their library handles forks, create them at their first use, or
 
 class Leftovers:
     def __init__(self) -> None:
-        """Create it before the service is imported."""
+        """Notes the connections that exist already. It must be called before the service is imported."""
         self._own_connections = _connections()
 
     def close_or_warn(self) -> None:
@@ -35,8 +39,8 @@ class Leftovers:
         )
 
     def _close(self) -> list[str]:
-        """Closes what will open again at its next use, and describes the rest."""
-        # By what is imported, since a service may use an ORM that is not its pipeline's driver.
+        """Closes the connections that reopen at their next use, and describes the threads and connections that remain."""
+        # Go by which modules are imported, since a service may use an ORM that is not its pipeline's driver.
         for module, close in CLOSERS.items():
             if module in sys.modules:
                 close()
@@ -47,12 +51,15 @@ class Leftovers:
 
 
 def instances(of: type) -> list[Any]:
-    # `isinstance` would evaluate lazy objects.
+    # Avoid `isinstance`, which reads `__class__` and so would evaluate lazy objects such as Django's.
     return [each for each in gc.get_objects() if type.__subclasscheck__(of, type(each))]
 
 
 def _end_orm_thread() -> None:
-    """In a forked process, `sync_to_async` would wait for this thread for ever."""
+    """Replaces asgiref's executor with one that has no thread yet.
+
+    A fork would lose the thread, and `sync_to_async` would wait for ever.
+    """
     from asgiref.sync import SyncToAsync
 
     SyncToAsync.single_thread_executor.shutdown()
@@ -65,7 +72,7 @@ def _close_django() -> None:
 
     from .._django.sessions import close_with_pool
 
-    # `connections` knows only those of this thread.
+    # Search the heap for connections, since `django.db.connections` knows only those of the current thread.
     for database in instances(BaseDatabaseWrapper):
         database.inc_thread_sharing()
         close_with_pool(database)
@@ -75,13 +82,13 @@ def _close_django() -> None:
 
 
 def _close_sqlalchemy() -> None:
-    """Sessions, connections and engines all connect again at their next use."""
+    """Closes SQLAlchemy's connections. Its sessions, connections and engines all reconnect at their next use."""
     from sqlalchemy import Connection, Engine
     from sqlalchemy.exc import SQLAlchemyError
     from sqlalchemy.orm import Session
 
     for session in instances(Session):
-        # An async session needs the event loop in which it has connected. Its connection gets the warning.
+        # An async session cannot roll back outside its event loop. Its connection then stays open, and is named in the warning.
         with suppress(SQLAlchemyError):
             session.rollback()
     for connection in instances(Connection):
@@ -94,7 +101,7 @@ def _close_sqlalchemy() -> None:
 
 
 def _close_http() -> None:
-    """This covers the pools of urllib3, and so those of requests and boto3."""
+    """Closes all connections of `http.client`. That includes the pools of urllib3, and so those of requests and boto3."""
     for connection in instances(sys.modules["http.client"].HTTPConnection):
         connection.close()
 
@@ -114,7 +121,7 @@ CLOSERS = {
 
 
 def _is_in_memory(url: Any) -> bool:
-    """Closing such a database would delete it."""
+    """Whether `url` names an in-memory SQLite database, which would be deleted if its connection were closed."""
     return bool(url.get_backend_name() == "sqlite" and url.database in (None, "", ":memory:"))
 
 
@@ -126,7 +133,8 @@ def _connections() -> dict[int, str]:
             if stat.S_ISSOCK((file := os.fstat(descriptor)).st_mode):
                 was_blocking = os.get_blocking(descriptor)
                 with socket.socket(fileno=os.dup(descriptor)) as copy:
-                    # After `setdefaulttimeout`, making the copy changes the original's mode.
+                    # If the service has called `setdefaulttimeout`, making the copy has turned the original non-blocking. Undo
+                    # that.
                     os.set_blocking(descriptor, was_blocking)
                     if copy.type == socket.SOCK_STREAM and (peer := copy.getpeername()):
                         found[file.st_ino] = f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else str(peer)

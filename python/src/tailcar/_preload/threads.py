@@ -15,7 +15,7 @@ from pathlib import Path
 from traceback import walk_stack
 
 TRIAL_SECONDS = 5.0
-# A trial cannot show that these are harmless: they start again at their next use, or only tidy up.
+# These threads do not reappear in the trial fork, but losing them is harmless: they restart at their next use, or only tidy up.
 HARMLESS_MODULES = {"sentry_sdk._batcher", "sentry_sdk.monitor", "sentry_sdk.sessions", "sentry_sdk.worker", "tqdm._monitor"}
 HARMLESS_NAMES = {"jemalloc_bg_thd"}
 
@@ -36,7 +36,7 @@ def _names_in_fork() -> set[str]:
             os._exit(0)
     os.close(writing)
     with open(reading, "rb", buffering=0) as pipe:
-        # The fork may hang on a lock that one of the lost threads was holding.
+        # Wait with a timeout, since the forked process may hang on a lock that one of the lost threads was holding.
         waiting = select.poll()
         waiting.register(pipe, select.POLLIN)
         names = pipe.read(1 << 16) if waiting.poll(1000 * TRIAL_SECONDS) else None
@@ -57,13 +57,13 @@ def _names() -> set[str]:
         if thread := of_python.get(int(task.name)):
             names |= set() if _is_harmless(thread) else {thread.name}
         else:
-            # It may have ended by now.
+            # The thread may have ended since the folder was listed.
             with suppress(OSError):
                 names.add((task / "comm").read_text(errors="replace").strip())
     return names - HARMLESS_NAMES
 
 
 def _is_harmless(thread: threading.Thread) -> bool:
-    """Goes by the code that it runs, since some of these threads have no name."""
+    """Whether `thread` is running code of one of `HARMLESS_MODULES`. Names cannot tell, since some of these threads have none."""
     innermost = sys._current_frames().get(thread.ident or 0)
     return innermost is not None and any(frame.f_globals.get("__name__") in HARMLESS_MODULES for frame, _ in walk_stack(innermost))

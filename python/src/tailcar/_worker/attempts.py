@@ -1,7 +1,8 @@
 """Runs a job that the parent has claimed, and reports how it has ended.
 
-The parent also renews and completes jobs, so this process needs a connection only for a handler's transaction. Only a solo
-process runs those. For any other job this module keeps no state, so several threads can use it at once.
+The parent also renews leases and completes jobs, so this process needs a connection only for a handler's transaction. Such handlers
+run only in a solo process, which has one job at a time. For any other job this module keeps no state, so several threads can use it
+at once.
 """
 
 import time
@@ -27,10 +28,11 @@ from .._stop import StopSignal
 from .parent import Message, Send
 from .shutdown import Shutdown
 
-# These two are as for a handler in Rust.
+# A transaction may be idle for at least `IDLE_MIN`. Before a transaction above read committed, the lease is extended to
+# `ISOLATED_LEASES` times its length, since renewing it meanwhile would fail the transaction. A handler in Rust gets the same times.
 IDLE_MIN = timedelta(seconds=30)
 ISOLATED_LEASES = 11
-# A connection that was idle for longer is tried before a handler gets it.
+# A connection that was idle for longer than this is tested with a statement before a handler gets it.
 FRESH_SECONDS = 0.1
 RECONNECT_SECONDS = 1.0
 EXTEND = "select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)"
@@ -44,7 +46,7 @@ OTHER_CODE = "the code has changed since the worker started, and has no such han
 
 @dataclass(frozen=True)
 class Control:
-    """The ways in which an attempt differs between a solo and a threaded process."""
+    """The parts of an attempt that differ between a process with one job at a time (solo) and one with several threads."""
 
     send: Send
     clock: Clock
@@ -63,7 +65,7 @@ class LeaseClock:
 
 class Attempts(Runner):
     keep_seconds = 5.0
-    """A connection that was idle for longer is closed. Opening one takes about a hundredth of this time."""
+    """A connection that was idle for longer than this is closed. Opening a new one takes about a hundredth of this time."""
 
     def __init__(self, pipeline: Pipeline[Any], login: Fetch, lease: timedelta, shutdown: Shutdown) -> None:
         super().__init__(pipeline, login, checks_client=True)
@@ -77,8 +79,8 @@ class Attempts(Runner):
         self.database.close_all()
 
     def run(self, request: Message, control: Control) -> bool:
-        """Returns whether the process can take another job."""
-        # An older command does not say which kind of handler it expects.
+        """Runs the job in `request`, and reports its outcome to the parent. Returns whether the process can take another job."""
+        # The parent says whether it expects a handler with a transaction, unless it is an older release of the command.
         has_transaction = request.pop("has_transaction", None)
         claim = Claim("RUN", **request)
         handler = self._pipeline._handlers.get(claim.job_type)
@@ -94,7 +96,8 @@ class Attempts(Runner):
         except Exception as error:
             control.send({"refused": {"error": explain(error), "is_passing": True}})
             return False
-        # A job with one attempt would die of stopping, so it gets the whole grace time.
+        # Do not signal a shutdown to a job with only one attempt. If it stopped it would be dead, so it gets the whole grace
+        # period.
         at_shutdown = self._shutdown.setting(control.stop) if claim.max_attempts > 1 else nullcontext()
         with at_shutdown, self._around(handler, claim, control.stop) as seen:
             self._attempt(handler, claim, seen, control)
@@ -112,7 +115,7 @@ class Attempts(Runner):
             self.database.call("select", (), patience=RECONNECT_SECONDS)
         connection = self._connection = self.database.connection_to_lend()
         if connection.default_isolation is None:
-            # Only a transaction shows it, since the server, the login or an ORM's options may choose it.
+            # Ask inside a transaction, since the server, the login or an ORM's options may each have chosen the default level.
             with connection.transaction(None):
                 [connection.default_isolation] = connection.execute("show transaction_isolation")
 
@@ -127,21 +130,23 @@ class Attempts(Runner):
         except BaseException as error:
             seen.error, failure = error, self._failure(handler, error, began, control)
             if is_obstacle(error):
-                # After a failover a session may lead to a reader.
+                # Reconnect for the next job, since after a failover a session may still lead to a server that is now read-only.
                 self.database.close_all()
             _report(claim, failure, error, control)
-            # After the report, since a mail about it may be slow.
+            # Log the death only after reporting to the parent, since logging may send a mail, which can be slow.
             if _is_fatal(claim, failure, error):
                 _log.dead(claim, error, handler)
             return
-        # If it arrives with `ready`, one statement completes this job and claims the next.
+        # Without a hook, leave `done` in the buffer so that it arrives together with `ready`. The parent can then complete this job
+        # and claim the next in one statement.
         control.send({"done": {}}, flush=self._pipeline._hook is not None)
 
     def _failure(self, handler: Handler, error: BaseException, began: float, control: Control) -> Failure:
         if sqlstate(error) == CLAIM_LOST:
             return Failure("blocked", "its claim was lost")
         idle_max = control.clock.idle_max(handler.timeout).total_seconds()
-        # The server's last message is lost if the client has written to the closed socket.
+        # Recognise the idle timeout by the elapsed time too. The server's error message about it is lost if the client has already
+        # written to the closed socket.
         was_cut_off = sqlstate(error) is None and is_obstacle(error) and time.monotonic() - began > idle_max
         failure = Failure.of(error, self.database.is_lost)
         if handler.has_transaction and (sqlstate(error) == IDLE_TOO_LONG or was_cut_off):
@@ -154,10 +159,11 @@ class Attempts(Runner):
         return failure
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        # A hook may have replaced the connection that `_connect` has asked.
+        # A hook may have replaced the connection, so read the default level from the one on which `_connect` has looked it up.
         if (isolation or (self._connection or connection).default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self.lease
-            # At the database's default level a conflict could fail this, before the handler has started.
+            # Extend the lease at read committed. At a stricter default level, a conflict could fail this before the handler has
+            # started.
             with connection.transaction("read committed"):
                 connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
 
@@ -166,7 +172,8 @@ def _report(claim: Claim, failure: Failure, error: BaseException, control: Contr
     _log.failed(claim, failure, error)
     wait = None if failure.wait is None else max(failure.wait.total_seconds(), 0)
     failed = {"kind": failure.kind, "error": failure.with_frames(error), "wait": wait, "reason": failure.reason}
-    # Only a signal cuts a handler off at an arbitrary line, after which its process cannot be trusted.
+    # In a solo process a signal stops the handler at an arbitrary line, after which the process cannot be trusted and is replaced.
+    # A thread is only asked to stop, so it leaves its process intact.
     control.send({"failed": failed | {"was_stopped": control.is_solo and _was_stopped(error)}})
 
 
@@ -175,7 +182,12 @@ def _was_stopped(error: BaseException) -> bool:
 
 
 def _is_fatal(claim: Claim, failure: Failure, error: BaseException) -> bool:
+    """Whether this failure will make the job dead.
+
+    The parent records the outcome, so this process has to predict it for its log.
+    """
     if failure.kind == "blocked":
-        # A job with one attempt never starts again. But one that was stopped may have been cancelled.
+        # A job with one attempt never starts again, and so dies even of this. But if it was stopped or lost its claim, it may have
+        # been cancelled instead.
         return claim.max_attempts == 1 and sqlstate(error) != CLAIM_LOST and not _was_stopped(error)
     return failure.kind == "permanent" or (failure.kind == "transient" and claim.attempt >= claim.max_attempts)

@@ -27,7 +27,7 @@ class Parent:
         return json.loads(line) if line else None
 
     def send(self, message: Message, *, flush: bool = True) -> None:
-        """Any thread may call this."""
+        """Sends one message to the parent. Any thread may call this."""
         line = f"{json.dumps(message)}\n".encode()
         with self._writing:
             self._lines.write(line)

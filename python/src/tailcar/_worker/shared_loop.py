@@ -1,7 +1,7 @@
 """The event loop of a threaded process. All its async handlers share it, since the clients that they share are bound to it.
 
-The loop has a thread of its own. A job's thread hands its handler over through a `JobLoop`, and waits until that has ended.
-Meanwhile it serves as an executor, in which Django's async ORM runs the job's queries.
+The loop has a thread of its own. A job's thread hands its handler over through a `JobLoop`, and waits until the handler has ended.
+Meanwhile the job's thread serves as an executor, in which Django's async ORM runs the job's queries.
 """
 
 import asyncio
@@ -19,10 +19,10 @@ from .._loop import CANCEL_SECONDS, CANCEL_TRIES, Creators
 
 T = TypeVar("T")
 
-# asyncio's own executor has at most this many threads, for one job or for all.
+# The loop's default executor has a thread for each job, plus this many, which is the most that asyncio's own would have.
 SPARE_THREADS = 32
 
-# Tasks inherit this, so it says which job has begun them.
+# New tasks inherit this variable, so it tells which job has started a task.
 _owner: ContextVar["JobLoop | None"] = ContextVar("tailcar_owner", default=None)
 
 
@@ -30,7 +30,7 @@ class SharedLoop:
     def __init__(self, own_packages: Collection[str], jobs: int) -> None:
         self.creators = Creators(own_packages)
         self.late_calls = ThreadPoolExecutor(1, "tailcar-late")
-        """Runs the calls of tasks that have outlived their job, whose thread may have another by then."""
+        """Runs the calls of tasks that have outlived their job. The job's own thread may be running another job by then."""
         self._jobs = jobs
         self._starting = threading.Lock()
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -55,12 +55,12 @@ class SharedLoop:
 
 
 class JobLoop(Executor):
-    """One attempt's use of the shared loop."""
+    """Runs one attempt's async handler on the shared loop, and keeps track of its tasks so that they can be cancelled."""
 
     def __init__(self, shared: SharedLoop) -> None:
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self.threaded_calls: set[Future[Any]] = set()
-        """What its tasks are running in the loop's default executor, as with `asyncio.to_thread`."""
+        """The calls that this job's tasks are running in the loop's default executor, as with `asyncio.to_thread`."""
         self._shared = shared
         self._calls: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._handler: asyncio.Future[object] | None = None
@@ -78,7 +78,8 @@ class JobLoop(Executor):
         while call := self._calls.get():
             call()
         if self._is_cancelled:
-            # Cancelling a task does not stop the thread that it was waiting for.
+            # Cancelling a task does not stop the thread that it was waiting for, so wait for those threads before the job counts as
+            # ended.
             wait(self.threaded_calls.copy())
         supervised.result().result()
 
@@ -99,20 +100,23 @@ class JobLoop(Executor):
         return future
 
     def cancel(self) -> None:
-        """Any thread may call this, also before the handler has begun."""
+        """Cancels the handler's task. Any thread may call this, even before the handler has begun."""
         self._is_cancelled = True
         if self._is_running:
             self._shared.get().call_soon_threadsafe(lambda: self._handler and self._handler.cancel())
 
     def when_responsive(self, callback: Callable[[], object]) -> None:
-        """Calls back in the loop if the job is waiting for that, and otherwise at once."""
+        """Calls `callback` in the event loop while the job's handler runs there, which proves that the loop is not blocked.
+
+        At any other time it calls `callback` at once.
+        """
         if self._is_running:
             self._shared.get().call_soon_threadsafe(callback)
         else:
             callback()
 
     async def _supervise(self, awaitable: Awaitable[object]) -> asyncio.Future[object]:
-        """Returns the handler's task once that has ended, with its `finally` blocks."""
+        """Runs the handler as a task, and returns that task once it has ended and run its `finally` blocks."""
         _owner.set(self)
         handler = self._handler = asyncio.ensure_future(awaitable)
         try:
@@ -120,7 +124,8 @@ class JobLoop(Executor):
                 handler.cancel()
             await asyncio.wait([handler])
         finally:
-            # asgiref keeps this executor for as long as the task's context exists, so it must not refer to the task.
+            # Drop the reference to the task. asgiref keeps this executor for as long as the task's context exists, so neither would
+            # ever be freed.
             self._handler = None
         if handler.cancelled() or handler.exception():
             for _ in range(CANCEL_TRIES):
@@ -148,7 +153,7 @@ def _record_owner(task: asyncio.Task[Any]) -> None:
 
 def _run_for_ever(loop: asyncio.AbstractEventLoop) -> None:
     while True:
-        # A task's `sys.exit` leaves the loop, and a handler may stop it. The other jobs still need it.
+        # Restart the loop whenever a task calls `sys.exit` or a handler stops it, since the other jobs still need it.
         with suppress(SystemExit, KeyboardInterrupt), ending_forks():
             loop.run_forever()
 

@@ -1,4 +1,7 @@
-"""Notices that the worker has begun to shut down, and tells the running jobs, which then have the grace time to end."""
+"""Notices that the worker has begun to shut down, and sets the stop signals of the running jobs.
+
+The jobs then have the worker's grace period in which to end.
+"""
 
 import os
 import signal
@@ -12,7 +15,7 @@ from .._stop import StopSignal
 
 class Shutdown:
     def __init__(self, pipe: int | None) -> None:
-        """The parent closes the other end of `pipe` at its shutdown. An older command has no such pipe."""
+        """The parent closes the other end of `pipe` when it begins to shut down. An older release of the command passes no pipe."""
         self.has_begun = False
         self.terminated_at = float("-inf")
         """When SIGTERM last reached this process."""
@@ -22,15 +25,17 @@ class Shutdown:
             os.set_inheritable(pipe, False)
 
     def listen(self) -> None:
-        # systemd and Heroku send it to every process, but the grace time is the parent's.
+        # Only record SIGTERM, and do not exit. systemd and Heroku send it to every process, but the parent decides when jobs must
+        # end.
         signal.signal(signal.SIGTERM, self._record_termination)
-        # A pool of processes ends its own with that signal.
+        # Restore SIGTERM in processes that a handler forks, since a `multiprocessing` pool ends its workers with that signal.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
         if self._pipe is not None:
             threading.Thread(target=self._wait, args=[self._pipe], name="tailcar-shutdown", daemon=True).start()
 
     @contextmanager
     def setting(self, stop: StopSignal) -> Iterator[None]:
+        """Sets `stop` if the shutdown has begun, or begins during the block."""
         self._signals.add(stop)
         try:
             if self.has_begun:

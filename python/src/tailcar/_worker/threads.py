@@ -3,8 +3,8 @@
 The main thread only passes the parent's messages on. A job's thread runs its hook and its handler, and so owns its Django
 connections. For an async handler it waits for the shared event loop.
 
-A thread cannot be stopped safely. So a job is only asked to stop, and is reported when it has. If it goes on, the parent
-replaces this process.
+A thread cannot be stopped safely. So a job is only asked to stop, and its outcome is reported once it has stopped. If it keeps
+running, the parent replaces this process.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ def serve(message: Message | None, attempts: Attempts, parent: Parent, size: int
 
 
 class _Job(LeaseClock):
-    """One attempt, as both the main thread and its own see it. The parent keeps its time."""
+    """One attempt, shared between the main thread and the job's thread. It has no timer, since the parent watches the timeout."""
 
     def __init__(self, request: Message, lease: timedelta, loop: JobLoop) -> None:
         super().__init__(lease)
@@ -54,7 +54,7 @@ class _Job(LeaseClock):
         try:
             yield
         except (Exception, asyncio.CancelledError) as error:
-            # A handler that says what should become of its job is taken at its word.
+            # Even after a request to stop, an exception that says what should become of the job, such as `Permanent`, is respected.
             if not self._reason or any(isinstance(each, Permanent | Later | Busy | GroupBusy) for each in causes(error)):
                 raise
             raise self._stopped(timeout) from error
@@ -68,11 +68,11 @@ class _Thread:
         self._number, self._attempts, self._parent, self._loop, self._ready = number, attempts, parent, loop, ready
         self._jobs: SimpleQueue[_Job] = SimpleQueue()
         self._current: _Job | None = None
-        # Handlers see the context variables of the import, as they do in a solo process.
+        # Run the thread in a copy of this context, so that handlers see the context variables of the import, as in a solo process.
         self._thread = threading.Thread(target=copy_context().run, args=[self._work], name=f"tailcar-{number}", daemon=True)
 
     def receive(self, message: Message) -> None:
-        """Called in the main thread."""
+        """Handles a message of the parent for this thread: `run`, `stop` or `ping`. It is called in the main thread."""
         if "run" in message:
             self._start(_Job(message["run"], self._attempts.lease, JobLoop(self._loop)))
         elif job := self._current:
@@ -106,7 +106,8 @@ class _Thread:
         try:
             return self._attempts.run(job.request, Control(self._send, job, job.loop, job.signal, is_solo=False))
         except BaseException as error:
-            # This is not the handler's error, but perhaps that of a logging filter. Unreported, it would hold the job for ever.
+            # This error is not the handler's, but perhaps that of a logging filter. Report it, or the parent would keep the job
+            # claimed for ever.
             self._send({"failed": {"kind": "transient", "error": explain(error), "was_stopped": True}})
             raise
 
