@@ -1,4 +1,7 @@
-"""Translates the arguments of `manage.py tailcar`, and becomes the command `tailcar`, so that no idle Django stays in memory."""
+"""`manage.py tailcar`: translates its arguments, and runs the command `tailcar` with Django's login to the database.
+
+From a shell, the command replaces this process (`exec`), so that no idle Django stays in memory.
+"""
 
 import os
 import signal
@@ -17,14 +20,14 @@ from . import handover, reloader
 from .login import url_of
 from .project import outbox_alias
 
-# Exit code 1 means that the command has found dead jobs or the like.
+# Failures exit with 2, as the command's do. Exit code 1 means that the command has found dead jobs or a similar problem.
 FAILED = 2
 RETRY_SECONDS = 1.0
 DEFAULT_PIPELINE = "tailcar._django.default_pipeline"
 WITHOUT_DATABASE = {"init", "smoke", "database-url", "completions", "help"}
 FLAGS_WITHOUT_DATABASE = {"--stack", "--print", "--help", "-h", "--version", "-V"}
 FLAGS_WITHOUT_VALUE = {"--json", "--table", "--database", "--preload", "--read-only"}
-# The `application_name` of a worker that does not mark its outbox as in production. The crate's `runner.rs` has it too.
+# A worker with this `application_name` does not mark its outbox as in production. The crate's `runner.rs` has the same text.
 DEVELOPMENT_WORKER = "tailcar development worker"
 
 
@@ -40,9 +43,10 @@ class Command(BaseCommand):
         parser.add_argument("args", nargs=REMAINDER, metavar="COMMAND …")
 
     def run_from_argv(self, argv: list[str]) -> None:
+        # A child process runs `manage.py` again only to set Django up, and must not start the command a second time.
         if handover.is_replaying():
             return
-        # Django's own options may stand anywhere. It has applied those that matter by now.
+        # Remove Django's own options, which may stand anywhere among the arguments. Django has applied those that matter by now.
         djangos = ArgumentParser("manage.py tailcar", add_help=False, allow_abbrev=False)
         djangos.add_argument("--settings", "--pythonpath", "--verbosity", "-v")
         djangos.add_argument("--no-color", "--force-color", "--skip-checks", action="store_true")
@@ -65,7 +69,7 @@ class Command(BaseCommand):
         elif name == "run":
             self._run_pipeline(program, arguments, self._url())
         else:
-            # Without the flag, the command might choose a stack.
+            # Add `--database`, or the command might choose a deployed stack in place of Django's database.
             self._run([program, *["--database"] * ("--database" not in arguments), *arguments], self._variables(self._url()))
 
     def _work(self, program: str, arguments: list[str]) -> None:
@@ -78,7 +82,8 @@ class Command(BaseCommand):
             reloader.run("--reloaded")
             return
         if self._from_shell:
-            # The first process of a container ignores a signal for which it has no handler.
+            # Handle SIGTERM while waiting for the database: the first process of a container ignores a signal for which it has no
+            # handler.
             signal.signal(signal.SIGTERM, lambda *_: sys.exit())
         url = self._url(waits=True, application_name=DEVELOPMENT_WORKER if flags.reload else "")
         by_default = flags.preload is None and sys.platform == "linux"
@@ -100,7 +105,7 @@ class Command(BaseCommand):
         if self._from_shell:
             connections.close_all()
             os.execve(command[0], command, os.environ | variables)
-        # The caller of `call_command` goes on afterwards.
+        # Under `call_command` the caller must go on afterwards, so run the command as a child instead of replacing this process.
         with subprocess.Popen(command, env=os.environ | variables, stdout=subprocess.PIPE, errors="replace") as process:
             for line in process.stdout or ():
                 self.stdout.write(line)
@@ -123,7 +128,7 @@ class Command(BaseCommand):
                 time.sleep(RETRY_SECONDS)
 
     def _is_whole_script(self) -> bool:
-        """Whether running the script again with its arguments leads here, and to no other command."""
+        """Whether this was called from the command line, so that running the script again would lead to this same command."""
         return bool(self._from_shell) and "tailcar" in sys.argv[1:]
 
 
@@ -138,7 +143,7 @@ def _worker_flags() -> ArgumentParser:
 
 
 def _positionals(arguments: list[str]) -> list[str]:
-    """The command's name, and for `worker` and `run` their pipeline."""
+    """Returns the arguments that are neither flags nor their values: the subcommand, and for `worker` and `run` the pipeline."""
 
     def takes_value(word: str) -> bool:
         return word.startswith("-") and "=" not in word and word not in FLAGS_WITHOUT_VALUE

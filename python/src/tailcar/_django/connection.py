@@ -1,4 +1,7 @@
-"""Django's connection as the consumer's, and how its transaction is lent."""
+"""Uses Django's connection as the consumer's own, and lends it to a handler inside `transaction.atomic`.
+
+So the handler's ORM calls join the job's transaction without any change to the handler's code.
+"""
 
 import inspect
 from collections.abc import Iterator
@@ -20,9 +23,9 @@ from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
 from .tenant import Tenant, forget_search_path, record_settings
 
-# The undocumented attributes of a connection that lending it depends on.
+# Lending a connection depends on these undocumented attributes, so `check_fence` refuses a Django that lacks any of them.
 PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
-# The attributes that describe its current session, outside of `atomic`.
+# These attributes of Django's connection describe its current session outside `atomic`. `withheld` saves and restores them.
 SESSION = ("connection", "close_at", "autocommit", "needs_rollback", "errors_occurred")
 
 
@@ -31,13 +34,13 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         if is_obsolete(database):
-            # `Sessions` has skipped this session, but a job's transaction needs its settings.
+            # `Sessions.adopt` records no settings for a session that ends with its job, but `Tenant.enter` needs them.
             record_settings(database)
         self.tenant = Tenant(database)
         self._is_withheld = False
         self._fence = Fence(self.link)
         self._is_spent = False
-        """Whether a handler's thread may still use `database`, which then serves no other job."""
+        """Whether `database` is unfit for further jobs: a handler's thread may still use it, or an `atomic` block was left open."""
 
     @contextmanager
     def transaction(self, isolation: Isolation | None) -> Iterator[None]:
@@ -53,6 +56,7 @@ class DjangoConnection(Connection):
 
         try:
             with ExitStack() as during_callbacks, transaction.atomic(self.database.alias):
+                # This callback is registered first, so it runs right after the commit and before the handler's own callbacks.
                 self.database.on_commit(before_callbacks)
                 self.set_isolation(isolation)
                 self.tenant.enter(self.database)
@@ -87,18 +91,21 @@ class DjangoConnection(Connection):
             self._is_spent |= is_unbalanced
         if is_unbalanced:
             raise Error(f"{handler} has returned from within an `atomic` block")
-        # Otherwise `atomic` would roll back without a word.
+        # Raise if the handler has caught a database error and left the transaction broken. `atomic` would silently roll back.
         self.database.validate_no_broken_transaction()
 
     def _close_old_others(self) -> None:
-        """As before a request."""
+        """Closes the unusable or expired connections to the service's other databases, as Django does before a web request."""
         for other in connections.all(initialized_only=True):
             if other.alias != self.database.alias:
                 other.close_if_unusable_or_obsolete()
 
     @contextmanager
     def withheld(self) -> Iterator[None]:
-        """Where each request gets a new session, Django connects at the job's first query. This session then stays unused."""
+        """Hides this session from Django during a job without a transaction, if the session is older than `CONN_MAX_AGE`.
+
+        Django then opens a new session at the job's first query, as it would for a web request, and this one stays unused.
+        """
         if not self.is_obsolete():
             yield
             return
@@ -124,13 +131,16 @@ class DjangoConnection(Connection):
 
     def close(self) -> None:
         if self._is_withheld or self.database.connection not in (None, self.link.raw):
-            # Django has forgotten this session. A handler's call of `connect` does not close the one that it replaces.
+            # Django no longer refers to this session, so close it here. It is either hidden by `withheld`, or a handler has called
+            # `connect`, which does not close the session that it replaces.
             super().close()
         close(self.database, for_good=self._is_spent)
 
     def _make_current(self) -> None:
-        """`atomic` looks its connection up by the alias. Django answers with another one while an event loop counts as
-        running in this thread, as it does after the start of Playwright's synchronous API.
+        """Makes `database` the connection that Django finds under its alias, which is how `atomic` looks it up.
+
+        Django hands out a different connection while an event loop counts as running in this thread, as one does after the start of
+        Playwright's synchronous API.
         """
         if (other := connections[self.database.alias]) is not self.database:
             connections[self.database.alias] = self.database
@@ -138,7 +148,11 @@ class DjangoConnection(Connection):
 
     @contextmanager
     def _lent(self) -> Iterator[None]:
-        """Cursors are revoked by the fence. Django itself refuses `database` to other threads, unless it is shared."""
+        """Lends `database` to a handler for the length of the block.
+
+        Afterwards the fence refuses the handler's cursors. Django itself refuses `database` to other threads, unless the handler
+        has shared it with `inc_thread_sharing`; in that case it is not used again.
+        """
         database: Any = self.database
         owner, sharers = database._thread_ident, database._thread_sharing_count
 
@@ -146,7 +160,7 @@ class DjangoConnection(Connection):
             self._is_spent = True
             type(database).inc_thread_sharing(database)
 
-        # `close_old_connections`, which tasks call by habit, takes any connection in a transaction for obsolete.
+        # Tasks often call `close_old_connections`, which would close any connection that is in a transaction. Turn that off here.
         database.close_if_unusable_or_obsolete, database.inc_thread_sharing = lambda: None, share
         database.connect = _refuse_to_connect
         try:

@@ -1,4 +1,4 @@
-"""Django's framework for tasks and the package django-tasks, and what differs between their versions.
+"""Hides the differences between Django's own task framework and the package django-tasks, and between their versions.
 
 Before Django 6.0 there is only the package. From then on a service may use both, since libraries such as Wagtail still import it.
 """
@@ -22,8 +22,13 @@ SIGNALS = ("task_enqueued", "task_started", "task_finished")
 
 
 class Framework:
+    """One of the two task frameworks, with methods that build its `TaskResult` in each state."""
+
     def __init__(self, module: str) -> None:
-        """Tries all that an attempt needs, so that a version which does not fit fails no task."""
+        """Imports the framework, and tries everything that an attempt needs.
+
+        So an unsupported version fails now, and not in a task.
+        """
         self.name, package = module, import_module(module)
         try:
             self.base, self.backends = import_module(f"{module}.base"), package.task_backends
@@ -40,7 +45,7 @@ class Framework:
             raise ImproperlyConfigured(f"{found} is not supported: this version of Tailcar runs {known}") from error
 
     def new_result(self, task: Task[..., Any] | None, args: Any, kwargs: Any) -> TaskResult[Any]:
-        """It turns the arguments into JSON's types, or raises."""
+        """Returns the result of a task that has not run yet. The framework converts the arguments to JSON's types, or raises."""
         values: dict[str, Any] = {"task": task, "args": args, "kwargs": kwargs, "backend": task.backend if task else ""}
         values |= {"started_at": None, "finished_at": None, "last_attempted_at": None, "errors": [], "worker_ids": []}
         # Only django-tasks 0.11 has this field.
@@ -49,12 +54,12 @@ class Framework:
         return result
 
     def running(self, result: TaskResult[Any], attempt: int) -> TaskResult[Any]:
-        # Django counts attempts by the workers' ids.
+        # Django derives the number of attempts from the length of `worker_ids`.
         return replace(result, status=self.base.TaskResultStatus.RUNNING, worker_ids=["tailcar"] * attempt)
 
     def succeeded(self, result: TaskResult[Any], returned: object) -> TaskResult[Any]:
         statuses = self.base.TaskResultStatus
-        # django-tasks 0.12 has renamed the status.
+        # django-tasks 0.12 has renamed the status SUCCEEDED to SUCCESSFUL.
         result = replace(result, status=getattr(statuses, "SUCCESSFUL", None) or statuses.SUCCEEDED)
         object.__setattr__(result, "_return_value", returned)
         return result
@@ -76,17 +81,20 @@ else:
 
 
 class _TaskClass:
-    """Each framework makes a backend of its own, and its `@task` passes arguments that only its own class takes."""
+    """A descriptor that returns the `Task` class of the framework which has created the backend.
+
+    Each framework creates its own instance of the backend, and its `@task` passes arguments that only its own `Task` accepts.
+    """
 
     def __get__(self, backend: object, _: type) -> Any:
         package = sys.modules.get(PACKAGE)
-        # The second name is that of django-tasks before 0.9, which is refused.
+        # Before 0.9, django-tasks called this attribute `tasks`. Such a version is recognised here so that `_load` can refuse it.
         backends = getattr(package, "task_backends", None) or getattr(package, "tasks", None)
         return (_load(PACKAGE) if backend and backends and backend in backends.all(initialized_only=True) else MAIN).base.Task
 
 
 class AnyVersionMixin:
-    """What a backend needs to serve each supported version."""
+    """The attributes that a task backend needs in order to work with every supported version of either framework."""
 
     task_class: Any = _TaskClass()
 
@@ -94,9 +102,9 @@ class AnyVersionMixin:
         """django-tasks 0.11 demands this method. Metadata is part of a result, and results are not stored."""
 
     async def asave_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
-        """Stores nothing either."""
+        """Does nothing, like `save_metadata`."""
 
 
 def frameworks_of(task: Task[..., Any]) -> list[Framework]:
-    """The frameworks whose signals tell of `task`. The one that has declared it comes first."""
+    """Returns the frameworks whose signals are sent for `task`. The framework that has declared the task comes first."""
     return [MAIN] if isinstance(task, MAIN.base.Task) else [_load(PACKAGE), MAIN]

@@ -1,7 +1,8 @@
 """Lets Django's logging send ADMINS one mail for each job type and hour, over all workers and functions.
 
-Otherwise one cause would send a mail for each job. With a mail backend that enqueues, each mail that fails would send the next.
-The count is in the outbox, since a process may end with its job: the first process to take the hour's idempotency key sends.
+Otherwise one bug would send a mail for each job. Worse, with a mail backend that enqueues its mails as jobs, each mail that fails
+would send the next. The limit is kept in the outbox, since a process may end with its job: the first process that takes the hour's
+idempotency key sends the mail.
 """
 
 import logging
@@ -18,7 +19,8 @@ from .._driver import Psycopg
 from .._log import current_job
 
 HOUR_SECONDS = 3600
-# The job only holds the key until retention removes it. It is cancelled before it commits, and so never runs.
+# Takes the key for this job type and hour by enqueuing a placeholder job, which holds the key until retention removes it. The
+# placeholder is cancelled before it commits, and so never runs.
 TAKE_KEY = """select taken.job_id, outcome = 'CREATED', date_part('epoch', hour + interval '1 hour' - now())
                 from tailcar_outbox.job, date_trunc('hour', now(), 'UTC') as hour,
                      tailcar_outbox.tailcar_try_enqueue_job(
@@ -26,9 +28,9 @@ TAKE_KEY = """select taken.job_id, outcome = 'CREATED', date_part('epoch', hour 
                          destination) as taken
                where job.job_id = %s"""
 CANCEL = "select tailcar_outbox.tailcar_cancel_job(%s)"
-# The job that logs may itself hold a lock on the outbox.
+# Wait only briefly for locks. The job that is logging may itself hold a lock on the outbox, and would wait for itself.
 LIMIT_WAIT = "set local lock_timeout = '2s'"
-# A record may pass several handlers, so it keeps the decision in this attribute.
+# A log record may pass through several mail handlers, so the decision is stored on the record under this attribute.
 IS_MAILED = "_tailcar_is_mailed"
 
 
@@ -36,9 +38,12 @@ class MailLimit(logging.Filter):
     def __init__(self) -> None:
         super().__init__()
         self.login: Callable[[], Mapping[str, str]] | None = None
-        """Django's test database has none, so that one test's mail does not suppress another's."""
+        """Returns the parameters for connecting to the outbox.
+
+        It is `None` in tests, so that one test's mail does not suppress another's.
+        """
         self._quiet_until: dict[str, float] = {}
-        # Jobs that fail together would otherwise each open a connection.
+        # Only one thread decides at a time. Jobs that fail together would otherwise each open a connection.
         self._deciding = threading.RLock()
 
     def install(self) -> None:
@@ -58,13 +63,16 @@ class MailLimit(logging.Filter):
         # This uses the wall clock, since a monotonic one may stand still in a frozen sandbox.
         if time.time() < self._quiet_until.get(claim.job_type, 0):
             return False
-        # An outage deserves its mail too. Each process then counts for itself.
+        # If the outbox cannot be reached, send the mail anyway. Each process then keeps to the limit by itself.
         is_first, seconds_left = self._take_key(claim, login) or (True, HOUR_SECONDS)
         self._quiet_until[claim.job_type] = time.time() + seconds_left
         return is_first
 
     def _take_key(self, claim: Claim, login: Callable[[], Mapping[str, str]]) -> tuple[bool, float] | None:
-        """Opens a connection of its own, since the job's transaction may have failed or may still roll back."""
+        """Returns whether this process got the hour's key, and the seconds left in the hour. Returns `None` after an error.
+
+        It opens a connection of its own, since the job's transaction may have failed or may still roll back.
+        """
         with suppress(Exception), closing(Psycopg()._connect(login())) as db, db.transaction("read committed"):
             db.execute(LIMIT_WAIT)
             if taken := db.execute(TAKE_KEY, [claim.job_id]):

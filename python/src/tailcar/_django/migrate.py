@@ -1,4 +1,7 @@
-"""Has `manage.py migrate` run `tailcar migrate` with Django's login. Unlike one statement, that upgrades beside busy writers."""
+"""Makes `manage.py migrate` run `tailcar migrate` with Django's login.
+
+Unlike the printed SQL run as one statement, the command can upgrade an outbox while other processes are writing to it.
+"""
 
 import os
 import re
@@ -29,7 +32,8 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
     if exists and is_anothers:
         report = "The outbox belongs to another database user, and is left to that one's `tailcar migrate` or deploy."
     elif command := find_command():
-        # A pooler announces a process id of its own. Without one the command always runs, since it also repairs permissions.
+        # A pooler announces a process id of its own, so differing ids reveal one. The command may not get through a pooler, so
+        # there it is skipped if it has nothing to do. On a direct connection it always runs, since it also repairs permissions.
         if process != database.connection.info.backend_pid and _is_current(database, command):
             report = "The outbox is up to date."
         else:
@@ -41,7 +45,10 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
 
 
 def _is_current(database: Any, command: str) -> bool:
-    """Asks through Django's connection, which gets through poolers that the command does not."""
+    """Whether the outbox has all of the command's migrations.
+
+    It asks through Django's connection, which works with poolers that the command's own connection does not.
+    """
     with database.cursor() as cursor:
         cursor.execute(HAS_RECORD)
         if not cursor.fetchone()[0]:

@@ -1,4 +1,8 @@
-"""Django's async ORM runs each query in another thread, with that thread's connection. Here that is the job's."""
+"""Makes the queries of an async handler use its job's connection.
+
+Django's async ORM runs each query in another thread, through asgiref's `sync_to_async`, and uses that thread's connection. This
+module tells asgiref which thread to use, and gives that thread the job's connection.
+"""
 
 import asyncio
 import inspect
@@ -22,9 +26,12 @@ UNFIT = "the async ORM would write outside its job's transaction"
 
 
 class OrmThread(ThreadPoolExecutor):
-    """Serves `sync_to_async` for one attempt. A task that outlives the attempt gets an error from it, and no other connection.
+    """The thread in which `sync_to_async` runs during one attempt.
 
-    `async_to_sync` would give each job a new event loop, and so break the clients that handlers share.
+    A task that outlives the attempt gets an error from it, and never some other connection.
+
+    Django's usual `async_to_sync` is not used, since it would give each job a new event loop, and so break the clients that
+    handlers share.
     """
 
     def __init__(self, database: BaseDatabaseWrapper) -> None:
@@ -38,8 +45,10 @@ class OrmThread(ThreadPoolExecutor):
         return super().submit(function, *arguments, **options)
 
     def run(self, handler: Awaitable[object], loop: Loop) -> None:
-        # Handed over and not shared, so that Django still refuses it to every other thread. The lender takes it back.
+        # Make the ORM thread the connection's owner instead of sharing it, so that Django still refuses it to every other thread.
+        # `DjangoConnection._lent` restores the owner afterwards.
         vars(self._database)["_thread_ident"] = self.submit(threading.get_ident).result()
+        # After a failure, wait only briefly for a query that is still running. After a success, wait until it has ended.
         patience: float | None = GRACE_SECONDS
         try:
             loop.run(self._serving(handler))
@@ -56,7 +65,8 @@ class OrmThread(ThreadPoolExecutor):
             if inspect.iscoroutine(handler):
                 handler.close()
             raise unsupported("asgiref", asgiref.__version__, UNFIT)
-        # So that the ORM sees what the handler sets on `django.db.connection`, such as a tenant.
+        # Register the same connection for the handler's async context, so that the ORM sees what the handler sets on
+        # `django.db.connection`, such as a tenant.
         connections[self._database.alias] = self._database
         await handler
 
@@ -67,7 +77,10 @@ class OrmThread(ThreadPoolExecutor):
 
 
 def run_with_orm_in_caller(handler: Awaitable[object], loop: Awaiter, caller: Executor) -> None:
-    """By default all jobs on a loop would take turns in one thread, and so share its connections."""
+    """Runs an async handler so that its ORM queries run in `caller`, which is the job's own thread.
+
+    By default all jobs on an event loop would take turns in one thread, and so share that thread's connections.
+    """
 
     async def routed() -> None:
         _route_to(caller)
@@ -76,18 +89,19 @@ def run_with_orm_in_caller(handler: Awaitable[object], loop: Awaiter, caller: Ex
     try:
         loop.run(routed())
     finally:
-        # Otherwise `async_to_sync` in this thread's next job would run on the shared loop, and could block it.
+        # asgiref has noted the shared loop in this thread. Clear that, or `async_to_sync` in the thread's next job would run on the
+        # shared loop, and could block it.
         vars(SyncToAsync.threadlocal).clear()
 
 
 def check_asgiref() -> None:
-    """Raises unless `sync_to_async` uses the thread that it is given."""
+    """Raises unless the installed asgiref runs `sync_to_async` in the thread that `_route_to` has chosen."""
 
     async def chosen_thread() -> threading.Thread:
         _route_to(given)
         return await sync_to_async(threading.current_thread)()
 
-    # The loop gets a thread too, since the service may have set or started one in this thread.
+    # Run the trial's event loop in another thread, since the service may have set or started a loop in this one.
     with ThreadPoolExecutor(1) as given, ThreadPoolExecutor(1) as for_loop:
         try:
             chosen = for_loop.submit(asyncio.run, chosen_thread()).result()
@@ -98,7 +112,8 @@ def check_asgiref() -> None:
 
 
 def _route_to(executor: Executor) -> None:
-    # The context is never left, so that it lasts as long as any task that has inherited it.
+    """Makes `sync_to_async` use `executor` in the current task, and in the tasks that it starts."""
+    # Set the context and never reset it, so that it lasts as long as any task that has inherited it.
     context = ThreadSensitiveContext()
     SyncToAsync.thread_sensitive_context.set(context)
     SyncToAsync.context_to_thread_executor[context] = executor

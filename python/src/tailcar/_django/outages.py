@@ -1,6 +1,7 @@
 """Marks the errors that Django raises when it loses the outbox's database or cannot reach it, so that they cost no attempt.
 
-An error does not say which database it is from. By the end of the job the outage may be over, and Django may have reconnected.
+An error does not say which database it comes from, so it is marked at the moment when it is raised. Checking at the end of the job
+would be too late: by then the outage may be over, and Django may have reconnected.
 """
 
 from typing import Any
@@ -25,7 +26,8 @@ class _MarkingWrapper(DatabaseErrorWrapper):
 
     def __exit__(self, kind: Any, error: BaseException | None, frames: Any) -> None:
         if error is not None:
-            # A missing connection alone proves nothing, since the handler may have closed it and kept a cursor.
+            # An error from `ensure_connection` means that connecting has failed. Merely having no connection would prove nothing,
+            # since the handler may have closed it and kept a cursor.
             if frames.tb_frame.f_code.co_name == "ensure_connection":
                 vars(error)[OUTBOX_LOST] = True
             mark_if_broken(error, self.wrapper)

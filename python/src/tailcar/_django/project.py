@@ -21,7 +21,7 @@ def outbox_alias() -> str:
 def pipeline_of_tasks() -> Pipeline[Any]:
     if not _databases():
         raise Error('no BACKEND in TASKS is "tailcar.django.tasks.Backend": add one, or name your pipeline')
-    # A service with only typed jobs need not have a framework for tasks.
+    # Import this only here, since a service that has only typed jobs need not have a task framework installed.
     from ..django.tasks import add_tasks
 
     pipeline = Pipeline(Django(outbox_alias()))
@@ -34,7 +34,10 @@ def pipeline_of_tasks() -> Pipeline[Any]:
 
 
 def require_same_database(pipeline: Pipeline[Any]) -> None:
-    """Otherwise the pipeline's alias would get the login of another."""
+    """Raises unless the pipeline uses the database whose login `manage.py` has passed on.
+
+    It would otherwise connect to the wrong one.
+    """
     if isinstance(pipeline._driver, Django) and (using := pipeline._driver._using) != outbox_alias():
         raise Error(f"manage.py has the login of {outbox_alias()!r}, but the pipeline uses {using!r}: run it with `tailcar` itself")
 

@@ -1,4 +1,4 @@
-"""`--reload`: runs the command line again after each edit.
+"""`manage.py tailcar worker --reload`: restarts the worker whenever a source file or a template changes.
 
 Django's own reloader watches only what its process has imported, and would exit without waiting for the worker's jobs.
 """
@@ -25,7 +25,7 @@ TEMPLATE_FOLDERS = {"templates", "jinja2"}
 
 
 def run(flag: str) -> None:
-    """Returns after a signal to stop. The new command line has `flag` too."""
+    """Runs this command line again with `flag` added, and restarts it after each edit. Returns when a signal asks it to stop."""
     signals: list[int] = []
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda received, _: signals.append(received))
@@ -46,8 +46,11 @@ def run(flag: str) -> None:
 
 
 def end_with_reloader() -> None:
-    """Standard input is a pipe from the reloader. On Linux its signal still comes after this process has become the worker."""
-    # Windows lacks the modules that this one imports.
+    """Makes this process die if the reloader dies, by watching standard input, which is a pipe from the reloader.
+
+    On Linux the kernel sends the signal, so this still works after `exec` has replaced this process with the worker.
+    """
+    # `_lifeline` is imported only here, since it needs modules that Windows lacks.
     from .. import _lifeline
 
     _lifeline.hold(os.dup(0))
@@ -62,7 +65,10 @@ def _roots() -> set[Path]:
 
 
 def _template_roots(roots: set[Path]) -> set[Path]:
-    """Each of their files counts. So they leave out a folder that has the whole project, and with it logs and uploads."""
+    """Returns the template folders, in which every file is watched.
+
+    A folder that contains the whole project is left out, or each write to a log or an upload would restart the worker.
+    """
     found = {Path(os.path.abspath(folder)) for engine in settings.TEMPLATES for folder in engine.get("DIRS", ())}
     return {folder for folder in found if not any(root.is_relative_to(folder) for root in roots)}
 
@@ -72,18 +78,18 @@ def _versions(roots: set[Path]) -> set[tuple[str, int]]:
     files += [file for root in _template_roots(roots) for file in _sources(root, has_only_templates=True)]
     versions = set()
     for file in files:
-        # An editor may be replacing it.
+        # The file may be missing for a moment while an editor replaces it.
         with suppress(OSError):
             versions.add((file, os.stat(file).st_mtime_ns))
     return versions
 
 
 def _sources(root: Path, *, has_only_templates: bool) -> Iterator[str]:
-    """Templates count, since Django caches them."""
+    """Yields the Python files and the templates under `root`. Templates are watched too, since Django caches them."""
     followed = {os.path.realpath(root)}
     for folder, folders, files in os.walk(root, followlinks=True):
         if folder != str(root) and os.path.islink(folder):
-            # Links may form a loop.
+            # Follow each linked folder only once, since symbolic links may form a loop.
             if (target := os.path.realpath(folder)) in followed:
                 folders.clear()
                 continue

@@ -1,4 +1,7 @@
-"""Django logs each failed task as an error, and mails that to ADMINS. With retries, only a task's death deserves both."""
+"""Keeps Django from logging each failed attempt of a task as an error, and from mailing it to ADMINS.
+
+Tailcar retries tasks, so only a task's death deserves an error and a mail.
+"""
 
 import logging
 from collections.abc import Iterator
@@ -11,7 +14,10 @@ from .framework import PACKAGE, Framework
 
 @contextmanager
 def without_error_log(framework: Framework) -> Iterator[None]:
-    """Drops the record that the framework's own receiver of `task_finished` makes of a failure. Tailcar logs that itself."""
+    """Drops the error that the framework logs for a failed task when it receives `task_finished`.
+
+    Tailcar logs the failure itself.
+    """
 
     def is_kept(record: logging.LogRecord) -> bool:
         return record.levelno < logging.ERROR or record.funcName != "log_task_finished"
@@ -25,7 +31,7 @@ def without_error_log(framework: Framework) -> Iterator[None]:
 
 
 def mail_admins(record: logging.LogRecord) -> None:
-    """Uses the handlers that LOGGING has for the errors of tasks, unless the record's own logger has mailed it already."""
+    """Mails `record` through the handlers that LOGGING has for the errors of tasks, unless its own logger has mailed it already."""
     if not _mail_handlers(record.name):
         for handler in _mail_handlers(PACKAGE) or _mail_handlers("django.tasks"):
             if record.levelno >= handler.level:

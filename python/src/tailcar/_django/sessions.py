@@ -1,6 +1,7 @@
-"""The sessions that Django opens by itself, at a job's first query.
+"""Manages the database sessions that Django opens by itself, at a job's first query.
 
-They end after the job as `CONN_MAX_AGE` asks, so that their settings and locks reach no other job.
+A job is treated like a web request: afterwards its sessions are closed as `CONN_MAX_AGE` asks, so that their settings and locks
+reach no other job.
 """
 
 import threading
@@ -21,7 +22,8 @@ from .._libpq import close_and_wait, commits_at_once
 from .outages import watch_errors
 from .tenant import record_settings
 
-# The thread of the async ORM may still be busy for a handler that was stopped. It then closes its connections afterwards.
+# How long to wait for the async ORM's thread to close its connections. It may still be busy for a handler that was stopped, and
+# then closes them later.
 THREAD_SECONDS = 0.5
 
 
@@ -38,32 +40,43 @@ class Sessions:
         self._set_up, self._thread = set_up, threading.get_ident()
 
     def listen(self) -> None:
-        """Becomes the last receiver, so that a role or a search path that the service's receivers set counts as initial."""
+        """Registers `adopt` as the last receiver of `connection_created`.
+
+        A role or a search path that the service's own receivers set is then recorded as the session's initial one.
+        """
         connection_created.disconnect(self.adopt)
         connection_created.connect(self.adopt)
 
     def close(self, *, only_obsolete: bool) -> None:
-        """Covers this thread and that of the async ORM. As in a request, the service's own threads close their own."""
+        """Closes the sessions of this thread and of the async ORM's thread.
+
+        As in a request, the service's own threads close their own.
+        """
         self._close_in_this_thread(only_obsolete)
-        # In a threaded process the async ORM runs in each job's own thread.
+        # Only the thread that started the consumer does this. In a threaded process, the async ORM runs in each job's own thread.
         if self._of_other_threads and threading.get_ident() == self._thread:
             wait([SyncToAsync.single_thread_executor.submit(self._close_in_this_thread, only_obsolete)], THREAD_SECONDS)
 
     def adopt(self, connection: BaseDatabaseWrapper, **_: object) -> None:
+        """Prepares a session that Django has just opened. This is the receiver of `connection_created`."""
         if threading.get_ident() != self._thread:
             self._of_other_threads.add(connection)
         elif connection.alias == self._using and self.has_pool:
-            # A pool keeps its sessions, although Django demands a CONN_MAX_AGE of 0 with it.
+            # Django demands a CONN_MAX_AGE of 0 with a pool, which keeps the sessions open itself. This session replaces the pool,
+            # so it must not expire after each job.
             connection.close_at = None
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             self._set_up(connection.connection)
-            # A session that ends with its job has nothing to restore for the next.
+            # Record the settings only if the session will serve another job, for which they have to be restored.
             if not is_obsolete(connection):
                 record_settings(connection)
 
     def _close_in_this_thread(self, only_obsolete: bool) -> None:
-        """Unlike `close_old_connections`, this sends no statement, which a server that has vanished would never answer."""
+        """Closes this thread's sessions without sending a statement.
+
+        `close_old_connections` may send one as a health check, which would hang if the server has vanished.
+        """
         for database in connections.all(initialized_only=True):
             ends = not only_obsolete or is_obsolete(database)
             if database.alias == self._using and database.connection:
@@ -76,7 +89,10 @@ class Sessions:
 
 
 def before_each_session(using: str, update: Callable[[dict[str, Any]], None]) -> None:
-    """Lets `update` change the database's settings. It wraps the backend's class, since each thread has an instance of its own."""
+    """Calls `update` with the settings of the database `using` before each new session, so that it can change the login.
+
+    This patches the backend's class, since each thread has an instance of its own.
+    """
     backend: Any = type(connections[using])
     original = backend.get_connection_params
 
@@ -94,7 +110,7 @@ def is_obsolete(database: BaseDatabaseWrapper) -> bool:
 
 def close_with_pool(database: BaseDatabaseWrapper) -> None:
     database.close()
-    # Only a pool that exists: `close_pool` would first create one, which raises if the settings do not allow it.
+    # Close the pool only if it exists. `close_pool` would first create one, which raises if the settings do not allow it.
     if database.alias in getattr(database, "_connection_pools", (database.alias,)) and hasattr(database, "close_pool"):
         database.close_pool()
 
@@ -102,6 +118,6 @@ def close_with_pool(database: BaseDatabaseWrapper) -> None:
 def close(database: BaseDatabaseWrapper, *, for_good: bool = False) -> None:
     with suppress(Error):
         database.close()
-    # One that was closed within `atomic` would never connect again.
+    # A connection that was closed within `atomic` would never connect again, so remove it and let Django create a new one.
     if (for_good or database.in_atomic_block) and connections[database.alias] is database:
         del connections[database.alias]

@@ -1,4 +1,4 @@
-"""Finds what Django writes through a connection that is not the job's."""
+"""Detects writes that Django makes through another connection than the job's, and reports them to `tailcar._strays`."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +18,7 @@ def watch_connections() -> None:
 
 def _watch(connection: BaseDatabaseWrapper, **_: object) -> None:
     if _notice not in connection.execute_wrappers:
-        # First, since `execute_wrapper` removes the last.
+        # Insert it at the front. Django's `execute_wrapper` pops the last wrapper when its block ends, and must not pop this one.
         connection.execute_wrappers.insert(0, _notice)
 
 

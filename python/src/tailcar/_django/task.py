@@ -1,4 +1,4 @@
-"""A task as a handler: calls its function, with the context and the signals that Django promises."""
+"""Turns a Django task into a handler, which calls the task's function with the context and the signals that Django promises."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ from .reports import mail_admins, without_error_log
 
 log = logging.getLogger("tailcar")
 
-# Django wants an id below the 64 characters of a job's. The command and the console find a job by the start of its id.
+# A result's id is the start of its job's id, since Django wants fewer than the 64 characters that a job's id has. The command and
+# the console accept the start of an id.
 ID_LENGTH = 32
 
 
@@ -39,7 +40,7 @@ class Arguments:
 
 
 class _Progress:
-    """The attempts in which the task's function has returned. With threads, several run at once."""
+    """Records the attempts in which the task's function has returned. In a threaded process, several attempts run at once."""
 
     def __init__(self) -> None:
         self._returned: WeakValueDictionary[int, Job[Any]] = WeakValueDictionary()
@@ -72,7 +73,7 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         except BaseException as error:
             attempt.failed(error)
             raise
-        # A plain decorator has hidden an async function.
+        # The task is an async function behind a synchronous decorator, so its result still has to be awaited.
         if inspect.isawaitable(returned):
             return attempt.finish(lambda: returned)
         progress.record_return(job)
@@ -80,17 +81,19 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         return None
 
     async def run_async(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> None:
-        # Receivers may use the ORM.
+        # Creating the attempt sends `task_started`. Do that outside the event loop, since receivers may use the synchronous ORM.
         attempt = await sync_to_async(_Attempt)(task, job, db, progress)
         await attempt.finish(attempt.call)
 
     function = run_async if inspect.iscoroutinefunction(task.func) else run
-    # It tells the service's own asyncio tasks from those of libraries.
+    # `Handler.package` reads this attribute to tell the service's own asyncio tasks from those of libraries.
     function.__module__ = task.func.__module__
     return _TaskHandler(job_type, function, atomic, timeout=timeout, is_movable=True, progress=progress)
 
 
 class _Attempt:
+    """One attempt of a task, which sends `task_started` when it is created and `task_finished` when it ends."""
+
     def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, progress: _Progress) -> None:
         self._task, self._job, self._db, self._progress = task, job, db, progress
         self._sender, now = type(task.get_backend()), timezone.now()
@@ -105,7 +108,8 @@ class _Attempt:
     def call(self) -> Any:
         framework, result = next(iter(self._results.items()))
         context = [framework.base.TaskContext(task_result=result)] if self._task.takes_context else []
-        # The function gets copies. What it adds to its arguments may not be JSON, which the final result would refuse.
+        # Pass copies of the arguments. The function might add values to them that are not JSON, which the final result would
+        # refuse.
         copied = replace(result)
         with ending_forks():
             returned = self._task.func(*context, *copied.args, **copied.kwargs)
@@ -117,7 +121,7 @@ class _Attempt:
         try:
             returned = await await_ending_forks(call())
         except GeneratorExit:
-            # A coroutine that is being closed cannot wait.
+            # A coroutine that is being closed must not await anything, so no signal is sent.
             raise
         except BaseException as error:
             await sync_to_async(self.failed)(error)
@@ -146,13 +150,18 @@ class _Attempt:
                 framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
 
     def _in_savepoint(self, send: Callable[[], None], only_logged: type[BaseException]) -> None:
-        """A receiver's failed statement would otherwise break the transaction of an atomic task."""
+        """Sends a signal, and only logs errors of the class `only_logged`.
+
+        For an atomic task this happens in a savepoint, since a receiver's failed statement would otherwise break the task's
+        transaction.
+        """
         savepoint = ExitStack()
         try:
             if self._db:
                 savepoint.enter_context(transaction.atomic(self._db.alias))
         except Exception as error:
-            # The transaction was lost or broken before, so the task's rows are gone.
+            # If no savepoint can be made, the transaction was lost or broken already, and the task's rows are gone. So the task
+            # fails.
             self.failed(error)
             raise
         try:

@@ -1,4 +1,7 @@
-"""The role and the search path that a connection had at its start, and that each job begins with."""
+"""Makes each job begin with the role and the search path that its connection had at the start.
+
+A multi-tenant service switches these to choose a tenant. Without a reset, one job's tenant would carry over to the next job.
+"""
 
 from contextlib import suppress
 from typing import Any
@@ -9,31 +12,38 @@ from .._libpq import libpq
 READ = "select current_setting('role'), current_setting('search_path')"
 SET = "select pg_catalog.set_config('role', %(role)s, %(local)s), pg_catalog.set_config('search_path', %(path)s, %(local)s)"
 
-# The keys are the driver's connections, since Django's object outlives its sessions.
+# The initial settings of each session. The key is the driver's connection, since Django's connection object outlives its sessions.
 _initial: WeakKeyDictionary[Any, dict[str, object]] = WeakKeyDictionary()
 
 
 class Tenant:
     def __init__(self, database: Any) -> None:
-        """Make it between two jobs: a job may choose its tenant before it connects."""
+        """Remembers the current tenant of django-tenants.
+
+        Call it between two jobs, since a job may choose its tenant before it connects.
+        """
         self._of_backend = getattr(database, "tenant", None)
 
     def enter(self, database: Any) -> None:
-        """For this transaction. Behind a pooler, the server's connection may be one that an external handler has changed."""
+        """Applies the initial role and search path to the current transaction.
+
+        Behind a pooler, the transaction may get a server connection on which a handler without a transaction has changed them.
+        """
         self._set(database, local=True)
 
     def restore_server(self, database: Any) -> None:
-        """After code that ran outside a job's transaction."""
+        """Resets the session's role and search path after code that ran outside a job's transaction, or else closes the session."""
         if database.connection in _initial:
             with suppress(libpq().Error):
                 self._set(database, local=False)
                 return
-        # An unknown session is one that an import has opened, or whose start has failed halfway.
+        # Close a session that cannot be reset. Its initial settings are unknown if an import has opened it, or its start failed
+        # halfway.
         if database.connection is not None:
             database.close()
 
     def restore_backend(self, database: Any) -> None:
-        """The backend of django-tenants keeps a tenant of its own, and sets the search path from it."""
+        """Resets the tenant that the backend of django-tenants keeps in Python, and from which it sets the search path."""
         if hasattr(database, "set_tenant"):
             database.set_tenant(self._of_backend)
 
@@ -50,6 +60,6 @@ def record_settings(database: Any) -> None:
 
 
 def forget_search_path(database: Any) -> None:
-    """Has that backend set it again, which may believe that the server still has it."""
+    """Makes django-tenants set the search path again, since it may wrongly believe that the server still has that path."""
     if hasattr(database, "set_tenant"):
         database.set_tenant(database.tenant, database.include_public_schema)

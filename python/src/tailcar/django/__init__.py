@@ -1,4 +1,7 @@
-"""Handlers that write their rows with Django's ORM. As one of INSTALLED_APPS, it has `migrate` install the outbox."""
+"""The driver for handlers that write their rows with Django's ORM. The package `_django` implements it.
+
+This package is also a Django app. In INSTALLED_APPS, it makes `manage.py migrate` install the outbox.
+"""
 
 import inspect
 import logging
@@ -30,20 +33,20 @@ __all__ = ["Django"]
 
 log = logging.getLogger("tailcar")
 
-# libpq's names for those settings of a database that are not among its OPTIONS.
+# Maps libpq's connection parameters to the keys that Django has for them in `DATABASES`, outside OPTIONS.
 SETTINGS = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
-# OPTIONS that would keep an old login, or lead away from the consumer's.
+# These OPTIONS are dropped, since they would keep the service's login in effect or override the consumer's.
 REPLACED = {"pool", "assume_role", "service", "passfile", "hostaddr", *SETTINGS}
 
 
 class Django(Driver[BaseDatabaseWrapper]):
     """Runs each handler in `transaction.atomic(using)`, and gives it that connection.
 
-    In a consumer that database logs in as the consumer does, whatever `DATABASES` says. Under `manage.py` it keeps its login.
+    In a consumer, that database uses the consumer's login, whatever `DATABASES` says. Under `manage.py` it keeps Django's login.
     """
 
     _tenant: Tenant
-    """Each host logs in before its first job, so there is one by then."""
+    """The tenant with which each job begins. `_log_in` sets it, which every host calls before its first job."""
 
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
@@ -76,7 +79,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         if parameters:
             close_with_pool(database)
             self._adapt(database.settings_dict, parameters)
-        # After the login is set, since an import may run a query.
+        # Import the project only after the login is set, since an import may run a query.
         _import_project()
         self._sessions.listen()
         self._tenant = Tenant(database)
@@ -85,7 +88,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         self._log_in(parameters)
         database = connections[self._using]
         if database.connection:
-            # An import or a test has opened this session, perhaps before anybody listened.
+            # An import or a test has opened this session, perhaps before `Sessions` listened for new ones.
             self._sessions.adopt(database)
         _open(database)
         return DjangoConnection(database)
@@ -102,7 +105,8 @@ class Django(Driver[BaseDatabaseWrapper]):
                 else:
                     loop.run(self._with_fresh_orm_thread(returned))
         except Exception as error:
-            # Django does not see the errors of the driver's own methods, such as `copy`.
+            # Errors of the driver's own methods, such as `copy`, bypass Django's error wrapper, so check for a lost connection here
+            # too.
             mark_if_broken(error, connections[self._using])
             raise
         finally:
@@ -114,7 +118,7 @@ class Django(Driver[BaseDatabaseWrapper]):
             self._tenant.restore_server(database)
 
     async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
-        """The ORM's async methods run in a thread that has connections of its own."""
+        """Prepares the thread in which the ORM's async methods run, which has connections of its own, and then awaits `handler`."""
 
         def refresh() -> None:
             self._begin_external()
@@ -144,10 +148,11 @@ class Django(Driver[BaseDatabaseWrapper]):
         if not self._keeps_login:
             _replace_login(settings, parameters)
         options = self._own_options | {name: value for name, value in parameters.items() if name not in SETTINGS}
-        # Both count: the service's may set its search path.
+        # Combine the consumer's startup options with the service's, which may set its search path.
         options["options"] = " ".join(each.get("options", "") for each in (parameters, self._own_options)).strip()
         settings.update(OPTIONS=options, AUTOCOMMIT=True)
-        # A session that is kept may be cut before a job's first query. Django then replaces it.
+        # A session that is kept between jobs may have been cut meanwhile. With health checks, Django replaces it at the first
+        # query.
         settings["CONN_HEALTH_CHECKS"] = True
 
 
@@ -157,9 +162,12 @@ def _replace_login(settings: dict[str, Any], parameters: Mapping[str, str]) -> N
 
 @cache
 def _import_project() -> None:
-    """The checks import the URLs, and so the views and the signal receivers that only those import. Their findings are not ours."""
+    """Runs Django's system checks for their side effect, and ignores what they find.
+
+    The checks import the URLs, and so the views, and the signal receivers that only those import.
+    """
     errors = set()
-    # One by one, since `run_checks` ends at the first that raises.
+    # Run the checks one by one, since `run_checks` would stop at the first that raises.
     for check in checks.registry.registry.get_checks():
         try:
             list(check(app_configs=None, databases=[]))

@@ -11,5 +11,6 @@ class TailcarConfig(AppConfig):
     label = "tailcar"
 
     def ready(self) -> None:
-        # Not a migration: the outbox has a record of its own, and must be there for any migration that enqueues.
+        # This is a signal and not a Django migration, because the outbox keeps its own record of migrations, and must exist before
+        # any migration that enqueues a job.
         pre_migrate.connect(migrate_outbox, sender=self)

@@ -1,1 +1,1 @@
-"""Empty. Django sends `pre_migrate` only for an app that has this module."""
+"""This module is empty on purpose. Django sends `pre_migrate` only for an app that has a `models` module."""

@@ -1,6 +1,6 @@
 """A backend for `django.tasks`. Each task is a job type, and each queue a destination.
 
-A job only names its type, so nothing that the database says is ever imported.
+A job stores only the name of its type, which is looked up among the declared tasks. So no name from the database is ever imported.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
 
-# A result's id is the start of its job's, whose digits are hexadecimal.
+# A result's id is the start of its job's id. Ids are hexadecimal, so the job's id lies between that start and the start plus "g".
 CANCEL = """select coalesce((select lower((tailcar_outbox.tailcar_cancel_job(job_id)).outcome)
                                from (select job_id from tailcar_outbox.job where job_id between :first and :last limit 1) as found),
                             'unknown')"""
 
-# By the backend's alias and the task's function. Not in the backend, of which each thread has its own.
+# All declared tasks, by the backend's alias and the task's function. This is global, since each thread has a backend of its own.
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 
 
 class Backend(AnyVersionMixin, BaseTaskBackend):
-    """Enqueues in the caller's transaction, and stores no results.
+    """The task backend. It enqueues in the caller's transaction, and stores no results.
 
     Its OPTIONS are `database`, `hook`, and defaults for `options`.
     """
@@ -67,7 +67,10 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
         self._defaults = _Options(**given)
 
     def validate_task(self, task: Task[..., Any]) -> None:
-        """Django calls it for each `@task`. A priority has no effect, but must not keep a package from being imported."""
+        """Validates and registers a task. Django calls this for each `@task`.
+
+        A priority is accepted although it has no effect, so that a package which sets one can still be imported.
+        """
         lenient = copy.copy(self)
         lenient.supports_priority = True
         BaseTaskBackend.validate_task(lenient, task)
@@ -82,7 +85,8 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
         result, run_at = frameworks[0].new_result(task, args, kwargs), task.run_after
         if run_at and timezone.is_naive(run_at):
             run_at = timezone.make_aware(run_at, timezone.get_default_timezone())
-        # As with any backend that stores JSON, a number as a dictionary's key arrives as text.
+        # Convert the arguments to JSON and back. As with any backend that stores JSON, a number that is a dictionary's key becomes
+        # text.
         arguments = Arguments(*json.loads(json.dumps([result.args, result.kwargs])))
         job = self._job_type(task).enqueue(connections[self._database], arguments, run_at=run_at)
         results = [result, *(each.new_result(task, args, kwargs) for each in frameworks[1:])]
@@ -113,9 +117,9 @@ def options(
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
-    With `atomic`, its rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks it is
-    enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies. The others
-    are those of `JobType` and of a handler.
+    With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks the
+    task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies.
+    `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
     """
     given = {name: value for name, value in locals().items() if value is not None}
     if on_failure is not None:
@@ -123,7 +127,7 @@ def options(
             raise TypeError(f"on_failure takes a task, not {on_failure!r}: pass the function itself, with @task on it")
         given["on_failure"] = on_failure.module_path
     if retry_for:
-        # Otherwise the backend's default would win.
+        # Clear the backend's default for `max_attempts`, which would otherwise override this task's `retry_for`.
         given.setdefault("max_attempts", None)
 
     def decorate(task: F) -> F:
@@ -136,10 +140,10 @@ def options(
 def cancel(result_id: str, backend: str = "default") -> Cancellation:
     """Cancels the task whose `enqueue` has returned a result with this `id`, in the caller's transaction.
 
-    A task that is running is stopped by its worker, and the rows of an atomic one cannot commit.
+    A task that is running is stopped by its worker, and the rows of an atomic task cannot commit.
     """
     database = connections[_backend(backend)._database]
-    # A shorter text would match some other job.
+    # Accept only a whole result id, since a shorter prefix could match some other job.
     if not re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id):
         return "unknown"
     outcome: Cancellation = Call(CANCEL, {"first": result_id, "last": f"{result_id}g"}, lambda row: row[0]).run(database)
@@ -147,7 +151,10 @@ def cancel(result_id: str, backend: str = "default") -> Cancellation:
 
 
 def death() -> Death | None:
-    """In a task that runs as the `on_failure` of another: which job has died, and why. Anywhere else it is `None`."""
+    """Returns which job has died and why, inside a task that runs as the `on_failure` of another.
+
+    Anywhere else it returns `None`.
+    """
     claim = current_job.get()
     return read_death(claim.death) if claim else None
 
@@ -167,7 +174,8 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
             pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
         if chosen.on_failure:
             pipeline._add_failure_job(path, chosen.on_failure, path)
-    # A destination exists through its job types, but `using` can send a task to a queue for which none is declared.
+    # A pipeline has a destination only if one of its job types names it. `Task.using` can send a task to any configured queue, so
+    # give each queue without a task a placeholder type.
     for queue in sorted(found.queues - {handler.job_type.destination for handler in pipeline._handlers.values()}):
         pipeline.external(JobType(f"queue:{queue}", Arguments, destination=queue))(lambda _: None)
 
@@ -181,7 +189,7 @@ class _Options:
     timeout: timedelta | None = None
     every: str | None = None
     on_failure: str | None = None
-    """The path of a task."""
+    """The dotted path of the task that is enqueued when this one dies."""
 
 
 def _backend(alias: str) -> Backend:
@@ -194,7 +202,7 @@ def _add_hook(pipeline: Pipeline[Any], path: str, backend: str) -> None:
     try:
         if not isinstance(path, str):
             raise TypeError('it must be a dotted path, such as "shop.reporting.reported"')
-        # Several backends may name the same.
+        # Several backends may name the same hook, which must be added only once.
         if (hook := import_string(path)) is not pipeline._hook:
             pipeline.around(hook)
     except (ImportError, TypeError, ValueError) as error:

@@ -1,6 +1,6 @@
-"""Lists and runs jobs inside Django's `TestCase`, whose transaction never commits. Neither needs pytest.
+"""Lists and runs jobs inside Django's `TestCase`, whose transaction never commits. This module does not need pytest.
 
-Both see only the jobs of that transaction, and so none that another test has left behind.
+`queued` and `run_queued` see only the jobs of that transaction, and so none that another test has left behind.
 """
 
 import inspect
@@ -29,7 +29,7 @@ from . import Django
 
 __all__ = ["queued", "run_queued"]
 
-# `now()` is the start of the test's transaction.
+# Selects the pending jobs that this test has enqueued. `now()` is the time at which the test's transaction began.
 NEW = """from tailcar_outbox.job join tailcar_outbox.outbox_event using (job_id, redrive_generation)
         where job.status = 'PENDING' and job.created_at >= now()"""
 LIST = f"""select job_id, payload::text, job_key, max_attempts, enqueued_at, nullif(group_name, ''), job_type, job.trace_header
@@ -41,7 +41,7 @@ LEASE = timedelta(hours=1)
 
 
 def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
-    """The jobs that have not run yet, also those for later, oldest first. Their payloads are plain JSON."""
+    """Returns the jobs that have not run yet, including scheduled ones, oldest first. Their payloads are plain JSON."""
     return [
         Job(job_id, json.loads(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
         for job_id, payload, key, max_attempts, due, group, job_type, trace in _rows(using, LIST)
@@ -49,7 +49,9 @@ def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
 
 
 def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
-    """Runs each of them that is due once, and then those that they enqueue and their failure jobs. No limit and no timeout applies.
+    """Runs each queued job that is due once, and then the jobs that those enqueue and their failure jobs.
+
+    Limits and timeouts are ignored.
 
     Without `pipeline` it runs the service's tasks, as `manage.py tailcar worker` does.
     """
@@ -95,7 +97,10 @@ def _call(handler: Handler, claim: Claim, using: str) -> None:
 
 @contextmanager
 def _kept_open() -> Iterator[None]:
-    """Tasks and hooks close connections by habit, which would end the test's transactions."""
+    """Makes `close` do nothing on the test's connections.
+
+    Tasks and hooks often close connections, which would end the test's transactions.
+    """
     with ExitStack() as patches:
         for database in connections.all(initialized_only=True):
             if database.in_atomic_block:
@@ -105,7 +110,10 @@ def _kept_open() -> Iterator[None]:
 
 @contextmanager
 def _like_autocommit(using: str) -> Iterator[None]:
-    """Keeps the rows of a handler that fails, unless it has broken the test's transaction."""
+    """Imitates autocommit for a handler without a transaction: its rows stay even if it fails.
+
+    Only if a failed statement has broken the test's transaction are they rolled back, so that the test can go on.
+    """
     savepoint = connections[using].savepoint()
     try:
         yield
