@@ -1,4 +1,4 @@
-"""Handlers that write their rows with SQLAlchemy 2."""
+"""The driver for handlers that write their rows with SQLAlchemy 2. The package `_sqlalchemy` implements it."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ __all__ = ["SQLAlchemy"]
 class SQLAlchemy(Driver[Session]):
     """Gives each handler a `Session`, or an `AsyncSession` if it is async, on the consumer's own connection.
 
-    `sessions` is your `sessionmaker` or `scoped_session`, or their async twin. The session has its settings and its engine's.
-    It works in a savepoint. So its `commit` and `rollback` can be called, and nothing is committed before the job is.
+    `sessions` is your `sessionmaker` or `scoped_session`, or the async version of either. The handler's session has the settings of
+    that factory and of its engine. It works inside a savepoint, so the handler can call `commit` and `rollback`, but nothing is
+    committed before the job is.
     """
 
     def __init__(self, sessions: Callable[..., Session | AsyncSession] = Session) -> None:

@@ -1,4 +1,4 @@
-"""psycopg 3: each handler gets a `Connection` of its own, around the one connection of libpq."""
+"""The `Link` for psycopg 3. Each handler gets a `Connection` object of its own, which wraps the same libpq connection."""
 
 from typing import Any, Literal
 
@@ -37,14 +37,14 @@ class Link:
         if missing := [name for name in PRIVATE if not hasattr(self.raw, name)]:
             raise unsupported("psycopg", psycopg.__version__, f"its connections lack {', '.join(missing)}")
         try:
-            # Outside a transaction the fence refuses every statement.
+            # No transaction is open, so a working fence must refuse this statement.
             self.lend(Fence(self)).execute("select")
         except psycopg.InterfaceError:
             return
         raise unsupported("psycopg", psycopg.__version__, "a handler could write outside its job's transaction")
 
     def reclaim(self) -> None:
-        """`raw` itself is never lent."""
+        """Does nothing, since a handler gets a `LentConnection` and never `raw` itself."""
 
     def can_lend(self) -> bool:
         return True
@@ -63,23 +63,26 @@ class Link:
 
 
 class LentConnection(psycopg.Connection[Any]):
+    """A handler's copy of the consumer's connection, with the fence in place of psycopg's own lock."""
+
     def __init__(self, owner: psycopg.Connection[Any], fence: Fence) -> None:
-        # Not the base's constructor, which would take the server's notices from the owner.
-        # Whatever talks to the server takes `lock` first: cursors of all kinds, copies, pipelines and savepoints.
+        # Do not call the base class's constructor, which would redirect the server's notices from the owner to this object.
+        # Replacing `lock` is enough to guard the connection, because everything that talks to the server takes that lock first:
+        # cursors of all kinds, copies, pipelines and savepoints.
         vars(self).update(vars(owner), _adapters=owner.adapters, lock=fence)
         self._owner, self._fence = owner, fence
 
     def __del__(self, *_: object) -> None:
-        """It is not this object's to close."""
+        """Does nothing, since the libpq connection belongs to the owner and is meant to stay open."""
 
     @property
     def _autocommit(self) -> bool:  # type: ignore[override]
-        # Django turns it on again before its callbacks.
+        # Read the owner's current value instead of a copy, since Django turns autocommit on again before its `on_commit` callbacks.
         return self._owner.autocommit
 
     @property
     def closed(self) -> bool:
-        # So a late `close` or `cancel` does nothing.
+        # Count as closed once the attempt has ended, so that a late `close` or `cancel` does not hit the next job.
         return self._fence.is_closed or self._owner.closed
 
     @property
@@ -92,8 +95,9 @@ class LentConnection(psycopg.Connection[Any]):
 
     def commit(self) -> None:
         if self._num_transactions:
-            # Inside `with db.transaction()` psycopg refuses it, and the transaction goes on.
+            # Inside `with db.transaction()`, let psycopg refuse the commit with its own error. The job's transaction then goes on.
             super().commit()
-        # The server would refuse it too, but not in a transaction that the handler has begun itself.
+        # Roll back and raise. The server would refuse to commit the job's transaction too (see `_transaction`), but not a new
+        # transaction that the handler has begun itself.
         self.rollback()
         raise psycopg.ProgrammingError("a handler must not commit: use `with db.transaction()` for a savepoint")

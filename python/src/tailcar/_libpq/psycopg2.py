@@ -1,7 +1,7 @@
-"""psycopg2: a handler gets the connection itself, since the driver's functions in C take no stand-in.
+"""The `Link` for psycopg2. A handler gets the connection itself, since the driver's C functions accept no proxy.
 
-A cursor keeps the fence of the handler that made it. The connection cannot, so it is not lent again while an earlier
-handler's thread or task still refers to it.
+Each cursor keeps the fence of the handler that made it. The connection cannot do that, since all handlers get the same object. So
+it is not lent again while an earlier handler's thread or task still refers to it, which its reference count shows.
 """
 
 import sys
@@ -16,7 +16,7 @@ from psycopg2 import extensions
 from .._fence import Fence
 from . import ACTIVE
 
-# What `closed` is after the connection was lost.
+# psycopg2 sets `closed` to this value when a connection is lost, as opposed to closed on purpose.
 LOST = 2
 STATEMENTS = ("execute", "executemany", "callproc", "copy_from", "copy_to", "copy_expert")
 STATEMENTS_IF_NAMED = (*STATEMENTS, "fetchone", "fetchmany", "fetchall", "__next__", "scroll", "close")
@@ -24,9 +24,9 @@ STATEMENTS_IF_NAMED = (*STATEMENTS, "fetchone", "fetchmany", "fetchall", "__next
 
 class LendableConnection(extensions.connection):
     fence: Fence | None = None
-    """That of the latest handler."""
+    """The fence of the latest handler to which this connection was lent."""
     owner: int | None = None
-    """The thread that may pass it by."""
+    """The id of the thread that may bypass the fence, because it has taken the connection back from the handler."""
     was_lost = False
     cursor_factory: Any
 
@@ -79,7 +79,8 @@ class Link:
 
     def end(self, how: Literal["commit", "rollback"]) -> None:
         getattr(extensions.connection, how)(self.raw)
-        # A cursor that was not made by `cursor()` has no fence. In autocommit its late statements would commit.
+        # Return to autocommit only if nothing else refers to the connection. A cursor that was not made by `cursor()` has no fence,
+        # so in autocommit mode its late statements would commit.
         if self.can_lend():
             self.raw.autocommit = True
         else:
@@ -92,7 +93,7 @@ class Link:
         return self.raw
 
     def check_fence(self) -> None:
-        """This fence overrides only documented methods."""
+        """Does nothing, since this fence overrides only documented methods of psycopg2."""
 
     def reclaim(self) -> None:
         self.raw.owner = threading.get_ident()
@@ -104,7 +105,7 @@ class Link:
         return self.raw.info.transaction_status == ACTIVE
 
     def is_broken(self) -> bool:
-        # A connection that Django has opened for itself has the driver's own class.
+        # A connection that Django has opened for itself has the driver's own class, and so lacks `was_lost`.
         return getattr(self.raw, "was_lost", False) or self.raw.closed == LOST
 
     def cancel(self) -> None:
@@ -115,7 +116,7 @@ class Link:
 def _fenced(factory: type, statements: tuple[str, ...]) -> type:
     def fenced(statement: Callable[..., object]) -> Callable[..., object]:
         def run(cursor: Any, *arguments: object, **options: object) -> object:
-            # A cursor class may build one statement from others.
+            # A cursor class may implement one of these methods by calling another, so do not take the fence twice.
             with nullcontext() if cursor.fence.is_held_here() else cursor.fence:
                 return statement(cursor, *arguments, **options)
 

@@ -1,4 +1,4 @@
-"""The consumer's connection under SQLAlchemy, and how a session is made to join its transaction."""
+"""The consumer's connection under SQLAlchemy. It makes a session that joins the job's transaction, and runs the handler with it."""
 
 import inspect
 from collections.abc import Callable, Iterator
@@ -30,13 +30,14 @@ class SQLAlchemyConnection(Connection):
     def __init__(self, link: Link, sessions: Sessions) -> None:
         super().__init__(link)
         self._sessions, self._database = sessions, JobsDatabase(link)
-        # Prepares the connection as any engine would: its types, and what listens to all engines.
+        # Wrap the connection in an engine once, so that SQLAlchemy prepares it as usual: it registers its types, and calls the
+        # listeners that apply to all engines.
         url = f"postgresql+{libpq().__name__}://"
         self._base = create_engine(url, creator=lambda: link.raw, poolclass=NullPool, isolation_level="AUTOCOMMIT").connect()
         self._dialects: list[tuple[object, StandInDialect]] = []
         self._seen: WeakSet[Dialect] = WeakSet()
         self._has_null_pool = False
-        # Of the running attempt.
+        # `prepare` sets the next two attributes for each attempt.
         self._sample = Sample()
         self._isolation: Isolation | None = None
 
@@ -48,20 +49,21 @@ class SQLAlchemyConnection(Connection):
         return self._isolation
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        # After a failure the fence closes first, so that closing the session waits for no thread.
+        # The order matters. After a failure the fence closes before the session does, so closing the session waits for no thread.
         with ExitStack() as open_session, fenced(self.link) as fence, _strays.watching(handler, self):
             transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
                 session = open_session.enter_context(self._session(router, loop))
-                # Also for the commit, whose listeners may use the scoped session.
+                # The scope also covers the commit, whose listeners may use the scoped session.
                 with self._sessions.scoped_to(session):
                     self._run(handler, job, session, loop)
-                    # The handler may have caught that error.
+                    # If the session asked for a stricter isolation level, the handler may have caught the error. Raise it again.
                     transaction.require_isolation(None)
                     self._call(_commit, session, loop)
                     open_session.close()
             finally:
+                # Remember the level that the session wanted, so that the next job of this type begins with it.
                 self._sessions.isolations[handler.job_type.name] = transaction.wanted_isolation
 
     def is_obsolete(self) -> bool:
@@ -103,13 +105,16 @@ class SQLAlchemyConnection(Connection):
             raise TypeError(f"{handler} has returned a coroutine: make it, or its decorator, `async def`")
 
     async def _run_async(self, handler: Handler, job: Job[Any], session: object) -> None:
-        # Again, since the scope may be the task.
+        # Lend the session again inside the task, since a scoped session may use the current task as its scope.
         with self._sessions.scoped_to(session):
             if inspect.isawaitable(returned := handler(job, asynchronous(session))):
                 await returned
 
     def _call(self, step: Callable[[Session], None], session: Any, loop: Loop) -> None:
-        """An async session's engines for other databases need the event loop."""
+        """Calls `step` with the session.
+
+        For an async session it runs in the event loop, which its engines for other databases need.
+        """
         if self._sample.is_async:
             loop.run(session.run_sync(step))
         else:
@@ -131,7 +136,10 @@ class SQLAlchemyConnection(Connection):
         return Settings.of(engine)
 
     def _dialect(self, settings: Settings) -> StandInDialect:
-        """Kept with its compiled statements. A serializer need not be hashable."""
+        """Returns the dialect for `settings`, which is kept between jobs together with its compiled statements.
+
+        The cache is a list and not a dictionary, because a JSON serializer among the arguments need not be hashable.
+        """
         for arguments, dialect in self._dialects:
             if arguments == settings.dialect_arguments:
                 return dialect

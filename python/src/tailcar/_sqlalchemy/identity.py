@@ -1,7 +1,7 @@
-"""Whether an engine leads to another database than the job's.
+"""Finds out whether an engine leads to the job's database or to another one.
 
-Its URL cannot tell: a replica, a pooler and a second user all change the host, the user or even the database's name. So the
-server is asked.
+The engine's URL cannot tell: a replica, a pooler or a second user changes the host, the user or even the database's name. So this
+module connects through the engine, and asks the server.
 """
 
 import asyncio
@@ -19,14 +19,14 @@ from .._libpq import Link
 
 log = logging.getLogger("tailcar")
 
-# A consumer may have no route to the host that the service uses.
+# How long to wait for an engine's server. A consumer may have no route to the host that the service uses.
 ASK_SECONDS = 5
 
 
 class Identity(NamedTuple):
     name: str
     cluster: str | None
-    """The same on a physical replica. None if this user may not read it."""
+    """The cluster's system identifier, which is the same on a physical replica. It is `None` if this user may not read it."""
 
     @classmethod
     def read(cls, cursor: Any) -> "Identity":
@@ -42,7 +42,7 @@ class Identity(NamedTuple):
         return self.name != other.name or (None not in (self.cluster, other.cluster) and self.cluster != other.cluster)
 
 
-# By the dialect, which an engine shares with those that `execution_options` makes of it.
+# The identity of each engine's database. The key is the dialect, which an engine shares with its copies from `execution_options`.
 _answers: WeakKeyDictionary[Dialect, Identity] = WeakKeyDictionary()
 
 
@@ -53,7 +53,11 @@ class JobsDatabase:
         self._silent: WeakSet[Dialect] = WeakSet()
 
     def differs_from(self, engine: Engine, *, may_guess: bool) -> bool:
-        """If the engine does not answer, it raises, or else guesses that a database of the same name is the same."""
+        """Whether `engine` leads to another database than the job's.
+
+        If its server does not respond, this raises. With `may_guess`, it instead assumes that a database of the same name is the
+        same.
+        """
         url = engine.url
         if engine.dialect.name != "postgresql":
             return True
@@ -74,11 +78,14 @@ class JobsDatabase:
 
 
 def _ask(engine: Engine) -> Identity:
-    """In a thread, which limits the wait whatever the driver, and has no event loop yet."""
+    """Reads the identity of the engine's database.
+
+    It does so in a new thread, which allows a timeout with any driver, and in which an async engine can run its own event loop.
+    """
     answer: Future[Identity] = Future()
 
     def read() -> Identity:
-        # The engine's own pool would keep the connection.
+        # Use a temporary copy of the pool, since the engine's own pool would keep the connection open.
         pool = engine.pool.recreate()
         try:
             with closing(pool.connect()) as connection:

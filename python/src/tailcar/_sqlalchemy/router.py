@@ -1,4 +1,4 @@
-"""Replaces the engines that a session chooses during one attempt."""
+"""Intercepts a session's choice of engine during one attempt, and replaces engines for the job's database with stand-ins."""
 
 from collections.abc import Callable
 from typing import Any
@@ -23,10 +23,10 @@ class Router:
     def take_over(self, session: Any) -> None:
         if session.in_transaction() and not isinstance(session.get_bind(), StandIn) and session.get_transaction()._connections:
             raise Error("the factory of sessions has run a statement outside the job: move it into a listener for after_begin")
-        # Also if the factory has dropped its arguments.
+        # Set this again, in case the service's factory has ignored the arguments that it was given.
         session.join_transaction_mode = "create_savepoint"
         for key, engine in self._sample.binds.items():
-            # One connection where possible, so that options which the handler gives it hold for all rows.
+            # Use the default connection where the settings allow it, so that options which the handler gives it apply to all rows.
             is_alike = Settings.of(engine) == self.default.settings
             session._add_bind(key, self.default if is_alike else self._stand_in(engine))
         own_get_bind, own_connect = session.get_bind, session._connection_for_bind
@@ -35,7 +35,7 @@ class Router:
             is_write = session._flushing or getattr(options.get("clause"), "is_dml", False)
             return self._route(own_get_bind(*arguments, **options), is_write=is_write)
 
-        # A caller that names its bind comes here without asking `get_bind`.
+        # A caller that names its bind skips `get_bind`, so `_connection_for_bind` has to be intercepted too.
         def connect(bind: Bind, *arguments: Any, **options: Any) -> Any:
             return own_connect(self._route(bind, is_write=False), *arguments, **options)
 
@@ -45,7 +45,8 @@ class Router:
         if isinstance(bind, StandIn):
             return bind
         engine = bind.engine
-        # An engine that does not answer may be a shard that is down, whose rows must not go to the job's database.
+        # Do not guess for a write to some other engine. One that does not respond may be a shard that is down, and its rows must
+        # not go to the job's database.
         may_guess = not is_write or engine is self._sample.writer
         if engine is not self._sample.bind and self._database.differs_from(engine, may_guess=may_guess):
             return bind

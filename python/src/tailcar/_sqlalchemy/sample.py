@@ -1,4 +1,7 @@
-"""What a session is like that the service makes for itself. That tells the engines before the job's transaction begins."""
+"""Makes a sample session with the service's factory, without connecting, to learn which engines it uses.
+
+The engines decide the isolation level, so they have to be known before the job's transaction begins.
+"""
 
 import inspect
 from collections.abc import Callable, Mapping
@@ -23,13 +26,14 @@ class Sample:
     bind: Engine | None = None
     binds: Mapping[object, Engine] = field(default_factory=dict)
     writer: Engine | None = None
-    """What its `get_bind` answers for a write."""
+    """The engine that the session's `get_bind` chooses for a write."""
     isolation: Isolation | None = None
 
     @classmethod
     def of(cls, factory: Callable[..., Any]) -> "Sample":
         sample = cls()
-        # A factory may insist on arguments, and a router on a mapper or an application context.
+        # Keep whatever was learned before an error. A factory may need arguments, and a custom `get_bind` may need a mapper or an
+        # application context.
         with suppress(Exception):
             made = _unconnected(factory)
             session = plain(made)
@@ -44,17 +48,24 @@ class Sample:
         return {engine for engine in (self.bind, self.writer, *self.binds.values()) if engine}
 
     def suits_async(self, handler: Handler) -> bool:
-        """A plain decorator may pass a coroutine on or run it. The service's kind of session tells which."""
+        """Whether the handler should be run as a coroutine, with an `AsyncSession`.
+
+        A synchronous decorator around an async function may pass the coroutine on, or run it itself. The first is assumed if the
+        service's sessions are async.
+        """
         return handler.is_async() or (self.is_async and inspect.iscoroutinefunction(inspect.unwrap(handler.function)))
 
 
 def plain(session: Any) -> Any:
-    """The `Session` inside an `AsyncSession`."""
+    """Returns the `Session` inside an `AsyncSession`, or any other session unchanged."""
     return getattr(session, "sync_session", session)
 
 
 def _unconnected(factory: Callable[..., Any]) -> object:
-    """A factory that runs a statement is stopped there, before it logs in as the service."""
+    """Returns a session from `factory`.
+
+    A factory that runs a statement is interrupted there, before it can connect as the service.
+    """
     token = _is_sampling.set(True)
     try:
         with ExitStack() as stack:
@@ -67,7 +78,7 @@ def _unconnected(factory: Callable[..., Any]) -> object:
 
 
 class _Begins(BaseException):
-    """Its argument is the session."""
+    """Interrupts a factory whose sample session begins a transaction. The exception's argument is that session."""
 
 
 @event.listens_for(Session, "after_transaction_create")

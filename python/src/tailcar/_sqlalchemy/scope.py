@@ -1,4 +1,4 @@
-"""While a handler runs, a scoped session such as Flask-SQLAlchemy's `db.session` is the one that it was lent."""
+"""Makes a scoped session, such as Flask-SQLAlchemy's `db.session`, refer to the handler's session while the handler runs."""
 
 import threading
 from collections.abc import Iterator
@@ -10,11 +10,14 @@ from typing import Any, NamedTuple
 class Lent(NamedTuple):
     session: object
     scope: object
-    """In which the handler began."""
+    """The scope in which the handler began, such as its thread, task or application context."""
 
 
 class Registry:
-    """Replaces a scoped session's own. The tasks and application contexts that a handler begins get its session too."""
+    """Replaces the registry of a scoped session.
+
+    Tasks and application contexts that a handler starts get the handler's session too.
+    """
 
     def __init__(self, own: Any) -> None:
         self._own = own
@@ -38,7 +41,10 @@ class Registry:
         return lent.session if lent else self._own()
 
     def has(self) -> bool:
-        """`remove` asks this before it closes the session. The end of an inner scope must not discard the handler's rows."""
+        """Whether the current scope has a session, which `scoped_session.remove` then closes.
+
+        An inner scope of the handler has none, or the end of that scope would discard the handler's rows.
+        """
         lent = self._lent.get()
         return bool(lent.scope == self._scope() if lent else self._own.has())
 
@@ -53,5 +59,5 @@ class Registry:
         try:
             return getattr(self._own, "scopefunc", threading.get_ident)()
         except (RuntimeError, LookupError):
-            # Outside an application context, a task or a request.
+            # The scope function raises when there is no current application context, task or request.
             return None

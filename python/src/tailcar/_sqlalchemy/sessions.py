@@ -1,4 +1,4 @@
-"""The service's factory of sessions, which may be plain or async, and scoped or not."""
+"""Wraps the service's session factory, which may be synchronous or async, and scoped or not."""
 
 import logging
 from collections.abc import Callable
@@ -21,10 +21,13 @@ class Sessions:
         self._factory: Callable[..., Any] = factory.session_factory if self._scoped else factory
         self._named: set[str] = set()
         self.isolations: dict[str, Isolation | None] = {}
-        """By job type, the level that its sessions have asked for while they ran."""
+        """For each job type, the isolation level that its sessions have asked for while they ran."""
 
     def sample(self) -> Sample:
-        """Taken for each job, since a service may configure its factory late. It connects to nothing."""
+        """Returns a new sample of the factory, without connecting.
+
+        Each job takes one, since a service may configure its factory late.
+        """
         return Sample.of(self._factory)
 
     def make(self, bind: Connection, sample: Sample) -> Any:
@@ -38,6 +41,7 @@ class Sessions:
         return Registry.install(self._scoped).lending(session) if self._scoped else nullcontext()
 
     def name_ignored(self, engine: Engine) -> None:
+        """Warns, once for each, of the engine's settings that a handler's session will not have."""
         if names := [name for name in ignored(engine) if name not in self._named]:
             self._named.update(names)
             log.warning("handlers use the consumer's connection, and so ignore these settings of the engine: %s", ", ".join(names))
@@ -47,7 +51,7 @@ class Sessions:
 
 
 def asynchronous(session: Any) -> object:
-    # Late, since it needs the package greenlet.
+    # This is imported only here because it needs the package greenlet, which a synchronous service may lack.
     from sqlalchemy.ext.asyncio import AsyncSession
 
     same: Any = lambda **_: session  # noqa: E731

@@ -1,4 +1,4 @@
-"""Reads from a service's engine what a handler's session takes over, and what it cannot."""
+"""Reads the settings of a service's engine: those that a handler's session copies, and those that it has to ignore."""
 
 import inspect
 import re
@@ -27,10 +27,11 @@ DIALECT_ARGUMENTS = {
     "compiler_linting": "compiler_linting",
 }
 TAKEN_EVENTS = ("before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute")
-# Execution options that are about the whole transaction, which has to write.
+# These execution options are ignored: they apply to the whole transaction, which has to write in order to complete the job.
 IGNORED_OPTIONS = ("postgresql_readonly", "postgresql_deferrable")
 IGNORED_CONNECT_ARGUMENTS = ("client_encoding", "connection_factory", "cursor_factory", "row_factory")
-# Those that any user may set within a transaction, and the service's own, whose names have a dot.
+# These server settings are copied from an engine: common ones that any user may set within a transaction, and the service's custom
+# settings, whose names have a dot.
 TAKEN_VARIABLES = re.compile(
     r"search_path|timezone|datestyle|intervalstyle|row_security|statement_timeout|lock_timeout|work_mem"
     r"|default_text_search_config|default_transaction_isolation|.+\..+"
@@ -46,7 +47,7 @@ class Settings:
     engine_arguments: Mapping[str, Any] = field(default_factory=dict)
     execution_options: Mapping[str, Any] = field(default_factory=dict)
     variables: Mapping[str, str] = field(default_factory=dict)
-    """The server's, such as `search_path`."""
+    """The PostgreSQL settings that the engine passes when it connects, such as `search_path`."""
     listeners: tuple[tuple[str, Callable[..., Any]], ...] = ()
 
     @classmethod
@@ -70,7 +71,7 @@ class Settings:
 
 
 def isolation_of(level: object) -> Isolation | None:
-    """None for AUTOCOMMIT."""
+    """Converts SQLAlchemy's name for an isolation level into Tailcar's. Returns `None` for AUTOCOMMIT or an unknown name."""
     return next((known for known in ISOLATIONS if known == str(level).lower().replace("_", " ")), None)
 
 
@@ -79,7 +80,10 @@ def strictest(*levels: Isolation | None) -> Isolation | None:
 
 
 def ignored(engine: Engine) -> list[str]:
-    """What the service has set, and a handler's session lacks. Pool, login and autocommit go without saying."""
+    """Returns the names of the engine's settings that a handler's session will not have, for a warning.
+
+    The pool, the login and autocommit are not listed, since a handler obviously uses the consumer's connection.
+    """
     bare = _bare_engine()
     targets = (engine, bare, ConnectionEvents), (engine.pool, bare.pool, PoolEvents), (engine.dialect, bare.dialect, DialectEvents)
     return [
@@ -98,12 +102,15 @@ def ignored(engine: Engine) -> list[str]:
 
 
 def _own_listeners(target: Any, bare: Any, event: str) -> Iterator[Callable[..., Any]]:
-    """Without those of its class, which hear the job's connection anyway."""
+    """Yields the listeners of `target` for `event`.
+
+    Those that are registered on its class are left out, since they apply to the job's connection anyway.
+    """
     return (listener for listener in getattr(target.dispatch, event) if listener not in list(getattr(bare.dispatch, event)))
 
 
 def _is_builtin(listener: Callable[..., Any]) -> bool:
-    # SQLAlchemy wraps some listeners, and calls the original `fn`.
+    # SQLAlchemy wraps some of the service's listeners in functions of its own, whose closures hold the original.
     wrapped = _closure(listener).get("strong_fn") or _closure(listener).get("fn")
     is_its_own = str(getattr(listener, "__module__", "")).startswith("sqlalchemy.")
     return is_its_own and (wrapped is None or _is_builtin(wrapped))
@@ -112,12 +119,12 @@ def _is_builtin(listener: Callable[..., Any]) -> bool:
 def _variables(engine: Engine) -> dict[str, str]:
     arguments = _connect_arguments(engine)
     found = {name: re.sub(r"\\(.)", r"\1", value) for name, value in STARTUP_OPTION.findall(str(arguments.get("options", "")))}
-    # The second are asyncpg's.
+    # asyncpg takes these settings in `server_settings` instead of libpq's `options`.
     return {name.lower().replace("-", "_"): value for name, value in (found | (arguments.get("server_settings") or {})).items()}
 
 
 def _connect_arguments(engine: Engine) -> Mapping[str, Any]:
-    """`create_engine` keeps `connect_args` nowhere but in the function that connects."""
+    """Returns the engine's `connect_args`, which `create_engine` keeps only in the closure of the function that connects."""
     arguments: Mapping[str, Any] = _closure(engine.pool._creator).get("cparams", engine.url.query)
     return arguments
 
@@ -130,5 +137,5 @@ def _closure(function: object) -> dict[str, Any]:
 
 @cache
 def _bare_engine() -> Engine:
-    """It never connects."""
+    """Returns an engine with default settings, to compare the service's engines with. It never connects."""
     return create_engine(f"postgresql+{libpq().__name__}://", poolclass=NullPool)

@@ -14,41 +14,44 @@ from .._libpq import libpq
 from .settings import Settings, isolation_of
 from .transaction import Transaction
 
-# As many as an engine keeps.
+# This is the default size of an engine's cache of compiled statements.
 COMPILED_STATEMENTS_MAX = 500
-# Renamed in SQLAlchemy 2.1.
+# SQLAlchemy 2.1 has renamed `await_only` to `await_`.
 _await = getattr(util, "await_", None) or util.await_only
 
 
 class StandIn(Connection):
     def __init__(self, dialect: "StandInDialect", transaction: Transaction, settings: Settings, *, is_async: bool) -> None:
         self.shared, self.settings = transaction, settings
-        # An error's text is stored and shown, and its parameters would be the users' data.
+        # Hide the parameters in errors: an error's text is stored and shown, and the parameters would be the users' data.
         engine = Engine(dialect.pool, dialect, dialect.url, query_cache_size=0, hide_parameters=True, **settings.engine_arguments)
         super().__init__(engine, _Checkout(dialect, transaction, settings.variables, is_async=is_async))
         self.execution_options(**{"compiled_cache": dialect.compiled, **settings.execution_options})
         for name, listener in settings.listeners:
-            # The engine has wrapped them so that they return their arguments.
+            # The engine has already wrapped its `before_` listeners so that they return their arguments, hence `retval`.
             event.listen(self, name, listener, retval=name.startswith("before_"))
         if not self.in_transaction():
-            # This only tells SQLAlchemy that there is one.
+            # This sends nothing. It only tells SQLAlchemy that a transaction is open, so that the session uses a savepoint.
             self.begin()
 
     def _revalidate_connection(self) -> NoReturn:
-        # The driver's error, by which a lost connection is known.
+        # Never reconnect. Raise the driver's own error, by which `_failure` recognises a lost connection.
         raise libpq().InterfaceError("the job's connection is closed, or was lent to a handler that has ended")
 
 
 class StandInDialect(PGDialect):
-    """Mixed into the driver's dialect. It has an engine's serializers, and what else lasts from one job to the next."""
+    """The dialect of a `StandIn`, which is mixed into the driver's own dialect.
 
-    # Lets an `AsyncSession` wrap the connection.
+    It holds what lasts from one job to the next, such as an engine's JSON serializers and the compiled statements.
+    """
+
+    # An `AsyncSession` accepts only a connection whose dialect claims to be async.
     is_async = True
     _json_deserializer: Any
 
     def __init__(self, base: Connection, arguments: Mapping[str, Any]) -> None:
         super().__init__(dbapi=base.dialect.dbapi, **arguments)  # type: ignore[no-untyped-call]
-        # What `initialize` has asked the server for.
+        # Copy what the base dialect's `initialize` has learned from the server, such as its version, instead of asking again.
         for name, value in vars(base.dialect).items():
             if name not in vars(self) and isinstance(value, bool | str | tuple):
                 setattr(self, name, value)
@@ -70,7 +73,7 @@ class StandInDialect(PGDialect):
             connection.exec_driver_sql(f"RELEASE SAVEPOINT {savepoint.name}")
 
     def do_rollback_to_savepoint(self, connection: Any, name: str) -> None:
-        # Behind a closed fence the session must still be able to close, and give back its other connections.
+        # Send nothing once the fence has closed. The session must still be able to close, and to return its other connections.
         if not connection.shared.fence.is_closed and (savepoint := connection.shared.end_savepoint(connection, name)):
             connection.exec_driver_sql(f"ROLLBACK TO SAVEPOINT {savepoint.name}")
             connection.shared.rolled_back_to(savepoint)
@@ -79,7 +82,7 @@ class StandInDialect(PGDialect):
         connection.shared.require_isolation(isolation_of(opts.get("isolation_level")))
 
     def _adapters(self, raw: Any) -> object:
-        """psycopg 3 converts values itself."""
+        """Returns adapters with the engine's settings for JSON and network types, since psycopg 3 converts values itself."""
         from psycopg.adapt import AdaptersMap
         from psycopg.types import json, string
 
@@ -95,7 +98,10 @@ class StandInDialect(PGDialect):
 
 
 class _Checkout(PoolProxiedConnection):
-    """What a pool would hand out. It keeps no reference to the driver's connection, which could then not be lent again."""
+    """Takes the place of the connection that a pool would hand out.
+
+    It keeps no reference to the driver's connection, since with psycopg2 that could then not be lent again.
+    """
 
     def __init__(self, dialect: StandInDialect, transaction: Transaction, variables: Mapping[str, str], *, is_async: bool) -> None:
         self._dialect, self._transaction, self._variables, self._is_async = dialect, transaction, variables, is_async
@@ -138,23 +144,26 @@ class _Checkout(PoolProxiedConnection):
         return _AwaitedCursor(cursor) if self._is_async else cursor
 
     def invalidate(self, e: BaseException | None = None, soft: bool = False) -> None:
-        # The rows so far must not commit, since the session has forgotten them.
+        # Close the connection, which rolls back. The session has forgotten the rows that it wrote so far, so they must not commit.
         if not self.closed:
             self._transaction.fence.abort()
             self._transaction.link.raw.close()
 
     def close(self, **_: object) -> None:
-        """The consumer keeps the connection."""
+        """Does nothing, since the consumer keeps the connection for its next job."""
 
     _close_special = close
 
 
 class _AwaitedCursor:
-    """Passes for an async driver's. Its statements block the event loop, on which no other job runs."""
+    """Makes a synchronous cursor look like an async driver's.
+
+    Its statements block the event loop, but no other job runs on that loop.
+    """
 
     def __init__(self, cursor: Any) -> None:
         self._cursor = cursor
-        # `AsyncConnection` takes a statement that has awaited nothing for a mistake.
+        # Await something once, since `AsyncConnection` raises if a statement has run without awaiting anything.
         with suppress(MissingGreenlet):
             _await(self._async_soft_close())
 
@@ -162,7 +171,7 @@ class _AwaitedCursor:
         return getattr(self._cursor, name)
 
     async def _async_soft_close(self) -> None:
-        """Where an async driver's cursor would fetch its rows."""
+        """Does nothing. An async driver's cursor would fetch its remaining rows here."""
 
 
 @cache

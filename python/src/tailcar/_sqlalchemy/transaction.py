@@ -1,4 +1,4 @@
-"""The job's transaction, as the connections that stand in for several engines share it."""
+"""The state of a job's transaction that all stand-in connections of an attempt share: isolation level, settings and savepoints."""
 
 import itertools
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from .._handler import Isolation
 from .._libpq import IN_TRANSACTION, Link
 from .settings import strictest
 
-# A null resets it.
+# Sets each named setting until the end of the transaction. A null value resets the setting to its default.
 SET_VARIABLES = "select pg_catalog.set_config(name, value, true) from unnest(%s::text[], %s::text[]) as wanted (name, value)"
 
 
@@ -18,7 +18,7 @@ SET_VARIABLES = "select pg_catalog.set_config(name, value, true) from unnest(%s:
 class Savepoint:
     name: str
     variables: Mapping[str, str]
-    """Those that a rollback to it brings back."""
+    """The server settings that were in force at this savepoint, and that a rollback to it brings back."""
 
 
 class Transaction:
@@ -28,12 +28,12 @@ class Transaction:
         self._isolation = isolation or "read committed"
         self._variables: Mapping[str, str] = {}
         self._numbers = itertools.count(1)
-        # By the connection and its own name for each, the oldest first.
+        # The open savepoints, oldest first. The key is the stand-in connection together with SQLAlchemy's name for the savepoint.
         self._savepoints: dict[tuple[object, str], Savepoint] = {}
         self._ended_by_others: set[tuple[object, str]] = set()
 
     def require_isolation(self, level: Isolation | None) -> None:
-        """Raises from now on if the transaction has begun at a weaker one."""
+        """Raises `Blocked` if `level`, or a level required earlier, is stricter than the one with which the transaction began."""
         self.wanted_isolation = strictest(self.wanted_isolation, level)
         if strictest(self.wanted_isolation, self._isolation) != self._isolation:
             raise Blocked(
@@ -42,7 +42,10 @@ class Transaction:
             )
 
     def set_variables(self, wanted: Mapping[str, str]) -> None:
-        """Those of the engine whose statement is next. They end with the transaction, so a pooler passes them to nobody."""
+        """Switches to the server settings of the engine whose statement comes next.
+
+        The settings end with the transaction, so a pooler cannot pass them on to another client.
+        """
         if names := [name for name in {**self._variables, **wanted} if wanted.get(name) != self._variables.get(name)]:
             with self.fence, self.link.cursor() as cursor:
                 if self.link.raw.info.transaction_status == IN_TRANSACTION:
@@ -50,12 +53,15 @@ class Transaction:
                     self._variables = wanted
 
     def add_savepoint(self, connection: object, name: str) -> str:
-        """Returns its name on the server."""
+        """Records a new savepoint, and returns the name to use on the server, which is unique among all stand-in connections."""
         savepoint = self._savepoints[connection, name] = Savepoint(f"sa_savepoint_{next(self._numbers)}", self._variables)
         return savepoint.name
 
     def end_savepoint(self, connection: object, name: str) -> Savepoint | None:
-        """None if it has ended with an older one. A session ends those of all its connections together, but in any order."""
+        """Forgets a savepoint and returns it, or returns `None` if it has already ended together with an older savepoint.
+
+        That happens because a session ends the savepoints of all its connections together, but in any order.
+        """
         key = connection, name
         if key in self._ended_by_others:
             return None

@@ -1,4 +1,7 @@
-"""Tries each private attribute of SQLAlchemy that the library reads, so that a renamed one cannot lose a setting in silence."""
+"""Checks at the start that the private attributes of SQLAlchemy which this library reads still work.
+
+Otherwise a version that renames one could silently drop a setting of the service's engine.
+"""
 
 import json
 from typing import Any
@@ -15,10 +18,10 @@ OF_SESSIONS = ("_add_bind", "_connection_for_bind", "_flushing")
 
 
 def check_version() -> None:
-    """The engine that it makes never connects."""
+    """Raises unless the settings of a trial engine can all be read back. That engine never connects."""
     url = sqlalchemy.make_url(f"postgresql+{libpq().__name__}://")
     arguments: dict[str, Any] = {"json_serializer": json.dumps, "json_deserializer": json.loads, "max_identifier_length": 40}
-    # Early versions of 2.0 lack this argument.
+    # Early releases of SQLAlchemy 2.0 lack this argument.
     if "native_inet_types" in (sqlalchemy.util.get_cls_kwargs(url.get_dialect()) or ()):
         arguments["native_inet_types"] = False
     engine = sqlalchemy.create_engine(url, isolation_level="SERIALIZABLE", connect_args={"options": "-c app.tenant=1"}, **arguments)

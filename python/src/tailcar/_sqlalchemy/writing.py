@@ -1,4 +1,7 @@
-"""Runs the outbox's functions where a session writes. They are called with SELECT, which a router would send to a replica."""
+"""Runs the outbox's SQL functions on the connection that a session uses for writes.
+
+The functions are called with SELECT, which a session that routes reads and writes would otherwise send to a replica.
+"""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -30,7 +33,10 @@ def writer(session: Session) -> Engine | Connection:
 
 @contextmanager
 def _as_if_flushing(session: Session) -> Iterator[None]:
-    """The router in SQLAlchemy's manual, and so most others, knows a write by this flag or by its clause."""
+    """Sets the session's `_flushing` flag, so that a custom `get_bind` takes the statement for a write.
+
+    The routing example in SQLAlchemy's manual, and so most others, recognises a write by this flag or by the statement's clause.
+    """
     was_flushing, session._flushing = session._flushing, True
     try:
         yield
