@@ -7,6 +7,18 @@ pipeline = tailcar.Pipeline()
 def greet(job: tailcar.Job[Welcome]) -> None: ...
 
 welcome.enqueue(connection, Welcome(user_id=17), key="user:17")
+
+The private modules fall into five groups:
+
+- Enqueuing. `_job_type` and `_events` are what a service calls. `_payload` encodes a payload, `_request` builds the statement,
+  `_call` runs it on the caller's connection, and `_wake` wakes an on-demand relay.
+- Declaring. `_pipeline` collects the handlers (`_handler`), the hook (`_hook`) and the limits (`_limits`).
+- Running a job. `_runner` calls the handler, within `_transaction` if the handler writes rows. `_fence` guards the connection that
+  is lent to the handler, and `_failure` decides what an exception means for the job.
+- Hosts, which are the programs that run handlers. `function` is the entry point in Lambda and `_local` in `tailcar run`; both use
+  `_batch` and `_consumer`. `_child` is the entry point in `tailcar worker`, and uses `_worker` and `_preload`.
+- Connections. `_database` owns a host's connection, and `_login` finds its credentials. `_driver` is the interface that psycopg,
+  `sqlalchemy` and `django` implement, and `_libpq` hides the differences between psycopg 3 and psycopg2.
 """
 
 from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, SchemaTooOld

@@ -1,4 +1,4 @@
-"""Finds the user's pipeline by its name."""
+"""Imports the user's pipeline, given a name such as `shop.jobs:pipeline`."""
 
 import importlib
 import os
@@ -12,12 +12,13 @@ from ._pipeline import Pipeline
 
 
 def load(app: str) -> Pipeline[Any]:
-    """`app` is `MODULE:NAME`."""
+    """Imports and returns the pipeline that `app` names in the form `MODULE:NAME`."""
     module, _, name = app.partition(":")
     pipeline = getattr(importlib.import_module(module), name, None)
     if not isinstance(pipeline, Pipeline):
         raise Error(f"the module {module} has no tailcar.Pipeline called {name}")
     if pipeline._handlers:
+        # This raises if no PostgreSQL driver is installed, so that the mistake shows now and not at the first job.
         libpq()
     return pipeline
 
@@ -25,12 +26,13 @@ def load(app: str) -> Pipeline[Any]:
 class Loaded(NamedTuple):
     pipeline: Pipeline[Any]
     variables: dict[str, str]
-    """They describe the command's login."""
+    """The environment variables that describe the command's login to the database."""
     ask_django: Fetch | None = None
-    """Under `manage.py`, this returns the login that Django has now."""
+    """Under `manage.py`, a function that returns Django's current login to the database."""
 
 
 def load_for_command(app: str) -> Loaded:
+    """Loads the pipeline in a process that the command `tailcar` has started. Under `manage.py` it sets Django up first."""
     if HANDOVER not in os.environ:
         return Loaded(load(app), preferring_url(os.environ))
     from ._django.handover import set_up_django
@@ -41,7 +43,7 @@ def load_for_command(app: str) -> Loaded:
     from ._django.project import outbox_alias, require_same_database
     from .django import Django, _import_project
 
-    # Before the pipeline collects its tasks, since views may declare some.
+    # Import the project before the pipeline collects its tasks, or the tasks that views declare would have no handler.
     _import_project()
     require_same_database(pipeline := load(app))
     if isinstance(pipeline._driver, Django):

@@ -1,4 +1,4 @@
-"""An event of SQS: its messages in turn, and the response that says which of them stay."""
+"""Processes one SQS event: runs its messages one after another, and tells Lambda which of them must stay in the queue."""
 
 import logging
 import random
@@ -16,22 +16,28 @@ log = logging.getLogger("tailcar")
 
 @dataclass
 class Report:
+    """What became of the messages in one batch."""
+
     kept: list[str] = field(default_factory=list)
     ends: Counter[str] = field(default_factory=Counter)
     durations: list[float] = field(default_factory=list)
-    """Of the jobs that are done, in seconds."""
+    """How many seconds each successful job took."""
     error: Exception | None = None
-    """Why the database could not be asked or told about some message."""
+    """The latest error that kept a message's job from being claimed, or its outcome from being recorded."""
 
     def response(self) -> dict[str, Any]:
         return {"batchItemFailures": [{"itemIdentifier": message_id} for message_id in self.kept]}
 
 
 def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline) -> Report:
-    """Each job is claimed just before it runs, so whatever its handler does costs no other job an attempt."""
+    """Delivers the messages of `event` one at a time.
+
+    Each job is claimed only just before it runs. So a handler that crashes the process costs the later jobs no attempt.
+    """
     report, slowest = Report(), 0.0
     for record in _in_order(event):
         message_id, body, began = record["messageId"], record.get("body"), time.monotonic()
+        # After a transient database error, such as an outage, leave the remaining messages in the queue without trying each.
         is_away = report.error is not None and is_obstacle(report.error)
         if is_away or not isinstance(body, str):
             report.kept.append(message_id)
@@ -50,7 +56,7 @@ def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline
         if delivered.end == "done":
             report.durations.append(time.monotonic() - began)
         slowest = max(slowest, time.monotonic() - began)
-    # The field keeps its released name.
+    # The log message calls deferred jobs "snoozed". The structured field stays `jobs.deferred`, which is its released name.
     counts = ", ".join(f"{count} {'snoozed' if end == 'deferred' else end}" for end, count in report.ends.items())
     fields = {"destination": destination, **{f"jobs.{end}": count for end, count in report.ends.items()}}
     log.info("batch of %s: %s", destination, counts or "empty", extra=fields)
@@ -58,9 +64,12 @@ def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline
 
 
 def _in_order(event: Any) -> list[dict[str, Any]]:
-    """First deliveries first. The others are shuffled, or one whose job kills the process would always hold up the same."""
+    """Returns the event's records: first deliveries first, and then the redeliveries in random order.
+
+    In a fixed order, a job that kills the process would hold up the same messages behind it every time.
+    """
     records = event.get("Records") if isinstance(event, dict) else None
-    # Lambda takes an empty id in the response for the whole batch.
+    # Refuse a record without an id: Lambda would read an empty id in the response as a failure of the whole batch.
     if not isinstance(records, list) or not all(isinstance(record, dict) and record.get("messageId") for record in records):
         raise ValueError("the event is no list of records with message ids")
 
@@ -72,5 +81,5 @@ def _in_order(event: Any) -> list[dict[str, Any]]:
 
 
 def _sendable(body: str) -> str:
-    """What a driver would refuse is no message in any case."""
+    """Replaces NULs and lone surrogates, which the database driver would refuse to send. No valid message has either."""
     return body.replace("\0", "?").encode(errors="replace").decode()

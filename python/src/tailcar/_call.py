@@ -1,6 +1,6 @@
-"""A call of one of the outbox's functions, on the caller's connection and in the caller's transaction.
+"""Runs one of the outbox's SQL functions on the caller's own connection, and so in the caller's transaction.
 
-It imports a driver only when it is given that driver's connection.
+This module imports a database driver only when it is given a connection of that driver, so none has to be installed.
 """
 
 import re
@@ -18,18 +18,23 @@ PARAMETER = re.compile(r":(\w+)")
 
 @dataclass(frozen=True)
 class Call(Generic[T]):
+    """One SQL statement with its parameters, and the function `read`, which turns the statement's row into the result."""
+
     sql: str
-    """Its parameters are written `:name`."""
+    """The statement, with its parameters written as `:name`."""
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
     is_ordered: bool = False
-    """Whether it takes a place in a line, and so must come after the caller's changes and their locks."""
+    """Whether the call takes a place in the order of a group or of an ordering key.
+
+    A SQLAlchemy session is then flushed first, so that the place is taken only after the caller's changes have their row locks.
+    """
     writes: bool = True
 
     def run(self, db: Any) -> T:
         with explaining_old_schema():
             row = self._row(db)
-        # Before `read` raises for a conflict, since the caller may commit the other jobs.
+        # Wake the relay before `read` can raise `Conflict`, because the caller may catch that and commit the other jobs.
         if self.writes:
             wake()
         return self.read(row)
@@ -80,7 +85,7 @@ class Call(Generic[T]):
 
 
 def _cursor(db: Any) -> Any:
-    """The driver's plain one, since a connection's factories may use other placeholders and rows."""
+    """Returns the driver's default kind of cursor, since a connection's own factories may use other placeholders or row types."""
     if _is_of(db, "psycopg", "Connection"):
         from psycopg import Cursor, rows
 
@@ -95,6 +100,7 @@ def _cursor(db: Any) -> Any:
 
 
 def _is_of(db: object, package: str, *names: str) -> bool:
+    """Whether `db` is an instance of one of the named classes of `package`. Comparing names avoids importing the package."""
     return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in type(db).__mro__)
 
 

@@ -1,6 +1,7 @@
 """A process of `tailcar worker`: loads the pipeline, perhaps forks, and then runs the jobs that its parent has claimed.
 
-The first job decides whether it runs them one at a time or in threads. The package `_worker` has both ways.
+The first job that the parent sends decides whether this process runs jobs one at a time (`_worker.solo`) or in threads
+(`_worker.threads`).
 """
 
 import sys
@@ -32,7 +33,7 @@ def main(app: str) -> None:
         fork_server = ForkServer(start["lifeline"]) if start.get("preload") else None
         loaded = _app.load_for_command(app)
         pipeline = loaded.pipeline
-        # After the import, in which the user may have set logging and signals up.
+        # Set logging up only after the import, so that a configuration which the user's code has made is respected.
         _output.start(app, as_json=start.get("logs_json", False))
         login = _log_in(loaded)
         if fork_server or start.get("threads", 1) > 1:
@@ -40,6 +41,7 @@ def main(app: str) -> None:
         if fork_server:
             fork_server.prepare()
             parent.send({"ready": {"megabytes": 0}})
+            # `serve` returns `True` in each forked process, which carries on below. In the fork server it returns only at the end.
             if not fork_server.serve(parent.socket):
                 return
         _watchdog.start()
@@ -70,7 +72,7 @@ def main(app: str) -> None:
 def _log_in(loaded: _app.Loaded) -> Fetch:
     """Tells the pipeline's driver how to log in, and returns the function that fetches a login. It opens no connection."""
     url = loaded.variables.get("DATABASE_URL")
-    # A worker's URL has its own `sslmode`, whatever DATABASE_TLS says.
+    # Pass on nothing but the URL if there is one, so that DATABASE_TLS does not override the URL's own `sslmode`.
     login = Login({"DATABASE_URL": url} if url else loaded.variables, loaded.ask_django)
     loaded.pipeline._driver._follow(login)
     loaded.pipeline._driver._log_in(DEFAULTS | of_url(url) if url else login.fetch())
@@ -78,10 +80,13 @@ def _log_in(loaded: _app.Loaded) -> Fetch:
 
 
 def _import_the_rest(pipeline: Pipeline[Any]) -> None:
-    """Each forked process would otherwise do this for itself, and a thread would spend its first job's timeout on it."""
+    """Builds the pydantic validators of all payload classes now, instead of at their first job.
+
+    Otherwise each forked process would repeat that work, and a thread would spend part of its first job's timeout on it.
+    """
     _log.enable()
     for handler in pipeline._handlers.values():
-        # A type that pydantic refuses fails only its own jobs.
+        # If pydantic refuses a payload class, only the jobs of that type should fail, and not the start of the process.
         with suppress(Exception):
             _ = handler.job_type._codec._adapter
 

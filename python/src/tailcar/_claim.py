@@ -1,4 +1,4 @@
-"""What `tailcar_claim` answers."""
+"""The statement that claims a job, and the `Claim` that holds its result and builds the handler's `Job` from it."""
 
 import json
 import re
@@ -13,7 +13,8 @@ from ._job_type import JobType
 
 P = TypeVar("P")
 
-# A schema that lacks the setting fails the statement, and so costs the job no attempt.
+# `tailcar_claim` returns further details in the setting `tailcar.job`. An older schema lacks that setting. The whole statement then
+# fails and rolls the claim back, so the job loses no attempt.
 CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
                   date_part('epoch', enqueued_at), current_setting('tailcar.job')
              from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
@@ -36,10 +37,13 @@ class Claim:
     group: str | None
     trace_header: str | None
     dead_reason: str | None = None
-    """Only if this claim has found that the job cannot run again, as after a crash in its last attempt."""
+    """Why the job is dead.
+
+    It is set only if this claim found that the job cannot run again, as after a crash in its last attempt.
+    """
     last_error: str | None = None
     death: dict[str, Any] | None = None
-    """Only a failure job has this."""
+    """For a failure job, the id, reason and error of the job that died. Other jobs have `None`."""
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
@@ -59,7 +63,10 @@ class Claim:
         return Job(self.job_id, payload, self.key, *counts, enqueued_at, self.group, tick, *origin)
 
     def _tick(self) -> datetime | None:
-        """From the key, since a job that is enqueued after its tick is stored as due at once."""
+        """Returns the scheduled time of a periodic job, or `None` for any other job.
+
+        The time is read from the job's key, because a job that is enqueued late is stored as due at once, and not at its tick.
+        """
         if found := PERIODIC_KEY.fullmatch(self.key or ""):
             with suppress(ValueError):
                 return datetime.fromisoformat(f"{found[1]}+00:00")

@@ -1,4 +1,8 @@
-"""One message: claims its job, runs the handler, and finishes or fails the job, with the three functions of the protocol."""
+"""Delivers one SQS message: claims its job, runs the handler, and records the outcome.
+
+The three steps use the SQL functions `tailcar_claim`, `tailcar_finish` and `tailcar_fail`, which docs/protocol.md describes.
+Lambda, the local run and the pytest fixture all deliver through this module. A worker does not, since its parent process claims.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -37,10 +41,13 @@ class Delivered:
 
 class Consumer(Runner):
     def deliver(self, destination: str, message: str, deadline: Deadline, *, may_start: bool = True) -> Delivered:
-        """Raises if the database could not be asked or told. The message must stay then."""
+        """Runs the job of `message`, and returns how that ended and whether the message must stay in the queue.
+
+        Raises if the job could not be claimed or its outcome could not be recorded. The caller must then keep the message too.
+        """
         known = [name for name, handler in self._pipeline._handlers.items() if handler.serves(destination)]
         arguments = [destination, message, deadline.lease() if may_start else None, known]
-        # The handler must still have most of the invocation.
+        # Retry the claim for at most a third of the remaining time, so that the handler still has most of the invocation.
         claim = Claim.of(self.database.call(CLAIM, arguments, patience=deadline.remaining() / 3))
         if claim.dead_reason:
             _log.found_dead(claim, self._pipeline._handlers.get(claim.job_type))
@@ -67,13 +74,17 @@ class Consumer(Runner):
                 self._record(FINISH_ALONE, [claim.job_id, claim.token], deadline)
 
     def _record(self, sql: str, arguments: Sequence[object], deadline: Deadline) -> Sequence[Any]:
-        """Stores an outcome. Work that is done is not done again because the database is unavailable for a moment."""
+        """Runs the statement that stores an outcome, and retries until the deadline while the database is unavailable.
+
+        Giving up at once would make a job run again although its work is done.
+        """
         try:
             return self.database.call(sql, arguments, patience=deadline.remaining())
         except Exception as error:
             if is_obstacle(error) or sqlstate(error) == CLAIM_LOST:
                 raise
-        # A setting of the handler, such as a short timeout, may have failed the statement. This try has a new session.
+        # A setting that the handler left behind, such as a short timeout, may have failed the statement. `call` has closed that
+        # session, so this second try gets a new one.
         return self.database.call(sql, arguments, patience=deadline.remaining())
 
     def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> Delivered:
@@ -81,7 +92,7 @@ class Consumer(Runner):
             _log.lost(claim)
             return Delivered(True, "lost")
         failure = Failure.of(error, self.database.is_lost)
-        # Logged before it is stored, since the database may be unavailable.
+        # Log the failure before storing it, or it would leave no trace if the database is unavailable.
         _log.failed(claim, failure, error)
         arguments = [claim.job_id, claim.token, failure.kind, failure.with_frames(error), failure.wait, failure.reason]
         action, state = self._record(FAIL, arguments, deadline)

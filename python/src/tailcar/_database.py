@@ -17,15 +17,17 @@ from ._login import session_limits
 
 T = TypeVar("T")
 
-# Below the 350 s after which network paths drop an idle flow. It also makes a new address or password count.
+# A connection is replaced after this time, which is below the 350 s after which network paths drop an idle flow. Reconnecting also
+# picks up a changed address or password.
 LIFETIME_SECONDS = 240
-# Between two tries. Short at first, since a deadlock is over by then.
+# The pause between two tries doubles from the first value to the longest. It starts short, since a deadlock clears at once.
 FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
-# Supabase's pooler drops startup options in silence.
+# Sets those session limits that have not arrived as startup options. Supabase's pooler, for one, silently drops such options.
 SET_DROPPED = """select set_config(name, value, false) from json_each_text(%s::json) join pg_settings on name = key
                   where source not in ('client', 'session')"""
-# Otherwise the statement of a process that was killed would keep its locks until it ends.
+# Has the server check each second that its client is still there. Otherwise the statement of a killed process would run to its end,
+# and keep its locks until then.
 CHECK_CLIENT = "set client_connection_check_interval = '1s'"
 
 
@@ -37,7 +39,7 @@ class Database:
         self._lends, self._checks_client = lends, checks_client
         self._connection: Connection | None = None
         self._previous: Connection | None = None
-        """The connection that was closed in good order after the latest job."""
+        """The connection that was closed on purpose after the latest job. The next connection reuses its login and cached facts."""
         self._login: Mapping[str, str] = {}
         self._login_read_at = 0.0
         self._has_failed_to_connect = False
@@ -47,16 +49,17 @@ class Database:
         return self._connection is not None
 
     def connection(self) -> Connection:
-        # By the wall clock, since a monotonic one may stand still in a frozen sandbox.
+        # Measure the age with the wall clock, since the monotonic clock may stand still while Lambda freezes the sandbox.
         if self._connection is None or not self._connection.is_ready() or time.time() - self._login_read_at > LIFETIME_SECONDS:
             self.close()
+            # The flag stays set if `_connect` raises, which tells `is_lost` that the database could not be reached.
             self._has_failed_to_connect = True
             self._connection, self._has_failed_to_connect = self._connect(), False
         return self._connection
 
     def _connect(self) -> Connection:
         previous, self._previous = self._previous, None
-        # Reading the login may call Secrets Manager, which must not happen for each job.
+        # Reuse the login after a planned close. Reading it may call Secrets Manager, which must not happen for each job.
         if previous is None or time.time() - self._login_read_at > LIFETIME_SECONDS:
             previous, self._login, self._login_read_at = None, self._parameters(), time.time()
         connection = self._driver._connect(self._login)
@@ -71,7 +74,7 @@ class Database:
         return connection
 
     def set_up(self, raw: Any) -> None:
-        """Gives a new session the host's limits, whether Tailcar or an ORM has opened it."""
+        """Sets a new session's timeouts and has the watchdog watch its socket, whether Tailcar or an ORM has opened the session."""
         if raw in self._already_set_up:
             return
         _watchdog.watch(raw.fileno())
@@ -79,18 +82,19 @@ class Database:
             if limits := session_limits(self._login):
                 cursor.execute(SET_DROPPED, [json.dumps(limits)])
             if self._checks_client:
-                # A server on Windows refuses the setting.
+                # PostgreSQL on Windows cannot make this check and refuses the setting, so the session goes on without it.
                 with suppress(libpq().DataError):
                     cursor.execute(CHECK_CLIENT)
         self._already_set_up.add(raw)
 
     def connection_to_lend(self) -> Connection:
+        """Returns a connection for a handler's transaction, and first replaces one that an earlier handler may still use."""
         if not self.connection().link.can_lend():
             self.close()
         return self.connection()
 
     def call(self, sql: str, parameters: Parameters, *, patience: float) -> Sequence[Any]:
-        """Commits one statement. It is repeated for `patience` seconds while the database is unavailable."""
+        """Runs and commits one statement, and returns its first row. Transient errors are retried for `patience` seconds."""
         return self._patiently(lambda: self.connection().execute(sql, parameters), patience)
 
     def open(self, *, patience: float) -> None:
@@ -103,7 +107,8 @@ class Database:
                 with explaining_old_schema():
                     return step()
             except Exception as error:
-                # It may be read-only, or have a setting that a handler left behind.
+                # Try again on a new session. This one may be read-only after a failover, or have a setting that a handler left
+                # behind.
                 self.close()
                 if not is_obstacle(error) or time.monotonic() + pause > until:
                     raise
@@ -111,7 +116,10 @@ class Database:
             pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
 
     def is_lost(self) -> bool:
-        """Whether the connection has failed, other than by a handler that closed it, or there is no room for another."""
+        """Whether the outbox's database is unavailable: the connection is broken, or no further connection can be opened.
+
+        A connection that a handler has closed on purpose does not count as broken.
+        """
         if self._has_failed_to_connect or (self._connection and self._connection.link.is_broken()):
             return True
         try:
@@ -125,6 +133,7 @@ class Database:
 
     @contextmanager
     def around_job(self, *, has_transaction: bool) -> Iterator[None]:
+        """Surrounds one job, and afterwards closes the sessions that must not reach the next job."""
         with ExitStack() as at_end:
             if not has_transaction:
                 if self._connection:
@@ -135,9 +144,12 @@ class Database:
             yield
 
     def _end_job(self) -> None:
-        """Ends each session that the service would not keep after a request. It never raises, and its waits are short."""
+        """Closes each session that is unfit for the next job, or that the service's settings would close after a web request.
+
+        This never raises, and waits only briefly.
+        """
         if (connection := self._connection) and not connection.is_ready():
-            # A transaction that was left open would keep its locks until the next job.
+            # Close a connection that a handler has left unusable. An open transaction would keep its locks until the next job.
             self.close()
         elif connection and connection.is_obsolete():
             close_and_wait(connection.link.raw, self.close)
@@ -146,7 +158,7 @@ class Database:
             self._driver._end_job()
 
     def close_all(self) -> None:
-        """Also closes the sessions that an ORM has opened by itself."""
+        """Closes this connection, and also the sessions that an ORM has opened by itself."""
         self.close()
         with suppress(Exception):
             self._driver._close_sessions()

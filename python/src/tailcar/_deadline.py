@@ -1,4 +1,4 @@
-"""When a handler is stopped, and whose fault that is.
+"""Decides when a handler is stopped, and whether the stop counts as a failed attempt of its job.
 
 If Lambda ended the invocation, the whole batch would wait for its visibility timeout. So the handler is stopped a moment
 earlier, and its job is given back.
@@ -13,16 +13,21 @@ from datetime import timedelta
 
 from . import _stop
 
-# The end of an invocation is kept for giving jobs back.
+# Handlers are stopped this long before the invocation ends, which leaves time to give their jobs back.
 RESERVE_SECONDS = 1.0
-# A job that had this share of the time is too slow by itself. With less, the jobs before it may be why.
+# A stopped job uses up an attempt only if it had at least this share of the time for handlers. With less, the jobs before it in the
+# batch may be to blame.
 OWN_SHARE = 0.9
-# A job may take this much longer than those before it.
+# `has_room_for` assumes that a job may take this many times as long as the slowest job before it.
 MARGIN = 1.5
 
 
 class Stopped(KeyboardInterrupt):
-    """Raised within a handler. `except Exception` lets it pass, and for this base class psycopg cancels its statement."""
+    """Raised inside a handler to stop it.
+
+    It derives from `KeyboardInterrupt` for two reasons: `except Exception` does not catch that class, and psycopg cancels its
+    running statement when it sees it.
+    """
 
     def __init__(self, why: str, *, is_own_fault: bool) -> None:
         super().__init__(why)
@@ -36,15 +41,18 @@ class Deadline:
         self._lease_margin = lease_margin
 
     def remaining(self) -> float:
-        """Until the invocation ends."""
+        """Returns the seconds until the invocation ends."""
         return max(self._ends - time.monotonic(), 0)
 
     def lease(self) -> timedelta:
-        """It outlasts the invocation, so nobody takes over a job that is still running."""
+        """Returns the lease for a new claim. It outlasts the invocation, so nobody takes over a job that is still running."""
         return timedelta(seconds=self.remaining() + self._lease_margin)
 
     def has_room_for(self, slowest: float) -> bool:
-        """Whether a job may start that perhaps gets no other attempt, if the slowest before it took so many seconds."""
+        """Whether enough time is left to start a job that may get no further attempt.
+
+        `slowest` is how many seconds the slowest earlier job of the batch took.
+        """
         return self._for_handlers() > max(MARGIN * slowest, self._length / 2)
 
     def idle_max(self, timeout: timedelta | None) -> timedelta:
@@ -76,7 +84,7 @@ def interrupted() -> Stopped:
 @contextmanager
 def _alarm(seconds: float, error: Stopped) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
-        # Only that gets signals.
+        # Python delivers signals only to the main thread, so in any other thread the time limit cannot be enforced.
         yield
         return
 
@@ -88,7 +96,7 @@ def _alarm(seconds: float, error: Stopped) -> Iterator[None]:
 
     former = signal.signal(signal.SIGALRM, stop)
     try:
-        # Zero would turn the timer off.
+        # Set at least a millisecond, since a value of zero would turn the timer off.
         signal.setitimer(signal.ITIMER_REAL, max(seconds, 0.001))
         yield
     finally:

@@ -1,4 +1,8 @@
-"""What a consumer needs of psycopg or of an ORM: a connection, and a way to lend its transaction to a handler."""
+"""The interface between a consumer and the library with which handlers write their rows: psycopg, SQLAlchemy or Django.
+
+A `Driver` belongs to a pipeline, and opens connections. A `Connection` begins a job's transaction, and lends it to the handler in
+the form that the library's users expect. The implementation for plain psycopg is at the end of this module.
+"""
 
 from __future__ import annotations
 
@@ -20,23 +24,32 @@ Parameters = Sequence[object] | Mapping[str, object]
 
 
 class CallbackFailed(Exception):
-    """The transaction has committed, and then an ORM's callback raised this error's cause."""
+    """An ORM's callback raised after the job's transaction had committed, so the job is done.
+
+    `__cause__` is the callback's error.
+    """
 
 
 class Connection(ABC):
-    """Tailcar's own statements bypass the ORM, which would refuse them after an error, or log them as the service's."""
+    """A consumer's connection, on which it runs its own statements and the transactions of its handlers.
+
+    Tailcar's own statements bypass the ORM, which would refuse them after an error, or log them as the service's.
+    """
 
     def __init__(self, link: Link) -> None:
         self.link = link
         self.default_isolation: Isolation | None = None
-        """The level of a transaction that names none, once a worker has asked for it."""
+        """The isolation level of a transaction that names none. It is `None` until a worker has asked the server for it."""
 
     @abstractmethod
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        """Runs the handler within `transaction`. Afterwards all that it wrote has reached the server, and it can write no more."""
+        """Runs the handler on this connection, inside the block of `transaction`.
+
+        When this returns, everything that the handler wrote has reached the server, and the handler can write no more.
+        """
 
     def prepare(self, handler: Handler) -> Isolation | None:
-        """Called before `transaction`, and returns the level for it."""
+        """Returns the isolation level for the handler's transaction. It is called before `transaction`."""
         return handler.isolation
 
     @contextmanager
@@ -62,10 +75,11 @@ class Connection(ABC):
             return (cursor.description and cursor.fetchone()) or ()
 
     def is_ready(self) -> bool:
+        """Whether the connection can serve another job: it is open, in autocommit mode, and outside any transaction."""
         return commits_at_once(self.link.raw)
 
     def withheld(self) -> AbstractContextManager[None]:
-        """Surrounds a job without a transaction, to which an ORM might otherwise give this session."""
+        """Surrounds a job without a transaction, so that a driver can keep its ORM from using this session for that job."""
         return nullcontext()
 
     def is_obsolete(self) -> bool:
@@ -73,11 +87,11 @@ class Connection(ABC):
         return False
 
     def follow(self, previous: Connection) -> None:
-        """Takes over what the previous session of the same login has found out, so that not every job pays for that."""
+        """Copies what the previous session of the same login has learned from the server, which saves asking for each job."""
         self.default_isolation = previous.default_isolation
 
     def check_fence(self) -> None:
-        """Raises if the installed packages would let a handler write past the fence."""
+        """Raises if the installed packages would let a handler write outside its job's transaction. See `_fence`."""
         self.link.check_fence()
 
     def close(self) -> None:
@@ -85,14 +99,17 @@ class Connection(ABC):
 
 
 class Driver(ABC, Generic[Db]):
-    """`Db` is what it lends to a handler."""
+    """Connects a pipeline to one database library. `Db` is the type of the `db` argument that a handler gets."""
 
     @abstractmethod
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
-        """`parameters` are libpq's. There are none for the database of `_test_parameters`, if the driver knows that."""
+        """Opens a connection with libpq's `parameters`.
+
+        Empty parameters mean the test database that `_test_parameters` describes, for a driver that has one.
+        """
 
     def _check(self, handler: Handler) -> None:
-        """Raises if it cannot lend a transaction to this handler."""
+        """Raises if this driver cannot lend a transaction to `handler`."""
         return
 
     def _check_packages(self) -> None:
@@ -100,15 +117,21 @@ class Driver(ABC, Generic[Db]):
         return
 
     def _log_in(self, parameters: Mapping[str, str]) -> None:
-        """Gives an ORM that connects by itself the consumer's login, and imports what jobs need. It opens no connection."""
+        """Passes the consumer's login to an ORM that connects by itself, and imports what jobs need. It opens no connection."""
         return
 
     def _follow(self, login: Login) -> None:
-        """Has an ORM that connects by itself fetch `login` for each session, since a job may first connect after hours."""
+        """Makes an ORM that connects by itself fetch `login` anew for each session.
+
+        A job may first connect hours after the start, when a token has expired or the password has changed.
+        """
         return
 
     def _start(self, set_up: Callable[[Any], None]) -> None:
-        """Called when a consumer starts. `set_up` is for each connection that the ORM opens with the consumer's login."""
+        """Called when a consumer starts.
+
+        The driver must call `set_up` with each connection that its ORM opens with the consumer's login.
+        """
         return
 
     def _begin_external(self) -> None:
@@ -120,11 +143,11 @@ class Driver(ABC, Generic[Db]):
             loop.run(returned)
 
     def _end_job(self) -> None:
-        """Closes those of the service's own connections that it would close after a request."""
+        """Closes those of the service's own connections that the service would close after a web request."""
         return
 
     def _close_sessions(self) -> None:
-        """Also closes those that it would keep."""
+        """Closes the service's own connections, including those that it would keep between web requests."""
         return
 
     def _test_parameters(self) -> Mapping[str, str]:

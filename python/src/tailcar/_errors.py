@@ -1,4 +1,4 @@
-"""What the library raises, and what a handler raises to decide what happens to its job."""
+"""The exceptions that the library raises, and those that a handler raises to decide what happens to its job."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,7 +10,7 @@ UNDEFINED_SCHEMA = "3F000"
 
 
 class Error(Exception):
-    """The base of what the library raises. Errors of the database come as your driver's."""
+    """The base class of the library's errors. Errors of the database are raised as your driver's own exceptions."""
 
 
 class PayloadError(Error, ValueError):
@@ -26,7 +26,7 @@ class SchemaTooOld(Error):
 
 
 class Permanent(Exception):
-    """The job will never succeed: it is dead. Operators filter by `reason`, a word such as `NO_ADDRESS`."""
+    """Raise this if the job can never succeed, which makes it dead. Operators filter by `reason`, a word such as `NO_ADDRESS`."""
 
     def __init__(self, reason: str, message: str = "") -> None:
         super().__init__(message or reason)
@@ -42,15 +42,15 @@ class _Wait(Exception):
 
 
 class Later(_Wait):
-    """It is too early: this job waits for `after`, or for a growing delay, and uses no attempt."""
+    """Raise this if it is too early to run the job. The job waits for `after`, or for a growing delay, and uses no attempt."""
 
 
 class Busy(_Wait):
-    """A service that all jobs of the destination need is throttled or down: they all wait, and use no attempt."""
+    """Raise this if a service that all jobs of the destination need is throttled or down. They all wait, and use no attempt."""
 
 
 class GroupBusy(_Wait):
-    """Something that only this job's group needs is throttled: no job of the group starts while this one waits."""
+    """Raise this if something that only this job's group needs is throttled. No job of the group starts while this one waits."""
 
 
 class Blocked(Exception):
@@ -58,19 +58,19 @@ class Blocked(Exception):
 
 
 def unsupported(package: str, version: str, why: str) -> Error:
-    """For a package whose private parts are not as the library needs them."""
+    """Returns the error for an installed package whose private attributes are not what this library relies on."""
     return Error(f"{package} {version} is not supported, since {why}: upgrade tailcar, or install another version of {package}")
 
 
 def causes(error: BaseException) -> Iterator[BaseException]:
-    """`error`, those that it was raised from, and the members of each exception group among them. The outermost come first."""
+    """Yields `error`, the errors that it was raised from, and the members of any exception group among them, outermost first."""
     found, seen = [error], {id(error)}
     for each in found:
         yield each
-        # By name, since before Python 3.11 it comes from a package.
+        # Recognise an exception group by its class's name, since before Python 3.11 the class comes from a backport package.
         is_group = any(base.__name__ == "BaseExceptionGroup" for base in type(each).__mro__)
         members = getattr(each, "exceptions", ()) if is_group else ()
-        # Of tasks that fail together, one that gives up decides.
+        # If several tasks fail together, a `Permanent` among their errors comes first, and so decides what happens to the job.
         for cause in (*sorted(members, key=lambda member: not isinstance(member, Permanent)), each.__cause__):
             if cause is not None and id(cause) not in seen:
                 seen.add(id(cause))
@@ -78,18 +78,21 @@ def causes(error: BaseException) -> Iterator[BaseException]:
 
 
 def sqlstate(error: BaseException) -> str | None:
-    """PostgreSQL's code, whichever driver has raised the error and whichever ORM has wrapped it."""
+    """Returns PostgreSQL's error code, whichever driver has raised the error and whichever ORM has wrapped it."""
     codes = (getattr(cause, name, None) for cause in causes(error) for name in ("sqlstate", "pgcode"))
     return next((code for code in codes if isinstance(code, str)), None)
 
 
 @contextmanager
 def explaining_old_schema() -> Iterator[None]:
-    """For a statement that names nothing but a function of the outbox."""
+    """Turns an error about a missing function, setting or schema into `SchemaTooOld`.
+
+    Use it only around statements that name nothing but the outbox's objects, or it would misreport the service's own mistakes.
+    """
     try:
         yield
     except Exception as error:
-        # SQLAlchemy may have flushed the service's own statements first.
+        # SQLAlchemy may have flushed the service's own statements first, and an error in those says nothing about the outbox.
         statement = getattr(error, "statement", None)
         is_ours = statement is None or "tailcar_outbox." in statement
         if is_ours and sqlstate(error) in (UNDEFINED_FUNCTION, UNDEFINED_SETTING, UNDEFINED_SCHEMA):

@@ -1,4 +1,4 @@
-"""Integration events: messages for the queues of other services."""
+"""Publishes integration events, which are messages for the queues of other services, in the caller's transaction."""
 
 import json
 import re
@@ -8,7 +8,8 @@ from contextlib import contextmanager
 from ._call import Call
 
 PUBLISH = "select tailcar_outbox.tailcar_publish(:queue, :body, cast(cast(:attributes as text) as json), :ordering_key, :id)"
-# An attribute of the error for an event with a NUL or half a surrogate pair. Each driver raises another class for that.
+# This attribute is set on the error of an event that contains a NUL or a lone surrogate. Each driver raises a different class for
+# such text, so `_failure` looks for the attribute to tell that a retry cannot help.
 UNSENDABLE = "_tailcar_unsendable"
 
 
@@ -21,9 +22,9 @@ def publish(
     ordering_key: str | None = None,
     id: str | None = None,
 ) -> str:
-    """Writes an event in the transaction of `db`, and returns its id. It is sent if and only if that commits.
+    """Writes an event in the transaction of `db`, and returns its id. The event is sent if and only if the transaction commits.
 
-    Events with the same `ordering_key` reach a FIFO queue in order. The same `id` again writes nothing.
+    Events with the same `ordering_key` reach a FIFO queue in order. Publishing the same `id` again writes nothing.
     """
     with _publishing(queue, body, attributes, ordering_key, id) as call:
         return call.run(db)

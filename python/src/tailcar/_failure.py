@@ -1,4 +1,8 @@
-"""What an exception says about its job."""
+"""Decides what a handler's exception means for its job: a retry, a wait, or the job's death.
+
+`Failure.of` makes the decision. Errors of the database get special care, since a lock timeout or an outage is not the job's fault
+and should not use up its attempts. The code calls such an error an *obstacle*, and the failure that it causes `blocked`.
+"""
 
 import re
 from collections.abc import Callable
@@ -12,10 +16,11 @@ from ._events import UNSENDABLE
 from ._frames import last_frames
 from ._libpq import libpq
 
-# 08: the connection. 53: the server has too little memory, disk or connections.
+# These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
 PASSING_CLASSES = ("08", "53")
-# 3D: the database's name. 42: a permission.
+# These classes mean a wrong configuration, even from a pooler. 3D is an unknown database, and 42 includes missing permissions.
 MISTAKEN_CLASSES = ("3D", "42")
+# These single SQLSTATEs are transient too.
 PASSING = {
     "25006",  # read only: after a failover we are still on the old writer
     "40001",  # serialization failure
@@ -25,23 +30,26 @@ PASSING = {
     "57P02",  # the server crashed
     "57P03",  # the server is not up yet
     "57P05",  # idle for too long
-    "28000",  # the login is refused, as while a password changes
-    "28P01",  # the same
+    "28000",  # the login is refused, as while credentials are being rotated
+    "28P01",  # the password is wrong, as while it is being rotated
     "58030",  # the server's disk fails
 }
-# The dead reasons for what the outbox's functions refuse, by the function's name and the SQLSTATE.
+# If one of the outbox's functions refuses what a handler passed to it, a retry cannot help. This maps the function's name and the
+# SQLSTATE to the reason with which the job dies.
 REFUSALS = {
     r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
     r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
 }
+# The most characters of an error that are stored with a job.
 TEXT_MAX = 2000
-# An attribute of an error that an ORM has raised because it lost its connection to the outbox's database, or got none.
+# This attribute is set on an error that an ORM raised because it lost its connection to the outbox's database, or could not open
+# one.
 OUTBOX_LOST = "_tailcar_outbox_lost"
 
 
 @dataclass(frozen=True)
 class Failure:
-    """The arguments of `tailcar_fail`."""
+    """How an attempt has failed, in the form of the arguments of the SQL function `tailcar_fail`."""
 
     kind: Literal["transient", "permanent", "later", "busy", "group_busy", "blocked"]
     text: str
@@ -50,7 +58,10 @@ class Failure:
 
     @classmethod
     def of(cls, error: BaseException, is_outbox_lost: Callable[[], bool]) -> "Failure":
-        """Transient, unless the error or one that it was raised from says otherwise. The outermost decides."""
+        """Classifies `error`.
+
+        It is transient unless it, or an error that it was raised from, says otherwise; the outermost decides.
+        """
         text = explain(error)
         for cause in causes(error):
             match cause:
@@ -72,18 +83,22 @@ class Failure:
                     return cls("blocked", text)
                 case _ if reason := _refusal(cause):
                     return cls("permanent", text, reason=reason)
-        # A connection that has failed may be one to another database, which is a service like any other.
+        # A lost connection spares the job's attempt only if it led to the outbox's database. Any other database is just another
+        # service that the handler calls, and its outage is an ordinary transient failure.
         is_blocked = is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost())
         return cls("blocked" if is_blocked else "transient", text)
 
     def with_frames(self, error: BaseException) -> str:
-        """The text to store. A job that only has to wait has not failed, and gets no frames."""
+        """Returns the error's text for storing, followed by its traceback. A job that only has to wait gets no traceback."""
         frames = _storable(last_frames(error)) if self.kind in ("transient", "permanent") else ""
         return self.text[: TEXT_MAX - len(frames)] + frames
 
 
 def is_obstacle(error: BaseException) -> bool:
-    """Whether it was a lock, a deadlock, a serialization failure or a missing connection, which says nothing about the job."""
+    """Whether `error` is a transient error of a database, such as a lock timeout, a deadlock or a lost connection.
+
+    Such an error says nothing about whether the job itself can succeed.
+    """
     if code := sqlstate(error):
         is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISTAKEN_CLASSES)
         return code in PASSING or code.startswith(PASSING_CLASSES) or is_turned_away
@@ -95,7 +110,7 @@ def has_lost_outbox(error: BaseException) -> bool:
 
 
 def explain(error: BaseException) -> str:
-    """The error with its causes."""
+    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store."""
     text = ""
     for cause in causes(error):
         try:
@@ -103,13 +118,14 @@ def explain(error: BaseException) -> str:
         except Exception:
             message = ""
         is_ours = type(cause).__module__.startswith("tailcar.")
-        # An ORM's error quotes its driver's.
+        # Skip a message that the text has already, since an ORM's error quotes the driver's error that caused it.
         if not message or message not in text:
             text += ": " + (message if is_ours and message else f"{type(cause).__name__}: {message}".removesuffix(": "))
     return _storable(text.removeprefix(": "))
 
 
 def _refusal(error: BaseException) -> str | None:
+    """Returns the reason with which the job dies if `error` means that an event or a job which its handler wrote was refused."""
     if hasattr(error, UNSENDABLE):
         return "BAD_EVENT"
     raised_in = _diagnostic(error, "context", "context").partition("\n")[0]
@@ -117,20 +133,27 @@ def _refusal(error: BaseException) -> str | None:
 
 
 def _is_from_pooler(error: BaseException) -> bool:
-    """Poolers agree on neither words nor codes. But only PostgreSQL itself names the source file of an error."""
+    """Whether a connection pooler, and not PostgreSQL, has sent this fatal error.
+
+    Poolers agree on neither messages nor codes. But only PostgreSQL itself names the source file in which an error was raised.
+    """
     return _diagnostic(error, "severity", "severity") == "FATAL" and not _diagnostic(error, "source_file", "server_source_filename")
 
 
 def _spares_connection(error: BaseException) -> bool:
+    """Whether the server reported the error with the severity ERROR, which fails the statement but keeps the connection."""
     return any(_diagnostic(cause, "severity_nonlocalized", "severity_en") == "ERROR" for cause in causes(error))
 
 
 def _diagnostic(error: BaseException, in_psycopg: str, in_asyncpg: str) -> str:
-    """A field of the server's message."""
+    """Returns one field of the server's error message, which psycopg and asyncpg name differently, or else an empty string."""
     value = getattr(error.diag, in_psycopg, None) if hasattr(error, "diag") else getattr(error, in_asyncpg, None)
     return value if isinstance(value, str) else ""
 
 
 def _storable(text: str) -> str:
-    """Otherwise a claim would stay open because its error could not be stored."""
+    """Shortens `text`, and removes what PostgreSQL would refuse.
+
+    Otherwise the failure could not be stored, and the job would stay claimed.
+    """
     return text[:TEXT_MAX].replace("\0", "").encode(errors="backslashreplace").decode()[:TEXT_MAX]

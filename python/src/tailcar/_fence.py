@@ -1,6 +1,9 @@
-"""What a handler writes through a lent connection is part of its job's transaction, or is refused.
+"""Ensures that whatever a handler writes through its lent connection is part of its job's transaction, or is refused.
 
-The fence stands in the client. It sets nothing on the server, and so holds behind a pooler.
+A handler may leave a thread or a task behind that still has the connection. A late statement would then commit by itself, or become
+part of the next job. So each attempt gets a `Fence`, which every statement must pass, and which closes with the attempt.
+
+The fence is entirely in the client. It sets nothing on the server, and so also works behind a pooler.
 """
 
 import os
@@ -12,7 +15,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from ._errors import Error
 from ._libpq import IDLE, Link, libpq
 
-# For which a failed attempt waits for a statement of one of its threads.
+# How long a failed attempt waits for a statement that one of its threads is still running.
 GRACE_SECONDS = 0.1
 REVOKED = "the connection was lent to a handler that has ended: wait for your threads and tasks before you return"
 
@@ -23,7 +26,8 @@ class Fence:
     def __init__(self, link: Link) -> None:
         self.is_closed = False
         self._link = link
-        # No RLock: psycopg holds it during a stream, which may end in another thread.
+        # This is not an `RLock`, which only its owner can release: psycopg holds the lock during a stream, which may end in another
+        # thread.
         self._lock = threading.Lock()
         self._holder: int | None = None
         self._exempt: int | None = None
@@ -50,7 +54,7 @@ class Fence:
 
     @contextmanager
     def exempting_this_thread(self) -> Iterator[None]:
-        """For callbacks that are meant to run after the commit."""
+        """Lets the current thread pass the closed fence, for callbacks that are meant to run after the commit."""
         self._exempt = threading.get_ident()
         try:
             yield
@@ -62,21 +66,25 @@ class Fence:
             raise libpq().InterfaceError(REVOKED)
 
     def close(self) -> None:
-        """After a success. A running statement may end, and commits with the job."""
+        """Closes the fence after the handler has succeeded.
+
+        A statement that is still running may finish, and commits with the job.
+        """
         self.is_closed = True
         with nullcontext() if self.is_held_here() else self._lock:
             if self._link.is_busy():
                 raise Error("the handler returned in the middle of a stream, a copy or a pipeline")
 
     def abort(self) -> None:
-        """After a failure. A connection that is still in use is given up, which rolls back."""
+        """Closes the fence after the handler has failed. A connection that is still in use is closed, which rolls back."""
         self.is_closed = True
         if self._is_free() and not self._link.is_busy():
             return
-        # Otherwise the statement would keep its locks until it ends.
+        # Cancel the running statement on the server, or it would keep its locks until it ends.
         with suppress(libpq().Error):
             self._link.cancel()
-        # This wakes the thread that waits for the server. libpq's memory must not be freed under it.
+        # Shut the socket down to wake the thread that waits for the server, and then wait for that thread. Closing the connection
+        # at once would free libpq's memory while the thread still uses it.
         with suppress(libpq().Error, OSError), socket.socket(fileno=os.dup(self._link.raw.fileno())) as shared:
             shared.shutdown(socket.SHUT_RDWR)
         self._is_free()

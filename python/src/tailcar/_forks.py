@@ -1,4 +1,7 @@
-"""A process that a handler has forked shares its connections, and must not go on as a second consumer."""
+"""Ends a process that a handler has forked, as soon as it leaves the handler.
+
+Such a process shares its parent's connections. If it returned into Tailcar's code, it would go on as a second consumer.
+"""
 
 import os
 from collections.abc import Awaitable, Iterator
@@ -7,7 +10,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def ending_forks() -> Iterator[None]:
-    """A process that is forked within the block exits at its end."""
+    """Makes any process that is forked within the block exit at the block's end."""
     process, status = os.getpid(), 0
     try:
         yield

@@ -1,4 +1,4 @@
-"""The frames of an error's traceback that belong to the handler."""
+"""Picks the handler's frames out of a traceback, for the log and for the error that is stored with the job."""
 
 from collections.abc import Iterator
 from traceback import walk_tb
@@ -6,19 +6,20 @@ from types import FrameType, TracebackType
 
 from ._errors import causes
 
-# The packages through which a handler is called.
+# A handler is called through these packages, so their frames are left out.
 CALLERS = ("tailcar", "asyncio", "contextlib")
-# The SQL function `tailcar_cause` ignores what follows this, so that one error is one cause wherever it was raised.
+# The SQL function `tailcar_cause` groups dead jobs by their error, and ignores what follows this heading. So the same error counts
+# as one cause, wherever it was raised.
 HEADING = "\nTraceback (last frames):"
-# The first frames are kept too, since a library's own may be so many that none of the last is the service's.
+# A long traceback keeps its first frames as well as its last, since the last may all lie within a library.
 FIRST_FRAMES = 3
 LAST_FRAMES = 7
-# So the frames leave the error at least the 500 characters that decide its cause.
+# With this limit on each line, the frames leave room for the first 500 characters of the error, which decide its cause.
 LINE_MAX = 140
 
 
 def from_handler(error: BaseException) -> TracebackType | None:
-    """The traceback from the handler on, or all of it if the error is Tailcar's own."""
+    """Returns the traceback from the handler's frame on, or all of it if the error was raised in Tailcar's own code."""
     frames = error.__traceback__
     while frames and _is_caller(frames.tb_frame):
         frames = frames.tb_next
@@ -26,8 +27,8 @@ def from_handler(error: BaseException) -> TracebackType | None:
 
 
 def last_frames(error: BaseException) -> str:
-    """The lines to store after the error's text. They have neither source code nor values, which may be secret."""
-    # The frames of an exception group end where its tasks were awaited, so those of a member come first.
+    """Returns the traceback to store after the error's text. It has neither source code nor values, which may be secret."""
+    # Prefer the traceback of a group's member. That of the exception group itself ends where its tasks were awaited.
     for cause in sorted(causes(error), key=lambda each: type(each).__name__.endswith("ExceptionGroup")):
         if lines := list(_lines(cause)):
             if len(lines) > FIRST_FRAMES + LAST_FRAMES:
@@ -44,5 +45,5 @@ def _lines(error: BaseException) -> Iterator[str]:
 
 
 def _is_caller(frame: FrameType) -> bool:
-    # The name of a worker's own module is `__main__`.
+    # Look at `__package__` first, since the `__name__` of a worker's entry module is `__main__`.
     return str(frame.f_globals.get("__package__") or frame.f_globals.get("__name__")).partition(".")[0] in CALLERS

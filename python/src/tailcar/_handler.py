@@ -14,7 +14,7 @@ from ._job_type import JobType, whole_seconds
 P = TypeVar("P")
 
 Isolation = Literal["read committed", "repeatable read", "serializable"]
-# The weakest first.
+# The isolation levels, ordered from the weakest to the strictest.
 ISOLATIONS: tuple[Isolation, ...] = get_args(Isolation)
 
 
@@ -32,47 +32,49 @@ class Death:
 
 @dataclass(frozen=True)
 class Job(Generic[P]):
-    """What a handler gets."""
+    """The job that a handler is called with: its payload, and facts about this attempt."""
 
     id: str
-    """The same in every attempt, so it is a good idempotency key for other services."""
+    """The job's id. It is the same in every attempt, so it is a good idempotency key for other services."""
     payload: P
     key: str | None
-    """Its first 256 characters."""
+    """The first 256 characters of the key with which the job was enqueued, if it has one."""
     attempt: int
-    """From 1."""
+    """The number of this attempt, counted from 1."""
     max_attempts: int
     deferrals: int
-    """How often the handler has raised `Later`, `Busy` or `GroupBusy` for it."""
+    """How often the handler has raised `Later`, `Busy` or `GroupBusy` for this job."""
     enqueued_at: datetime
-    """When it was enqueued or redriven; for a scheduled or periodic job, when it was due."""
+    """When the job was enqueued or redriven. For a scheduled or periodic job, this is when it was due."""
     group: str | None = None
     tick: datetime | None = None
-    """The time in its schedule that a periodic job stands for, however late it runs."""
-    # Not compared, so that a job still equals one that a test has built without them.
+    """For a periodic job, the time in the schedule that the job stands for, however late it runs."""
+    # The remaining fields are left out of comparisons, so that a job still equals one that a test has built without them.
     job_type: str = field(default="", compare=False)
-    """The name of its type."""
+    """The name of the job's type."""
     trace_header: str | None = field(default=None, compare=False)
-    """The trace that it was enqueued in: see `trace_with`."""
+    """The header of the trace in which the job was enqueued. See `trace_with`."""
     death: Death | None = field(default=None, compare=False)
     """For a failure job: which job has died, and why. See `Pipeline.on_failure`."""
 
 
 @dataclass(frozen=True)
 class Handler:
+    """A user's function together with its job type and options. Creating it checks that the function can be a handler."""
+
     job_type: JobType[Any]
     function: Callable[..., object]
     has_transaction: bool
     isolation: Isolation | None = None
     timeout: timedelta | None = None
     is_movable: bool = False
-    """Whether its jobs may be enqueued for any destination of the pipeline."""
+    """Whether this handler's jobs may be enqueued for any destination of the pipeline, and not only for their type's."""
     warned_of: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         parameters = ("job", "db") if self.has_transaction else ("job",)
         try:
-            # Some callables have no signature that Python can read, such as those of `sync_to_async`.
+            # Some callables, such as those of `sync_to_async`, have no signature that Python can read. They are accepted unchecked.
             with suppress(ValueError):
                 inspect.signature(self.function, follow_wrapped=False).bind(*parameters)
         except TypeError:
@@ -90,7 +92,7 @@ class Handler:
     def __call__(self, *arguments: object) -> object:
         with ending_forks():
             returned = self.function(*arguments)
-        # A decorator has hidden it.
+        # A decorator can hide a generator function from the check in `__post_init__`, so check the result too.
         if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
             raise self._yields()
         return await_ending_forks(returned) if inspect.isawaitable(returned) else returned
@@ -106,11 +108,14 @@ class Handler:
         }
 
     def has_returned(self, job: Job[Any]) -> bool:
-        """Whether the service's function has done this attempt's work, although the call around it has raised."""
+        """Whether the user's function has already returned in this attempt, so that a later error must not fail the job.
+
+        This can be true only for a Django task, whose signals are sent after its function has returned.
+        """
         return False
 
     def report_death(self, record: logging.LogRecord) -> None:
-        """Gets the record of a dead job, for a framework that has its own way to tell people."""
+        """Receives the log record of a job's death, for a framework such as Django that has its own way to notify people."""
 
     def serves(self, destination: str) -> bool:
         return self.is_movable or self.job_type.destination == destination

@@ -1,4 +1,4 @@
-"""The user's hook around an attempt. Nothing that it raises or swallows reaches the job."""
+"""Runs the user's hook (`Pipeline.around`) around an attempt. Nothing that the hook raises or swallows affects the job."""
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -15,12 +15,16 @@ Hook = Callable[[Job[dict[str, Any]]], AbstractContextManager[object]]
 @dataclass
 class Seen:
     error: BaseException | None = None
-    """What the hook gets at its exit."""
+    """The attempt's error, which is raised inside the hook when the hook exits."""
 
 
 @contextmanager
 def around(hook: Hook | None, claim: Claim) -> Iterator[Seen]:
-    """Report the outcome within the block, so that a hook which hangs or crashes at its exit comes too late to change it."""
+    """Enters the hook, and exits it with the error that the caller has put into `Seen`.
+
+    The caller must record the job's outcome within the block. A hook that hangs or crashes at its exit is then too late to change
+    it.
+    """
     seen, entered = Seen(), ExitStack()
     if hook:
         with _logging_errors(claim, seen):

@@ -1,4 +1,4 @@
-"""A kind of work, and what a service does with its jobs."""
+"""`JobType`, through which a service enqueues, cancels, reschedules and looks up the jobs of one kind."""
 
 import math
 import re
@@ -18,7 +18,7 @@ Rescheduling = Literal["rescheduled", "too_late", "unknown"]
 
 FIRST_WAIT_SECONDS = 2
 LONGEST_WAIT_SECONDS = 3600
-# The database's limit on attempts, and on an age in seconds.
+# This is the database's upper limit both for a job's attempts and for its maximum age in seconds.
 NUMBER_MAX = 999_999_999
 GROUP_MAX = 256
 
@@ -77,8 +77,8 @@ class JobType(Generic[P]):
     ) -> Enqueued:
         """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
 
-        While a job of this type and `key` exists, enqueuing it again does nothing. If its payload differs, that raises
-        `Conflict`, unless `ignore_conflict` is set. The limits of its destination count each `group` apart.
+        While a job of this type and `key` exists, enqueuing it again does nothing. If its payload differs, that raises `Conflict`,
+        unless `ignore_conflict` is set. The limits of the job's destination apply to each `group` separately.
         """
         return enqueuing([self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)]).run(db)[0]
 
@@ -105,7 +105,7 @@ class JobType(Generic[P]):
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
     ) -> JobRequest:
-        """A job for `enqueue_all`. The arguments are those of `enqueue`."""
+        """Prepares a job for `enqueue_all`, without writing it. The arguments are those of `enqueue`."""
         return JobRequest(
             self.name,
             self.destination,
@@ -130,7 +130,7 @@ class JobType(Generic[P]):
         return outcome
 
     def reschedule(self, db: object, key: str, run_at: datetime) -> Rescheduling:
-        """Has the waiting or cancelled job with `key` run at another time, with all its attempts."""
+        """Moves the waiting or cancelled job with `key` to the time `run_at`, and gives it all its attempts again."""
         outcome: Rescheduling = self._about(key, RESCHEDULE, run_at=_aware(run_at)).run(db)
         return outcome
 
@@ -140,7 +140,10 @@ class JobType(Generic[P]):
         return outcome
 
     def state(self, db: object, key: str) -> JobState | None:
-        """`None` if there is no job with `key`, or it finished so long ago that it has been removed."""
+        """Returns the state of the job with `key`.
+
+        Returns `None` if there is no such job, or it finished so long ago that it has been removed.
+        """
         state: JobState | None = self._about(key, STATE).run(db)
         return state
 
@@ -164,9 +167,12 @@ class JobType(Generic[P]):
 
 
 def _outlasting(outage: int) -> tuple[int, int]:
-    """The attempts and the longest wait that outlast so many seconds, as `JobType::retry_for` has them in Rust."""
+    """Returns how many attempts a job needs to outlast an outage of `outage` seconds, and the longest wait between two of them.
+
+    This is the same calculation as that of `JobType::retry_for` in Rust.
+    """
     cap = min(max(outage // 16, FIRST_WAIT_SECONDS), LONGEST_WAIT_SECONDS)
-    # Twice the outage, so that it holds even if jitter cuts every wait in half.
+    # Plan for twice the outage, so that the attempts last long enough even if jitter cuts every wait in half.
     attempts, wait, left = 1, FIRST_WAIT_SECONDS, 2 * outage
     while wait < cap and left > 0:
         attempts, wait, left = attempts + 1, 2 * wait, max(left - wait, 0)
@@ -186,7 +192,7 @@ def _aware(time: datetime) -> datetime:
 
 
 def _text(key: str) -> str:
-    # Otherwise PostgreSQL finds no such function, which would read like an old schema.
+    # With a key of another type, PostgreSQL would find no matching function, and that would be reported as `SchemaTooOld`.
     if not isinstance(key, str):
         raise TypeError(f"a key must be text, not {key!r}")
     if "\0" in key:

@@ -1,4 +1,4 @@
-"""Tells the log records of installed libraries from those of the service."""
+"""A logging filter that keeps installed libraries quiet, while the service's own records at the level INFO are printed."""
 
 import logging
 import os
@@ -14,12 +14,12 @@ PACKAGE_FOLDERS = {"site-packages", "dist-packages"}
 
 
 class QuietLibraries(logging.Filter):
-    """Drops what libraries log at INFO, such as each URL with its token, unless their logger was given a level."""
+    """Drops what libraries log at INFO, which may include URLs with tokens, unless the service has set their logger's level."""
 
     def __init__(self, app: str) -> None:
         super().__init__()
         if app.startswith("tailcar."):
-            # The pipeline of `manage.py tailcar` says nothing about the service's package.
+            # The default pipeline of `manage.py tailcar` is Tailcar's own module, so take the service's package from its settings.
             app = os.environ.get("DJANGO_SETTINGS_MODULE", app)
         self._own_package = app.partition(":")[0].partition(".")[0]
 
@@ -27,11 +27,12 @@ class QuietLibraries(logging.Filter):
         package = str(record.name).partition(".")[0]
         if record.levelno >= logging.WARNING or package == "tailcar" or _has_chosen_level(logging.getLogger(record.name)):
             return True
-        # The logger's name comes first, since the service may log through a wrapper such as structlog.
+        # Judge by the logger's name before the calling file, since the service may log through a library such as structlog.
         return not _is_library(_location(package) or record.pathname, self._own_package)
 
 
 def _has_chosen_level(logger: logging.Logger) -> bool:
+    """Whether the service has set a level for `logger`. INFO on the root logger does not count, since the host sets that."""
     while logger.parent and not logger.level:
         logger = logger.parent
     return logger.parent is not None or logger.level != logging.INFO
@@ -39,7 +40,7 @@ def _has_chosen_level(logger: logging.Logger) -> bool:
 
 @cache
 def _location(package: str) -> str | None:
-    # A service may well call its logger "email" or "queue".
+    # Do not take a logger for the standard library's because of its name: a service may well call its own "email" or "queue".
     with suppress(ImportError, ValueError):
         if package not in sys.stdlib_module_names and (spec := find_spec(package)):
             return spec.origin or next(iter(spec.submodule_search_locations or ()), None)
@@ -48,7 +49,11 @@ def _location(package: str) -> str | None:
 
 @cache
 def _is_library(location: str, own_package: str) -> bool:
-    """A function in Lambda has both in one folder, and an image may install the service itself, so pip's records decide."""
+    """Whether the code at `location` belongs to an installed library, and not to the service.
+
+    The folder alone cannot tell: Lambda has both in one folder, and a container image may install the service into site-packages.
+    So pip's records of installed files decide where they exist.
+    """
     path = Path(location)
     for entry in (path, *path.parents):
         for packages in _distributions(entry.parent):

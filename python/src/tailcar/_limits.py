@@ -1,9 +1,13 @@
-"""The arguments of `Pipeline.limit` as the command reads them. That checks their values, and whether they fit together."""
+"""Converts the arguments of `Pipeline.limit` into the JSON that the command `tailcar` reads.
+
+Only their types are checked here. The command checks their values, and whether they fit together.
+"""
 
 from datetime import timedelta
 
 MICROSECOND = timedelta(microseconds=1)
-# What the command can read. It refuses far smaller values, with their place.
+# Values are clamped to the largest integers that the command can parse. The command then refuses them itself, with an error that
+# names the line of the call.
 JOBS_MAX, MICROSECONDS_MAX = 2**32 - 1, 2**64 - 1
 
 

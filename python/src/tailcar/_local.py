@@ -1,4 +1,9 @@
-"""The Python half of the command `tailcar`: describes a pipeline, is a consumer of its local run, or asks Django for its login."""
+"""The Python half of the command `tailcar`, which starts this module with one of three tasks.
+
+- `describe` prints the pipeline's description as JSON.
+- `login` prints Django's current login to the database.
+- `consume` is a consumer of `tailcar run`. It reads one SQS event per line of input, and responds with `ready` after each.
+"""
 
 import json
 import multiprocessing
@@ -17,13 +22,13 @@ from ._errors import Error
 from ._login import Login
 from ._preload.leftovers import Leftovers
 
-# Short, since a job that a killed run had claimed waits for its lease.
+# A lease lasts this much longer than its invocation. The margin is short, since after a killed run its jobs wait for their leases.
 LEASE_MARGIN_SECONDS = 1.0
 EXIT_SECONDS = 2.0
 
 
 def main(task: str, app: str = "") -> None:
-    # What the user's code prints goes to the terminal, not to the command.
+    # Keep the real standard output for responses to the command, and send whatever the user's code prints to standard error.
     responses = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
@@ -43,7 +48,10 @@ def main(task: str, app: str = "") -> None:
 
 
 def _limit_exit(code: int) -> None:
-    """The command waits for this process, and Python waits for the threads of the import, which may never end."""
+    """Forces the exit after `EXIT_SECONDS` if the user's code has left threads running.
+
+    Python would wait for those threads, which may never end, and the command waits for this process.
+    """
     if any(not thread.daemon for thread in threading.enumerate() if thread is not threading.main_thread()):
         timer = threading.Timer(EXIT_SECONDS, os._exit, [code])
         timer.daemon = True
@@ -51,12 +59,12 @@ def _limit_exit(code: int) -> None:
 
 
 def _describe(app: str) -> object:
-    # This import shows what a fork server would be left with, and so whether the worker should have one.
+    # Use this import as a trial: if it leaves threads or connections behind, the worker does not preload by default.
     leftovers = Leftovers() if json.loads(os.environ.get(HANDOVER, "{}")).get("preloads_by_default") else None
     try:
         description = _app.load_for_command(app).pipeline._describe()
     except ModuleNotFoundError as error:
-        # For an import inside the module, the traceback says where.
+        # If the pipeline's module exists and one of its own imports is missing, keep the traceback, which shows where.
         if not f"{app.partition(':')[0]}.".startswith(f"{error.name}."):
             raise
         raise Error(f"{error}: name it as an import in the current folder would") from None
@@ -64,17 +72,17 @@ def _describe(app: str) -> object:
 
 
 def _consume(app: str, responses: TextIO) -> None:
-    # Ctrl-C reaches this process too, but the command decides when it ends.
+    # Ignore Ctrl-C and SIGTERM. They may reach this process too, but the command decides when it ends.
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: None)
-    # A pool of processes ends its own with that signal.
+    # Restore SIGTERM in processes that a handler forks, since a `multiprocessing` pool ends its workers with that signal.
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     requests: SimpleQueue[Any] = SimpleQueue()
     threading.Thread(target=_receive, args=(os.fdopen(os.dup(0)), requests), daemon=True).start()
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 
     pipeline, variables, ask_django = _app.load_for_command(app)
-    # After the import, in which the user may have set logging up.
+    # Set logging up only after the import, so that a configuration which the user's code has made is respected.
     _output.start(app)
     pipeline._driver._follow(login := Login(variables, ask_django))
     consumer = Consumer(pipeline, login.parameters)
@@ -88,7 +96,8 @@ def _consume(app: str, responses: TextIO) -> None:
 def _receive(lines: TextIO, requests: SimpleQueue[Any]) -> None:
     for line in lines:
         requests.put(json.loads(line))
-    # The command has ended or was killed. A running handler ends with it, as one in its own process would.
+    # The input has closed, so the command has ended or was killed. Exit at once, even in the middle of a handler, as a handler that
+    # ran in the command's own process would.
     for child in multiprocessing.active_children():
         child.kill()
     os._exit(0)

@@ -1,4 +1,4 @@
-"""What the logger `tailcar` is told about a job that did not simply succeed."""
+"""Writes the log records about jobs that did not simply succeed, and tracks which job the running code belongs to."""
 
 import logging
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ current_job: ContextVar[Claim | None] = ContextVar("tailcar_job", default=None)
 
 @contextmanager
 def about(claim: Claim) -> Iterator[None]:
-    """Whatever any logger is told within the block belongs to this job."""
+    """Makes `claim` the current job within the block, so that any logger's records can be attributed to it."""
     token = current_job.set(claim)
     try:
         yield
@@ -31,13 +31,16 @@ def fields_of(claim: Claim) -> dict[str, object]:
 
 
 def enable() -> None:
-    """By default `dictConfig`, and so Django's LOGGING, disables each logger that exists and that it does not name."""
+    """Enables Tailcar's logger again.
+
+    By default `dictConfig`, and so Django's LOGGING, disables each existing logger that it does not name.
+    """
     log.disabled = False
 
 
 def failed(claim: Claim, failure: Failure, error: BaseException) -> None:
     if failure.kind == "transient":
-        # After the last attempt, the record of the job's death has the traceback.
+        # Leave the traceback out at the last attempt, since the record of the job's death has it.
         shown = error if claim.attempt < claim.max_attempts else None
         _log(logging.WARNING, claim, " (attempt %s of %s): %s", claim.attempt, claim.max_attempts, failure.text, error=shown)
     elif failure.kind == "permanent":
@@ -75,7 +78,7 @@ def hook_failed(claim: Claim, error: BaseException) -> None:
 def _log(
     level: int, claim: Claim, text: str, *arguments: object, error: BaseException | None = None, report_to: Handler | None = None
 ) -> None:
-    # A handler may have configured logging.
+    # A handler may have configured logging since the start, which disables this logger.
     enable()
     fields = fields_of(claim)
     exception = None if error is None else (type(error), error, from_handler(error))

@@ -1,4 +1,8 @@
-"""The event loop of async handlers. There is one for all jobs, since the clients that handlers share are bound to it."""
+"""The event loop on which async handlers run, one job at a time.
+
+All jobs use the same loop, since the clients and pools that handlers share are bound to the loop in which they were first used. So
+a failed job's tasks have to be cancelled one by one, and `Creators` tells them from the background tasks of libraries.
+"""
 
 import asyncio
 import select
@@ -21,17 +25,17 @@ SPAWNERS = ("create_task", "ensure_future", "_ensure_future")
 
 
 class Awaiter(Protocol):
-    """Runs an async handler for a thread, which waits for its end."""
+    """Runs an async handler on behalf of a job's thread, and blocks that thread until the handler has ended."""
 
     @property
     def caller(self) -> Executor | None:
-        """Runs calls in that thread, unless the thread is busy with running the loop."""
+        """An executor that runs calls in the job's thread, or `None` if that thread is itself busy running the event loop."""
 
     def run(self, awaitable: Awaitable[object]) -> None: ...
 
 
 class Loop:
-    """It runs in the caller's thread, and so for one job at a time."""
+    """An event loop that runs in the calling thread, and so serves one job at a time."""
 
     caller = None
 
@@ -41,18 +45,23 @@ class Loop:
 
     def run(self, awaitable: Awaitable[object]) -> None:
         self._loop = self._loop or self._creators.new_loop()
-        # A task's `sys.exit` leaves the loop without passing through the handler.
+        # If another task calls `sys.exit`, the exception leaves the loop without passing through the handler. So tasks have to be
+        # cancelled, and forked processes ended, out here as well.
         with self.cancelling_on_failure(), ending_forks():
             self._loop.run_until_complete(awaitable)
 
     def run_until_readable(self, descriptor: int, seconds: float) -> bool:
-        """Lets shared clients answer their servers' pings between two jobs. Returns whether input has arrived in time."""
+        """Waits for up to `seconds` for input on `descriptor`, and returns whether any has arrived.
+
+        The event loop runs meanwhile, so that shared clients can answer their servers' pings between two jobs.
+        """
         until = time.monotonic() + seconds
         if self._loop:
             self._loop.add_reader(descriptor, self._loop.stop)
             timer = self._loop.call_later(seconds, self._loop.stop)
             try:
-                # A task that a job has left behind may call `sys.exit`, and a library may have left its own loop running.
+                # Ignore what earlier jobs have left behind: a task may call `sys.exit`, and a library may have left its own loop
+                # running, which makes this call raise `RuntimeError`.
                 with suppress(SystemExit, KeyboardInterrupt, RuntimeError), ending_forks():
                     self._loop.run_forever()
             finally:
@@ -62,7 +71,10 @@ class Loop:
 
     @contextmanager
     def cancelling_on_failure(self) -> Iterator[None]:
-        """Otherwise the tasks that began in the block would stand still, and go on during some later job."""
+        """If the block raises, cancels the tasks that were started in it, except for the background tasks of libraries.
+
+        Otherwise those tasks would stand still with the loop, and then resume during some later job.
+        """
         older = self._tasks()
         try:
             yield
@@ -84,7 +96,7 @@ class Loop:
             for task in tasks:
                 task.cancel()
             ended = asyncio.gather(*tasks, return_exceptions=True)
-            # A task group raises these once more, if one of its tasks has.
+            # A task group raises these exceptions again while it is cancelled, if one of its tasks has raised them.
             with suppress(KeyboardInterrupt, SystemExit):
                 self._loop.run_until_complete(asyncio.wait([ended], timeout=CANCEL_SECONDS))
 
@@ -97,7 +109,10 @@ class Creators:
         self._packages: WeakKeyDictionary[asyncio.Task[Any], str] = WeakKeyDictionary()
 
     def new_loop(self, on_task: Callable[[asyncio.Task[Any]], None] = lambda _: None) -> asyncio.AbstractEventLoop:
-        """It wraps `create_task`, since a task factory could be replaced, as by Sentry's."""
+        """Returns an event loop that records which package creates each task, and passes the task to `on_task`.
+
+        It wraps `create_task` instead of setting a task factory, because a library such as Sentry may replace the factory.
+        """
         loop = asyncio.new_event_loop()
         create_task = loop.create_task
 
@@ -113,14 +128,18 @@ class Creators:
         return loop
 
     def serves_library(self, task: asyncio.Task[Any]) -> bool:
-        """A pool or a client starts its background tasks in the first job that uses it, and later jobs need them."""
+        """Whether an installed library, and not a handler's own package, has created `task`.
+
+        A pool or a client starts its background tasks in the first job that uses it. Later jobs need them, so they must not be
+        cancelled.
+        """
         creator = self._packages.get(task, "asyncio")
         return creator not in ("asyncio", *self._own_packages) and creator in _installed_packages()
 
 
 @cache
 def _installed_packages() -> Collection[str]:
-    # Slow to import, and seldom needed.
+    # This is imported here because it is slow to import and seldom needed.
     from importlib.metadata import packages_distributions
 
     return packages_distributions()

@@ -1,4 +1,4 @@
-"""The memory that `--max-megabytes` counts."""
+"""Measures this process's memory, which the worker compares with `--max-megabytes`."""
 
 import re
 import resource
@@ -9,11 +9,15 @@ SHARED_KILOBYTES = re.compile(rb"^Shared_(?:Clean|Dirty): +(\d+)", re.MULTILINE)
 
 
 def peak_megabytes() -> int:
+    # macOS reports `ru_maxrss` in bytes, and Linux in kilobytes.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> (20 if sys.platform == "darwin" else 10)
 
 
 def unshared_peak_megabytes() -> int:
-    """Linux visits each page for this, so it is read only where there is a limit."""
+    """Returns the peak memory without the pages that are shared with other processes, such as the fork server.
+
+    Linux visits every page to compute this, so it is called only if the worker has a memory limit.
+    """
     summary = Path("/proc/self/smaps_rollup")
     mappings = (summary if summary.exists() else summary.with_name("smaps")).read_bytes()
     return max(peak_megabytes() - (sum(map(int, SHARED_KILOBYTES.findall(mappings))) >> 10), 0)

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from ._batch import Report
 
-# A duration counts as the next of these above it, in milliseconds. A metric may have only 100 values.
+# Durations are rounded up to these bounds, in milliseconds, because CloudWatch accepts at most 100 values for a metric.
 BOUNDS = [step * 10**power // 10 for power in range(7) for step in (10, 15, 20, 30, 50, 70)]
 
 
@@ -22,7 +22,7 @@ def of_batch(destination: str, report: Report) -> None:
 
 
 def of_failed_start() -> None:
-    """Fires the alarm at once, also if the database cannot be told."""
+    """Emits the metric that fires the alarm for failing destinations at once. This works even if the database is unreachable."""
     _emit({"FailingDestinations": ("Count", 1)}, {})
 
 

@@ -2,10 +2,10 @@
 
 import re
 
-# Controls, line breaks, and changes of the text's direction.
+# Matches the characters that a terminal would act on: control characters, line breaks, and changes of the text's direction.
 OBEYED = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 
 
 def one_line(text: str) -> str:
-    """`text` with those characters escaped as in a Python string."""
+    """Returns `text` with its control characters and line breaks escaped as in a Python string."""
     return OBEYED.sub(lambda found: found[0].encode("unicode_escape").decode(), text)

@@ -1,4 +1,4 @@
-"""What the helpers for pytest and for Django's tests share."""
+"""The statements and the result type that the two test helpers, `tailcar.testing` and `tailcar.django.testing`, share."""
 
 import json
 from dataclasses import dataclass
@@ -8,8 +8,10 @@ from ._job_type import JobState
 from ._pipeline import Pipeline
 
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
+# Makes a job due that its group's limit holds back. A test has no relay or worker that would admit the job.
 UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
-# In production the command writes these rows. Without them the database would enqueue no failure job.
+# Registers the pipeline's job types, as the command does in production. Without these rows the database would enqueue no failure
+# job.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
                                                          failure_job_type, digest, failure_digest, held_until)
              select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', 'test', now()
@@ -27,11 +29,11 @@ class Outcome:
 
     state: JobState
     error: BaseException | None
-    """What its handler raised, if anything."""
+    """The exception that the job's handler raised, if any."""
 
 
 def declarations(pipeline: Pipeline[Any]) -> str:
-    """The parameter of `DECLARE`."""
+    """Returns the pipeline's job types as the JSON that `DECLARE` takes as its parameter."""
     failure_types = {each["job_type"]: each["failure_type"] for each in pipeline._failure_jobs}
     handlers = pipeline._handlers.items()
     return json.dumps([handler.describe() | {"failure_type": failure_types.get(name)} for name, handler in handlers])

@@ -1,4 +1,4 @@
-"""The output of a process that the command `tailcar` has started, whose lines appear among the command's own."""
+"""Formats the log of a process that the command `tailcar` has started, so that its lines match the command's own."""
 
 import io
 import json
@@ -13,15 +13,15 @@ from ._libraries import QuietLibraries
 from ._log import current_job, fields_of
 from ._one_line import one_line
 
-# The command's names for the levels.
+# These levels are renamed to the names that the command's own log uses.
 LEVELS = {"WARNING": "WARN", "CRITICAL": "ERROR"}
 JOB_FIELDS = ("job.id", "job.type", "job.attempt")
 
 
 def start(app: str, *, as_json: bool = False) -> None:
-    """Leaves logging as it is if the root logger has a handler."""
+    """Sends log records to standard error, unless the service has already given the root logger a handler."""
     if isinstance(sys.stdout, io.TextIOWrapper):
-        # A kill would lose what is buffered.
+        # Flush standard output after each line, or what a handler has printed would be lost if the process is killed.
         sys.stdout.reconfigure(line_buffering=True)
     handler = logging.StreamHandler()
     handler.setFormatter(JsonFormatter() if as_json else UtcFormatter("%(asctime)s %(levelname)5s %(message)s"))
@@ -37,16 +37,20 @@ class UtcFormatter(logging.Formatter):
         return datetime.fromtimestamp(record.created, timezone.utc).strftime(datefmt or "%Y-%m-%dT%H:%M:%S.%fZ")
 
     def formatMessage(self, record: logging.LogRecord) -> str:
-        """The lines of jobs that run in threads are mixed, so each names its job. Tailcar's own do that already."""
+        """Appends the job's id to a line that was logged in a job's thread, since the lines of such jobs are interleaved.
+
+        Tailcar's own records name their job already.
+        """
         claim, line = current_job.get(), super().formatMessage(record)
         is_mixed = record.thread != threading.main_thread().ident and not hasattr(record, "job.id")
         return f"{line} job.id={claim.job_id}" if claim and is_mixed else line
 
     def formatException(self, ei: Any) -> str:
-        """Python's traceback, with each exception's message on one line."""
+        """Returns Python's usual traceback, with each exception's message escaped so that it stays on one line."""
         lines = []
         for part in format_exception(*ei):
-            # Frames and the members of a group are indented, and a blank line begins the words between two exceptions.
+            # Any other part is an exception's message. Frames and the members of a group are indented, and the sentence between two
+            # chained exceptions begins with a blank line.
             is_message = not part.startswith((" ", "\n"))
             text = part.removesuffix("\n")
             lines += [text] if is_message else text.split("\n")
@@ -54,7 +58,7 @@ class UtcFormatter(logging.Formatter):
 
 
 class JsonFormatter(UtcFormatter):
-    """One object on each line, with the command's names for the fields that both have."""
+    """Writes each record as one line of JSON, with the same field names as the command's own log."""
 
     def format(self, record: logging.LogRecord) -> str:
         fields: dict[str, object] = {
@@ -72,9 +76,10 @@ class JsonFormatter(UtcFormatter):
 
 
 def _needs_printing(record: logging.LogRecord) -> bool:
-    """A logger with its own handlers keeps its records, except for the warnings and errors that none of them prints.
+    """Whether Tailcar's root handler should print `record`.
 
-    Django's logger always has two handlers, and without DEBUG neither prints.
+    If the record's logger has handlers of its own, the record is left to them, unless it is a warning or an error that none of them
+    prints. Django needs that exception: its logger always has two handlers, and without DEBUG neither prints.
     """
     logger, others = logging.getLogger(record.name), []
     while logger.parent:

@@ -1,4 +1,7 @@
-"""A payload on its way through `jsonb`: it reads back equal, or is refused before any statement."""
+"""Encodes payloads as JSON and decodes them again.
+
+A payload is stored as `jsonb`. If the handler would not get the same values back, the payload is refused before any statement runs.
+"""
 
 import dataclasses
 import json
@@ -28,7 +31,7 @@ class Codec(Generic[P]):
 
     @cached_property
     def _adapter(self) -> TypeAdapter[P]:
-        # Late, since the class may refer to one that is defined after its job type.
+        # The adapter is built at its first use, since the payload's class may refer to one that is defined after the job type.
         return TypeAdapter(self._class)
 
     def encode(self, payload: P) -> str:
@@ -44,7 +47,8 @@ class Codec(Generic[P]):
                 warnings="error",
             )
             plain = dump(mode="json")
-            # The exact text is never shorter than this one, but takes ten times as long. So a huge payload is refused without it.
+            # `_json` takes ten times as long as the standard encoder, and its text is never shorter. So measure the quick text
+            # first, and refuse a huge payload without running `_json`.
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
                 text = _json(plain, dump())
@@ -62,16 +66,20 @@ class Codec(Generic[P]):
 
     def decode(self, text: str) -> P:
         try:
-            # A model says itself how strict it is.
+            # Dataclasses are validated strictly. A pydantic model keeps the strictness that its own configuration sets.
             return self._adapter.validate_json(text, strict=None if self._is_model else True)
         except ValidationError as error:
-            # Without the values, since the text is logged.
+            # Leave the values out of the message, since it is logged and they may be confidential.
             faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
             raise PayloadError(f"the payload does not fit {self._class.__name__}: {faults}") from None
 
 
 def _json(value: Any, original: Any) -> str:
-    """The same text in every process, which `jsonb` gives back unchanged. `original` tells which lists were sets."""
+    """Returns `value` as JSON that is the same in every process, and whose values survive `jsonb` unchanged.
+
+    `original` is the same value before pydantic converted it to JSON's types. It tells which lists were sets, and so must be
+    sorted.
+    """
     if isinstance(value, dict):
         originals = original.values() if isinstance(original, dict) and len(original) == len(value) else value.values()
         fields = (f"{_json(name, None)}:{_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True))
@@ -81,7 +89,7 @@ def _json(value: Any, original: Any) -> str:
         items = list(map(_json, value, in_order))
         return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
     if isinstance(value, float) and math.isfinite(value):
-        # `jsonb` writes 1e16 without an exponent, and it would come back as an integer.
+        # Write every float with a decimal point. `jsonb` would turn 1e16 into plain digits, which come back as an integer.
         digits = format(Decimal(repr(value)), "f")
         return digits if "." in digits else f"{digits}.0"
     if isinstance(value, str) and "\0" in value:
@@ -96,7 +104,7 @@ def _fields(value: Any) -> dict[str, object]:
 
 
 def _comparable(value: object) -> object:
-    """Whatever `==` its classes have: a dataclass may have none."""
+    """Converts `value` into a form that `==` compares field by field, since a dataclass need not define `==` itself."""
     if isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type)):
         return type(value), _comparable(_fields(value))
     if isinstance(value, dict):
@@ -104,6 +112,6 @@ def _comparable(value: object) -> object:
     if isinstance(value, list | tuple):
         return list(map(_comparable, value))
     if isinstance(value, datetime) and value.utcoffset() is not None:
-        # A time in the hour that repeats in autumn equals none in another zone.
+        # Compare in UTC. In Python, a time in the hour that repeats when the clocks go back equals no time in another zone.
         return value.astimezone(timezone.utc)
     return value

@@ -1,4 +1,4 @@
-"""The job types of a service, each with its handler."""
+"""`Pipeline`, on which a service registers its handlers, schedules and limits, and which describes them to the command."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class Pipeline(Generic[Db]):
     ) -> TransactionDecorator[P, Db]:
         """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all.
 
-        With SQLAlchemy or Django it may be async. `isolation` replaces the level of the service's engine or database.
+        With SQLAlchemy or Django the handler may be async. `isolation` replaces the level of the service's engine or database.
         After `timeout` the handler is stopped, which costs its job an attempt.
         """
 
@@ -96,7 +96,8 @@ class Pipeline(Generic[Db]):
     def around(self, hook: Hook) -> Hook:
         """Decorates a function `(job)` that returns a context manager, within which each attempt runs and commits.
 
-        It gets the attempt's exception, and cannot change what becomes of the job. Its job's payload is plain JSON.
+        The context manager sees the attempt's exception, but cannot change what becomes of the job. The payload of the job that the
+        function gets is plain JSON.
         """
         is_async = inspect.iscoroutinefunction(hook) or inspect.isasyncgenfunction(inspect.unwrap(hook))
         if not callable(hook) or inspect.isgeneratorfunction(hook) or is_async:
@@ -120,7 +121,7 @@ class Pipeline(Generic[Db]):
         group_rate: tuple[int, timedelta] | None = None,
         destination_rate: tuple[int, timedelta] | None = None,
     ) -> None:
-        """Limits the jobs of a destination. All but `destination_rate` count each group apart.
+        """Limits the jobs of a destination. Every limit except `destination_rate` applies to each group separately.
 
         Choose one of: `concurrency` jobs at a time; `in_order`; only the `latest=(quiet, at_most)`. A rate is `(jobs, period)`.
         """
@@ -128,17 +129,18 @@ class Pipeline(Generic[Db]):
             self._limits.append({"destination": str(destination), "rule": rule, "place": _place_of_caller()})
 
     def on_failure(self, job_type: JobType[Any], failure_type: JobType[Any]) -> None:
-        """Has a *failure job* of `failure_type` enqueued whenever a job of `job_type` dies, also of a crash or an expiry.
+        """Enqueues a *failure job* of `failure_type` whenever a job of `job_type` dies, even of a crash or an expiry.
 
-        It has the dead job's payload, and `job.death` says why that job has died. A cancelled or stale job gets none. It is
-        skipped if the dead job is redriven before it starts. Both types need a handler in this pipeline.
+        The failure job has the dead job's payload, and `job.death` says why that job has died. A cancelled or stale job gets no
+        failure job. The failure job is skipped if the dead job is redriven before it starts. Both types need a handler in this
+        pipeline.
         """
         if not (isinstance(job_type, JobType) and isinstance(failure_type, JobType)):
             raise TypeError(f"on_failure takes two JobTypes, not {job_type!r} and {failure_type!r}")
         self._add_failure_job(job_type.name, failure_type.name, _place_of_caller())
 
     def leave_to_workers(self, destination: str) -> None:
-        """Has a stack leave the jobs of `destination` to `tailcar worker --queue`, where they may run for hours."""
+        """Gives `destination` no Lambda consumer in a stack. `tailcar worker --queue` runs its jobs, which may then take hours."""
         self._for_workers.add(str(destination))
 
     def _schedule(self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str) -> None:
@@ -162,9 +164,10 @@ class Pipeline(Generic[Db]):
         self._handlers[name] = handler
 
     def _describe(self) -> dict[str, object]:
-        """For the command, which is all of the pipeline but its handlers."""
+        """Returns the description that the command `tailcar` reads. The command does everything except run the handlers."""
         return {
-            # The lowest that has all the parts in use, so that an older command refuses only what it would ignore.
+            # Report the lowest version that has all the features in use. An older command then refuses the pipeline only if it
+            # would otherwise ignore one of them.
             "version": DESCRIPTION_VERSION if self._failure_jobs else 3 if self._for_workers else 2,
             "worker_protocol": WORKER_PROTOCOL,
             "can_preload": True,
@@ -180,7 +183,10 @@ class Pipeline(Generic[Db]):
 
 
 def _place_of_caller() -> str:
-    """No path, or the stack's code would differ with the folder that it was built in."""
+    """Returns the module and line from which the user called `Pipeline`, for error messages.
+
+    It has no file path, or the stack's code would depend on the folder in which it was built.
+    """
     caller = sys._getframe(2)
     return f"{caller.f_globals['__name__']}, line {caller.f_lineno}"
 

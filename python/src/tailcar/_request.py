@@ -20,18 +20,18 @@ MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
 
 PART_JOBS_MAX = 2_000
-"""So many small jobs take the server some megabytes, and make the round trip negligible."""
+"""The most jobs in one statement. So many small jobs take some megabytes on the server, and make the round trip negligible."""
 PART_CHARACTERS_MAX = 16 * 1024 * 1024
-"""A part is also full with this much payload, which the server holds several times over."""
+"""The most characters of payload in one statement. The server holds the payloads in memory several times over."""
 
 
 @dataclass(frozen=True)
 class Enqueued:
-    """A job that exists, once its transaction commits."""
+    """The result of enqueuing a job. The job exists once the caller's transaction commits."""
 
     id: str
     is_new: bool
-    """`False` if a job with its key existed already."""
+    """Whether this call created the job. It is `False` if a job with the same key existed already."""
 
 
 @dataclass(frozen=True)
@@ -69,14 +69,17 @@ class JobRequest:
             "max_age_seconds": self._max_age,
             "group": self._group,
             "trace_header": self._trace_header,
-            # PostgreSQL reads no offset beyond 16 hours.
+            # Send the time in UTC, since PostgreSQL refuses offsets of 16 hours or more, which Python allows.
             "run_at": self._run_at and self._run_at.astimezone(timezone.utc).isoformat(),
         }
-        # The payload is JSON already.
+        # The payload is JSON text already, so it is spliced in instead of being encoded again.
         return f'{{"payload": {self._payload}, {json.dumps(fields, ensure_ascii=False)[1:]}'
 
     def _id_of_key(self) -> str:
-        """As `tailcar_job_id` makes it. Empty without a key: no other writer has that job."""
+        """Returns the id that the SQL function `tailcar_job_id` derives from the job's key, by which a large batch is sorted.
+
+        A job without a key gets an empty string. No other writer can enqueue that job, so its position cannot cause a deadlock.
+        """
         if self._key is None:
             return ""
         identity = json.dumps({"job_type": self._job_type, "key": self._key}, ensure_ascii=False, separators=(",", ":"))
@@ -91,7 +94,10 @@ class JobRequest:
 
 
 def _random_id() -> str:
-    """As `tailcar_random_id` makes them: three digits count quarters of an hour, so that new jobs share index pages."""
+    """Returns a random job id of the same form as the SQL function `tailcar_random_id`.
+
+    The first three digits count quarters of an hour, so that new jobs share index pages.
+    """
     return f"{int(time.time()) // 900 % 0x1000:03x}{secrets.token_hex(32)[3:]}"
 
 
@@ -102,7 +108,8 @@ def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
     """
     batch = list(jobs)
     parts = _parts(batch)
-    # Outside a transaction each part would commit alone.
+    # Outside a transaction each part would commit by itself, so a single statement is used there. Two different transaction ids
+    # show that the connection is in autocommit mode.
     if not parts or TRANSACTION_ID.run(db) != TRANSACTION_ID.run(db):
         return enqueuing(batch).run(db)
     return _in_order(batch, [row for part in parts for row in part.run(db)])
@@ -118,6 +125,8 @@ async def enqueue_all_async(db: object, jobs: Iterable[JobRequest]) -> list[Enqu
 
 
 def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
+    """Returns the one statement that writes `jobs`."""
+
     def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
         return [job._enqueued(job_id, outcome) for job, job_id, outcome in zip(jobs, *row, strict=True)]
 
@@ -134,7 +143,10 @@ Written = tuple[int, str, str]
 
 
 def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
-    """Statements for a large batch, by id so that overlapping calls do not deadlock. None if that changes a group's order."""
+    """Splits a large batch into several statements. The jobs are sorted by id, so that overlapping calls do not deadlock.
+
+    Returns an empty list if the batch fits into one statement, or if sorting would change the order within a group.
+    """
     if not all(isinstance(job, JobRequest) for job in jobs) or len(_cut(jobs, range(len(jobs)))) == 1:
         return []
     order = sorted(range(len(jobs)), key=lambda at: jobs[at]._id_of_key())

@@ -1,4 +1,4 @@
-"""Runs the handler of a claimed job, in any host."""
+"""Runs the handler of a claimed job. `Consumer` builds on this in Lambda and in a local run, and `Attempts` in a worker."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
@@ -18,10 +18,10 @@ from ._transaction import completing
 
 
 class Clock(Protocol):
-    """The time that a host gives an attempt."""
+    """The time limits that a host, such as Lambda or a worker, puts on an attempt."""
 
     def idle_max(self, timeout: timedelta | None) -> timedelta:
-        """For how long the job's transaction may be idle."""
+        """Returns how long the job's transaction may be idle before PostgreSQL ends it."""
 
     def enforced(self, timeout: timedelta | None) -> AbstractContextManager[None]:
         """Raises `Stopped` within its block when the handler has to end."""
@@ -47,13 +47,19 @@ class Runner:
 
     @contextmanager
     def _around(self, handler: Handler, claim: Claim, stop: StopSignal) -> Iterator[Seen]:
-        """The job's sessions end after its hook, which may use them too."""
+        """Surrounds an attempt with its log context, its stop signal and the user's hook.
+
+        The job's database sessions are closed only after the hook has exited, since the hook may use them too.
+        """
         sessions = self.database.around_job(has_transaction=handler.has_transaction)
         with _log.about(claim), sessions, signalled_by(stop), around(self._pipeline._hook, claim) as seen:
             yield seen
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
-        """A handler's transaction completes its job. After an external handler that is left to the host."""
+        """Runs the handler.
+
+        If it has a transaction, that also completes the job; otherwise the host must complete the job afterwards.
+        """
         job = claim.job(handler.job_type)
         if handler.has_transaction:
             connection = self.database.connection_to_lend()
@@ -74,7 +80,10 @@ class Runner:
             self._before_completion()
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        """The last moment at which the job's row can change without failing a transaction above read committed."""
+        """Lets a subclass update the job's row just before the handler's transaction begins.
+
+        Above read committed, any later update of that row would fail the transaction with a serialization error.
+        """
 
     def _before_completion(self) -> None:
-        """The worst moment for a crash, and so that of the test fixture's."""
+        """Called after the handler has returned and before its job is completed. The test fixture simulates its crash here."""

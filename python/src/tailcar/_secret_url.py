@@ -1,4 +1,7 @@
-"""A secret that holds a database URL. It is read as the migrator reads it, which differs from libpq."""
+"""Parses a database URL that is stored in Secrets Manager.
+
+The rules differ from libpq's. They are those of the stack's migrator, so that both reach the same database.
+"""
 
 import re
 from urllib.parse import parse_qsl, unquote
@@ -10,7 +13,7 @@ URL = re.compile(
     SCHEME.pattern + r"(?P<user>[^:/?#]+):(?P<password>[^/?#]+)@(?P<host>\[[\da-fA-F:.]+\]|[^:/?#@,%]+)(:(?P<port>\d*))?"
     r"(/+(?P<dbname>[^?#@]*))?(\?(?P<query>[^#@]*))?"
 )
-# Ignoring one of these would lead to another server, login or schema than the service's.
+# These query parameters are refused. Ignoring them would lead to another server, login or schema than the service uses.
 UNSUPPORTED = ("host", "hostaddr", "port", "dbname", "user", "password", "options", "sslcert", "sslkey")
 
 

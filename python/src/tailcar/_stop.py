@@ -1,4 +1,7 @@
-"""Tells a handler that it should stop. An exception reaches only the main thread, and comes too late to save any progress."""
+"""The stop signal, through which a handler learns that it should stop.
+
+Raising an exception in the handler is not enough: that reaches only the main thread, and leaves no chance to save progress.
+"""
 
 import threading
 from collections.abc import Iterator
@@ -10,7 +13,8 @@ class StopSignal:
     """Says when an attempt should end. Any thread may use it."""
 
     def __init__(self) -> None:
-        # These are plain locks, since an `Event` can deadlock if a signal handler sets it.
+        # `_flag` is locked once the signal is set, and `_gate` is locked until then. They replace a `threading.Event`, which can
+        # deadlock if a signal handler sets it.
         self._flag, self._gate = threading.Lock(), threading.Lock()
         self._gate.acquire()
         self._is_watched = False
@@ -20,7 +24,7 @@ class StopSignal:
         return self._flag.locked()
 
     def wait(self, timeout: float | None = None) -> bool:
-        """Blocks until it is set, or for `timeout` seconds. Returns whether it is set."""
+        """Blocks until the signal is set, or for at most `timeout` seconds. Returns whether the signal is set."""
         if not self.is_set() and self._gate.acquire(timeout=-1 if timeout is None else max(timeout, 0)):
             self._gate.release()
         return self.is_set()
@@ -34,10 +38,10 @@ _current: ContextVar[StopSignal] = ContextVar("tailcar_stop")
 
 
 def stop_signal() -> StopSignal:
-    """The running job's signal. It is set at a shutdown, a timeout or a cancellation, and when the attempt has ended.
+    """Returns the running job's stop signal. It is set at a shutdown, a timeout or a cancellation, and when the attempt has ended.
 
-    Raise an exception then, since returning completes the job. During a shutdown that costs no attempt. Call this in the
-    handler, and pass the signal to any thread that you start. Outside a job it is never set.
+    When the signal is set, raise an exception, since returning would complete the job. During a shutdown that costs no attempt.
+    Call this function in the handler, and pass the signal to any thread that you start. Outside a job the signal is never set.
     """
     signal = _current.get(None) or StopSignal()
     signal._is_watched = True
@@ -46,7 +50,7 @@ def stop_signal() -> StopSignal:
 
 @contextmanager
 def signalled_by(signal: StopSignal) -> Iterator[None]:
-    """Surrounds an attempt."""
+    """Makes `signal` the current stop signal during an attempt, and sets it at the end for any threads that are still running."""
     token = _current.set(signal)
     try:
         yield
@@ -56,5 +60,8 @@ def signalled_by(signal: StopSignal) -> Iterator[None]:
 
 
 def current() -> StopSignal:
-    """Unlike `stop_signal`, this does not count as the handler's interest in it."""
+    """Returns the current stop signal for Tailcar's own use.
+
+    Unlike `stop_signal`, it does not mark the signal as watched by the handler.
+    """
     return _current.get(None) or StopSignal()

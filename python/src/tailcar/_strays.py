@@ -19,12 +19,17 @@ ENQUEUE = re.compile(r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|write|publis
 
 @dataclass(frozen=True)
 class Watch:
+    """A handler that is running in a transaction, and the connection that was lent to it."""
+
     handler: Handler
     lent: object
 
     def notice(self, cursor: object, statement: object, way: str, remedy: str) -> None:
-        """Takes each statement that another connection has run. Warns once for each handler and way."""
-        # The server's tag is right also if the statement begins with a comment or with WITH.
+        """Inspects a statement that ran on another connection, and warns if it was a write.
+
+        `way` describes that connection. Each handler gets one warning for each `way`.
+        """
+        # Prefer the server's command tag to the SQL text, since a statement may begin with a comment or with WITH.
         is_write = WRITE.match(getattr(cursor, "statusmessage", None) or str(statement)) or ENQUEUE.search(str(statement))
         if is_write and way not in self.handler.warned_of:
             self.handler.warned_of.add(way)
@@ -32,7 +37,7 @@ class Watch:
             log.warning(text, self.handler, way, remedy, extra={"job.type": self.handler.job_type.name})
 
 
-# No context variable, which the handler's threads would not see.
+# This is a global and not a context variable, because the threads that a handler starts would not see a context variable.
 _watches: list[Watch] = []
 
 

@@ -1,4 +1,4 @@
-"""The trace in which a job is enqueued."""
+"""Carries the caller's trace header into the jobs that it enqueues, so that a handler can continue the trace."""
 
 import logging
 from collections.abc import Callable
@@ -16,14 +16,14 @@ _source = _Source()
 
 
 def trace_with(header: Callable[[], str | None] | None) -> None:
-    """Each job that this process enqueues gets what `header` returns, such as a `traceparent`, as its `trace_header`."""
+    """Stores the result of `header()`, such as a `traceparent`, as the `trace_header` of each job that this process enqueues."""
     if not (header is None or callable(header)):
         raise TypeError(f"trace_with takes a function that returns the header, not {header!r}")
     _source.header = header
 
 
 def current() -> str | None:
-    """A job matters more than its trace, so this never raises."""
+    """Returns the current trace header, if there is one. Errors are only logged, since a job matters more than its trace."""
     try:
         header = _source.header() if _source.header else None
         if not (header is None or (isinstance(header, str) and header.isprintable())):

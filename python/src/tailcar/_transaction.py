@@ -1,4 +1,8 @@
-"""The transaction in which a handler's rows commit with the completion of its job."""
+"""The transaction in which a handler's rows commit with the completion of its job.
+
+The script `OPEN` runs before the handler, and `FINISH` after it. Each is sent in one round trip, and so cannot have parameters.
+Together they keep a handler from committing its rows without the completion.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,21 +15,22 @@ from ._errors import Permanent, sqlstate
 from ._handler import Isolation
 from ._libpq import libpq
 
-# Each script is one round trip, and so can have no parameters.
-# A handler may wait for another service within its transaction. If it is frozen, its locks last no longer than its claim.
-# A commit has to read the cursor, which fails: while that is open, no handler can commit its rows without the completion.
+# The idle timeout lets a handler wait for another service within its transaction, but frees its locks if it is frozen.
+# The cursor `tailcar_guard` prevents an early commit. A commit has to run the query of each open WITH HOLD cursor, and this query
+# always fails. The savepoint lets `_has_ended` find out whether this is still the same transaction.
 OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {idle_ms};
           select set_config('tailcar.role', current_setting('role'), true),
                  set_config('tailcar.path', current_setting('search_path'), true);
           declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
           savepoint tailcar_handler"""
-# Deferred triggers run first, while the handler's role and search path hold. Those are restored even if it left out LOCAL.
+# Deferred triggers run first, while the handler's role and search path still apply. Both settings are then restored for the whole
+# session, in case the handler has changed them without LOCAL.
 FINISH = """set constraints all immediate;
             close tailcar_guard; close all;
             select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
                    pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
             select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
-# A job with one attempt would die of a lock, so its completion waits.
+# Makes `tailcar_finish` wait for a lock on the job's row. A job with only one attempt would die of a lock timeout.
 ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
 SETTING_MAX = 2**31 - 1
 PROBE = "rollback to savepoint tailcar_handler"
@@ -38,7 +43,8 @@ ENDED = (
 
 @contextmanager
 def completing(connection: Connection, isolation: Isolation | None, claim: Claim, idle_max: timedelta) -> Iterator[None]:
-    # Parsed, since they become part of a script.
+    """Runs the block in a transaction that also completes the job of `claim`."""
+    # Parse both values to validate them, since they are formatted into SQL text.
     job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
     idle_ms = min(max(int(idle_max.total_seconds() * 1000), 1000), SETTING_MAX)
     with connection.transaction(isolation):
@@ -54,7 +60,7 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
 
 
 def _has_ended(connection: Connection) -> bool:
-    """Whether a handler has committed or rolled back. It can tell even after a failed statement."""
+    """Whether the handler has committed or rolled back. A rollback to the savepoint can tell even after a failed statement."""
     try:
         connection.execute(PROBE)
     except libpq().Error as error:

@@ -1,7 +1,8 @@
 """Wakes the relay of a stack with `Profile=on-demand`. Without `TAILCAR_WAKE_URL` nothing happens here.
 
-Writers wait for a wake-up inside their transactions, so it may cost them little and fail none. Each call has a thread, since
-boto3's timeouts cover neither DNS nor credentials.
+A wake-up is an SQS message. A writer, which is any code that enqueues or publishes, waits for it inside its own transaction. So a
+wake-up must take little time, and must never raise. Each call to SQS runs in a thread, which the writer can stop waiting for, since
+boto3's timeouts cover neither DNS nor fetching credentials.
 """
 
 import asyncio
@@ -19,12 +20,13 @@ log = logging.getLogger("tailcar")
 
 VARIABLE = "TAILCAR_WAKE_URL"
 LASTS_S = 2
-"""The relay stays for longer after each wake-up."""
+"""For this many seconds after a wake-up no other is sent, since the relay keeps running for longer than that."""
 PATIENCE_S = 0.9
-"""What writers wait for all slow calls together. It leaves some of the promised second to a busy machine."""
+"""How many seconds writers wait for all slow calls together. It is below the promised second, to allow for a busy machine."""
+# A call that takes at least this many seconds is slow, and is deducted from `PATIENCE_S`.
 SLOW_S = 0.2
 RECOVERY_S = 30
-"""After so long without a slow call, writers have their patience again."""
+"""After this many seconds without a slow call, writers are willing to wait the full `PATIENCE_S` again."""
 LOG_SPACING_S = 60
 
 
@@ -47,7 +49,10 @@ async def wake_async() -> None:
 
 
 class _Waker:
-    """Its times are the wall clock's, since the monotonic one may stand still while a machine is suspended."""
+    """Sends the wake-ups of one process to one queue, and limits how long writers wait for them.
+
+    It uses the wall clock, since the monotonic clock may stand still while a machine is suspended.
+    """
 
     def __init__(self, url: str) -> None:
         self._url, self._lock = url, threading.RLock()
@@ -55,14 +60,15 @@ class _Waker:
         self._sending: Future[None] = Future()
         self._sending.set_result(None)
         self._began_at = 0.0
-        # By `is_late`, so that the warning about a late call does not hide why that call then fails.
+        # When a warning was last logged, keyed by `is_late`. With one time for both, the warning that a call is late would suppress
+        # the warning about why that call then fails.
         self._logged_at = {False: 0.0, True: 0.0}
-        # When a call was last slow, and how much patience was left.
+        # This pair holds when a call was last slow, and how many seconds of `PATIENCE_S` were left after it.
         self._strain = (0.0, 0.0)
         self._lacks_boto3 = False
 
     def begin(self) -> Future[None] | None:
-        """Begins a wake-up unless there is a recent one, and returns what a writer has to wait for."""
+        """Starts a wake-up unless there is a recent one. Returns the future that the writer should wait for, if any."""
         with self._lock:
             if not self._lacks_boto3 and not _is_within(self._began_at, LASTS_S):
                 self._began_at, self._sending = time.time(), Future()
@@ -75,7 +81,11 @@ class _Waker:
             return self._sending if self.patience() and not self._sending.done() else None
 
     def patience(self) -> float:
-        """A limit for each call would cost a transaction a second for each of its jobs."""
+        """Returns how many seconds a writer may still wait for a wake-up.
+
+        All slow calls share one budget. With a limit for each call, a slow SQS could cost a transaction a second for each of its
+        jobs.
+        """
         slow_at, left = self._strain
         if not _is_within(slow_at, RECOVERY_S):
             return PATIENCE_S
@@ -96,10 +106,11 @@ class _Waker:
 
             if not self._url.startswith(("https://", "http://")):
                 raise ValueError(f"{self._url!r} is not the URL of a queue: take it from the stack's outputs")
-            # boto3 calls the endpoint of its own region, whatever the URL says.
+            # Take the region from the queue's URL. Otherwise boto3 would call the endpoint of its default region, whatever the URL
+            # says.
             region = re.match(r"https://sqs\.([\w-]+)\.amazonaws\.com", self._url)
             config = Config(connect_timeout=2, read_timeout=2, retries={"total_max_attempts": 2})
-            # The default session is not safe for threads.
+            # Use a new session, since boto3's default session is not thread-safe.
             self._client = boto3.Session().client("sqs", region_name=region and region[1], config=config)
         return self._client
 
@@ -113,7 +124,8 @@ class _Waker:
             self._fail(str(error))
         finally:
             took = time.time() - began_at
-            # Lambda freezes a call that nobody waits for, so its time says nothing.
+            # In Lambda, ignore the duration of a call that the writer stopped waiting for: the sandbox may have been frozen
+            # meanwhile.
             if took >= SLOW_S and (took <= patience or not _is_lambda()):
                 self._strain = (time.time(), patience - took)
             sending.set_result(None)
@@ -122,10 +134,11 @@ class _Waker:
         with self._lock:
             if _is_within(self._logged_at[is_late], LOG_SPACING_S):
                 return
-            # The next writer tries again at once. Not each time, or a queue that has gone would get a call for each job.
+            # Let the next writer try again at once. This happens only as often as the warning, or a deleted queue would get a call
+            # for each job.
             self._began_at = 0.0
             self._logged_at[is_late] = self._logged_at[True] = time.time()
-        log.disabled = False  # as `_log.enable` does
+        log.disabled = False  # `dictConfig` may have disabled this logger: see `_log.enable`.
         log.warning("a wake-up to %s has failed or is late, so jobs may wait for the next scheduled run: %s", VARIABLE, error)
 
 
@@ -134,7 +147,7 @@ _wakers: dict[tuple[str, int], _Waker] = {}
 
 def _current() -> _Waker | None:
     url = os.environ.get(VARIABLE, "").strip()
-    # A forked process must share neither its parent's connection nor its lock.
+    # Each process gets a waker of its own, since a forked process must share neither its parent's connection nor its lock.
     return _wakers.setdefault((url, os.getpid()), _Waker(url)) if url else None
 
 
@@ -148,18 +161,22 @@ def _is_lambda() -> bool:
 
 @atexit.register
 def _finish() -> None:
-    """A script may end before a call that it has not waited for."""
+    """Waits briefly at exit for a wake-up that is still being sent, which a short script would otherwise lose."""
     if waker := _current():
         waker.finish()
 
 
 def _load_early() -> None:
-    """Loading boto3 can take all of the first writer's second. That writer reports what goes wrong here."""
+    """Imports boto3 when Tailcar is imported, since that can take longer than the first writer would wait.
+
+    Errors are ignored here. They occur again at the first wake-up, which logs them.
+    """
     if waker := _current():
         with suppress(Exception):
             import boto3  # noqa: F401
 
-            # Elsewhere a client may ask the network for credentials, and the process may yet fork.
+            # Create the client early only in Lambda. Elsewhere that may fetch credentials over the network, and the process may
+            # still fork.
             if _is_lambda():
                 waker.client()
 

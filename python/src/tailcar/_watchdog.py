@@ -2,6 +2,8 @@
 
 TCP sends keepalives only when it has nothing else to send, and retransmits for a quarter of an hour. `tcp_user_timeout` shortens
 that, but also ends the connection to a healthy server that does not read, as while a large write waits for a lock.
+
+So, on Linux, a thread checks the TCP state of each watched socket every few seconds, and shuts down those whose server has gone.
 """
 
 import errno
@@ -20,11 +22,12 @@ CHECK_SECONDS = 5.0
 SILENT_SECONDS = 20.0
 CONNECT_SECONDS = 10.0
 UNANSWERED_MAX = 3
-# From Linux's `struct tcp_info`: retransmits, probes, last_data_sent and last_ack_recv. The times are milliseconds.
+# Reads four fields of Linux's `struct tcp_info`: retransmits, probes, last_data_sent and last_ack_recv. Times are in milliseconds.
 TCP_INFO = struct.Struct("2xBB40xI8xI")
 NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH)
 
-# By file descriptor, whose number may be reused for something else. A reference would keep psycopg2's connection from being lent.
+# The inode of each watched socket, by its file descriptor. The inode shows whether the number has been reused for another file. No
+# reference to the connection is kept, since psycopg2's connection is lent only while nothing else refers to it.
 _inodes: dict[int, int] = {}
 
 
@@ -47,45 +50,51 @@ def _run() -> None:
 def check() -> None:
     is_reachable = cache(_is_reachable)
     for descriptor, inode in _inodes.copy().items():
-        # The connection may be closed by now, or use a Unix socket.
+        # Skip a descriptor that gives an error: its connection may have been closed by now, or may use a Unix socket.
         with suppress(OSError):
-            # Compared before the copy too, since closing the copy of a file would release the process's locks on it.
+            # Compare the inode before duplicating the descriptor, as well as after. If it is now some other file, closing the
+            # duplicate would release the process's locks on that file.
             if os.fstat(descriptor).st_ino == inode:
                 with socket.socket(fileno=os.dup(descriptor)) as shared:
                     if os.fstat(shared.fileno()).st_ino == inode and _has_vanished(shared, is_reachable):
-                        # This wakes the handler, whose driver reports a lost connection.
+                        # Shutting the socket down wakes the handler that waits on it, whose driver then reports a lost connection.
                         shared.shutdown(socket.SHUT_RDWR)
 
 
 def _has_vanished(connection: socket.socket, is_reachable: Callable[[Any], bool]) -> bool:
     state = _State.of(connection)
-    # TCP probes a server that does not read ever less often, in the end every two minutes. A new connection tells sooner.
+    # If a server does not read, TCP probes it less and less often, in the end every two minutes. Trying a new connection tells
+    # sooner whether the server is still there.
     is_suspect = state.is_silent and (state.unanswered >= UNANSWERED_MAX or not is_reachable(connection.getpeername()[:2]))
     return is_suspect and _State.of(connection).is_silent
 
 
 class _State(NamedTuple):
     is_silent: bool
-    """Whether data waits, and the server has not been heard from for long."""
+    """Whether data is waiting to be acknowledged, and nothing has come from the server for `SILENT_SECONDS`."""
     unanswered: int
     """How many probes or retransmissions in a row got no response."""
 
     @classmethod
     def of(cls, connection: socket.socket) -> "_State":
-        # Windows lacks these modules, and must still be able to enqueue.
+        # These are imported here because Windows lacks them, and a service on Windows must still be able to enqueue.
         import fcntl
         import termios
 
         info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
         retransmits, probes, since_sent, since_heard = TCP_INFO.unpack(info)
         [waiting] = struct.unpack("i", fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)))
-        # A server whose buffer is full may respond to a retransmission without accepting it.
+        # Count retransmissions only if nothing has arrived since the last one. A live server whose buffer is full may respond to a
+        # retransmission without accepting the data.
         unanswered = max(probes, retransmits if since_sent < since_heard else 0)
         return cls(waiting > 0 and since_heard >= 1000 * SILENT_SECONDS, unanswered)
 
 
 def _is_reachable(address: Any) -> bool:
-    """A refusal counts as a response, since a pooler that shuts down still serves the clients that it has."""
+    """Whether the host at `address` responds to a new connection.
+
+    A refusal counts as a response, since a pooler that is shutting down refuses new clients but still serves those that it has.
+    """
     try:
         socket.create_connection(address, CONNECT_SECONDS).close()
     except OSError as error:

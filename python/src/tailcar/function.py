@@ -24,14 +24,19 @@ CLEAR_FAILURE = "delete from tailcar_outbox.tailcar_start_failure where destinat
 
 
 class _Function:
-    """A consumer that cannot start fails no attempt, so its jobs would only grow old. It tells the alarm and the console."""
+    """The Lambda handler. It loads the pipeline once for each sandbox, and then consumes one SQS event for each invocation.
+
+    A consumer that cannot start fails no attempt, so its jobs would only grow old unnoticed. It therefore reports such a failure
+    itself: as a metric for the alarm, and as a row for the console.
+    """
 
     def __init__(self) -> None:
         self._destination = os.environ["TAILCAR_FUNCTION"].removesuffix("-consumer")
         self._has_started = False
         try:
             self._lease_margin = float(os.environ["LEASE_MARGIN_SECONDS"])
-            # Before the service's import, the only handler is the runtime's, at the template's level INFO.
+            # Add the filter before the service is imported. Until then the only log handler is that of Lambda's runtime, which the
+            # template sets to INFO.
             for of_runtime in logging.getLogger().handlers:
                 of_runtime.addFilter(QuietLibraries(os.environ["TAILCAR_APP"]))
             pipeline, login = _app.load(os.environ["TAILCAR_APP"]), Login(os.environ)
@@ -45,6 +50,7 @@ class _Function:
         deadline = Deadline(context.get_remaining_time_in_millis() / 1000, self._lease_margin)
         report = _batch.consume(self._consumer, self._destination, event, deadline)
         _metrics.of_batch(self._destination, report)
+        # If the database failed for every message of the batch, treat that like a failure to start.
         if report.error is not None and report.ends["unknown"] == report.ends.total():
             if is_obstacle(report.error):
                 _metrics.of_failed_start()
@@ -58,7 +64,7 @@ class _Function:
     def _report(self, error: BaseException) -> None:
         _metrics.of_failed_start()
         self._has_started = False
-        # Without the pipeline's driver, which may be what is wrong.
+        # Connect with plain psycopg, since the pipeline's own driver may be what has failed.
         with closing(Database(Psycopg(), lambda: Login(os.environ).parameters())) as database:
             _try(database, RECORD_FAILURE, self._destination, explain(error))
 

@@ -29,7 +29,7 @@ __all__ = ["Jobs", "JobsFactory", "Outcome", "install"]
 
 P = TypeVar("P")
 
-# As in a stack.
+# A handler has as much time in a test as a consumer has by default in a deployed stack.
 TIMEOUT_SECONDS = 45
 IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner where not is_local)"
 QUEUED = """select job_id, body, job.destination
@@ -44,7 +44,7 @@ CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event
 
 
 class Jobs:
-    """Runs a pipeline's jobs in a test. Those that a handler enqueues, and failure jobs, stay queued until `run_queued`."""
+    """Runs a pipeline's jobs in a test. Jobs that a handler enqueues, and failure jobs, stay queued until you call `run_queued`."""
 
     def __init__(self, pipeline: Pipeline[Any], parameters: Mapping[str, str]) -> None:
         self._pipeline = pipeline
@@ -67,7 +67,7 @@ class Jobs:
         try:
             return self._deliver(job_type, job_id)
         except _Crash:
-            # Temporary tables, locks and settings end with a process.
+            # Close the connection as a real crash would, so that temporary tables, locks and settings do not reach the retry.
             self._consumer.database.close()
         finally:
             self._consumer.crashes = False
@@ -75,7 +75,10 @@ class Jobs:
         return self._deliver(job_type, job_id)
 
     def run_queued(self) -> list[Outcome]:
-        """Delivers each job that is due and has never run, oldest first, and then those that they enqueue. No limit applies."""
+        """Delivers each job that is due and has never run, oldest first, and then the jobs that those enqueue.
+
+        Limits are ignored.
+        """
         outcomes: dict[str, Outcome] = {}
         while row := self._consumer.database.call(QUEUED, [list(self._pipeline._handlers), list(outcomes)], patience=0):
             job_id, message, destination = row
@@ -84,7 +87,7 @@ class Jobs:
         return list(outcomes.values())
 
     def clear(self) -> None:
-        """Deletes all jobs, events and pauses. A tool that empties your tables between tests leaves these."""
+        """Deletes all jobs, events and pauses. A tool that empties your own tables between tests does not touch the outbox's."""
         self._consumer.database.connection().execute(CLEAR)
 
     def _enqueue(self, job_type: JobType[P], payload: P) -> str:
@@ -112,7 +115,7 @@ class Jobs:
 
 
 class JobsFactory(Protocol):
-    """The type of the fixture."""
+    """The type of the fixture `tailcar_jobs`, for annotating a test's parameter."""
 
     def __call__(self, pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs: ...
 
@@ -127,7 +130,8 @@ def tailcar_jobs() -> Iterator[JobsFactory]:
 
         def make(pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs:
             install(pipeline, database_url)
-            # Django's test runner has to find its settings as it left them.
+            # Without a URL, pass no parameters. The driver then leaves Django's database settings alone, which Django's test runner
+            # needs to find unchanged.
             jobs = Jobs(pipeline, of_url(database_url) if database_url else {})
             cleanup.callback(jobs._close)
             return jobs
@@ -149,7 +153,7 @@ def install(pipeline: Pipeline[Any], database_url: str | None = None) -> None:
 
 
 class _Crash(KeyboardInterrupt):
-    """The one kind of exception that a consumer does not catch."""
+    """Simulates a crash. It derives from `KeyboardInterrupt`, the only exception that a consumer does not catch."""
 
 
 class _CrashingConsumer(Consumer):
