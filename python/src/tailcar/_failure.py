@@ -18,7 +18,8 @@ from ._libpq import libpq
 
 # These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
 PASSING_CLASSES = ("08", "53")
-# These classes mean a wrong configuration, even from a pooler. 3D is an unknown database, and 42 includes missing permissions.
+# These SQLSTATE classes mean a wrong configuration, so they are not transient even if a pooler reports them. 3D is an unknown
+# database, and 42 includes missing permissions.
 MISTAKEN_CLASSES = ("3D", "42")
 # These single SQLSTATEs are transient too.
 PASSING = {
@@ -60,7 +61,8 @@ class Failure:
     def of(cls, error: BaseException, is_outbox_lost: Callable[[], bool]) -> "Failure":
         """Classifies `error`.
 
-        It is transient unless it, or an error that it was raised from, says otherwise; the outermost decides.
+        The failure is transient unless `error`, or an error that it was raised from, calls for another kind. If several of them do,
+        the outermost error decides.
         """
         text = explain(error)
         for cause in causes(error):
@@ -83,8 +85,8 @@ class Failure:
                     return cls("blocked", text)
                 case _ if reason := _refusal(cause):
                     return cls("permanent", text, reason=reason)
-        # A lost connection spares the job's attempt only if it led to the outbox's database. Any other database is just another
-        # service that the handler calls, and its outage is an ordinary transient failure.
+        # A lost connection costs the job no attempt only if it was a connection to the outbox's database. Any other database is
+        # just another service that the handler calls, and its outage is an ordinary transient failure.
         is_blocked = is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost())
         return cls("blocked" if is_blocked else "transient", text)
 
@@ -125,7 +127,7 @@ def explain(error: BaseException) -> str:
 
 
 def _refusal(error: BaseException) -> str | None:
-    """Returns the reason with which the job dies if `error` means that an event or a job which its handler wrote was refused."""
+    """Returns the job's dead reason if `error` means that an event or a follow-up job of its handler was refused, or else None."""
     if hasattr(error, UNSENDABLE):
         return "BAD_EVENT"
     raised_in = _diagnostic(error, "context", "context").partition("\n")[0]

@@ -1,6 +1,7 @@
-"""Where PostgreSQL is and how a process logs in. It reads the same variables as the stack's other functions.
+"""Finds out where PostgreSQL is and how to log in, from the same environment variables that a stack's Rust functions read.
 
-Tokens expire and passwords change, so a login is fetched for each new connection.
+A *login* is the server's address with the user, the password and the settings for TLS. Tokens expire and passwords change, so the
+login is fetched for each new connection.
 """
 
 import importlib
@@ -21,12 +22,15 @@ from ._libpq import libpq
 log = logging.getLogger("tailcar")
 
 WAYS = ("DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER")
-# The server enforces these, also while the sandbox is frozen.
+# The settings of a Lambda consumer's sessions. The server enforces the timeouts, so they hold even while Lambda has frozen the
+# process.
 SESSION_LIMITS = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_in_transaction_session_timeout": "30s", "jit": "off"}
 DEFAULTS = {"application_name": "tailcar", "connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "2"}
-# So that a server which has gone without a word fails a statement well before the invocation ends. A worker has `_watchdog`.
+# In Lambda, a connection fails if data that it has sent stays unacknowledged for this many milliseconds. A statement to a server
+# that has vanished then fails well before the invocation ends. A worker uses the module `_watchdog` for that instead.
 IN_LAMBDA = {"tcp_user_timeout": "5000"}
-# A process may connect for each request or job, and Secrets Manager charges for each call.
+# For how many seconds a login that was read from Secrets Manager is reused before the secret is read again. A process may connect
+# for each request or job, and Secrets Manager charges for each call.
 SECRET_SECONDS = 30.0
 
 Fetch = Callable[[], dict[str, str]]
@@ -41,19 +45,27 @@ def connection_parameters() -> dict[str, Any]:
 
 
 class _LimitedBySet(dict[str, str]):
-    """Parameters whose session gets its limits only by statements, since AWS's proxies may refuse startup options."""
+    """Connection parameters whose session must get `SESSION_LIMITS` from statements, after it has connected.
+
+    The limits cannot be sent as startup options, since AWS's proxies may refuse those.
+    """
 
 
 class Login:
     def __init__(self, environment: Mapping[str, str], ask_django: Fetch | None = None) -> None:
-        """Under `manage.py`, the result of `ask_django` replaces what DATABASE_URL has copied of Django's login."""
+        """Reads the login's settings from `environment`.
+
+        Under `manage.py`, DATABASE_URL holds a copy of Django's login, which may become outdated. `ask_django` then returns the
+        current address, user and password, which override those in the URL.
+        """
         self._variables = {name: value for name, value in environment.items() if value}
         if sum(way in self._variables for way in WAYS) != 1:
             raise Error(f"exactly one of {', '.join(WAYS)} must be set")
         self._ask_django = ask_django
         self._secret: dict[str, str] | None = None
         self._secret_read_at = 0.0
-        # Lambda gives a start a whole core, and an invocation only its share.
+        # Create the AWS client now, since that is slow. Lambda gives a function a whole core while it starts, but only a share of a
+        # core during an invocation.
         if "DATABASE_URL" not in self._variables:
             _client("secretsmanager" if "DATABASE_SECRET_ARN" in self._variables else "rds")
 
@@ -61,11 +73,14 @@ class Login:
         return "DATABASE_URL" not in self._variables or self._ask_django is not None
 
     def fetch(self) -> dict[str, str]:
-        """Returns libpq's parameters for one new connection of Tailcar's."""
+        """Returns libpq's parameters for a new connection that Tailcar opens: the login, and Tailcar's defaults."""
         return DEFAULTS | self.bare(SECRET_SECONDS)
 
     def bare(self, secret_seconds: float) -> dict[str, str]:
-        """Returns only the address, the user and the settings for TLS. A secret is read again after `secret_seconds`."""
+        """Returns the login without Tailcar's defaults and limits: the address, the user, the password and the settings for TLS.
+
+        A secret is read again if it was last read at least `secret_seconds` ago.
+        """
         variables = self._variables
         if "DATABASE_URL" in variables:
             found = of_url(variables["DATABASE_URL"]) | (self._ask_django() if self._ask_django else {})
@@ -75,9 +90,13 @@ class Login:
         return self._tls() | self._with_token({"user": variables["DATABASE_IAM_USER"], "port": "5432"} | self._address())
 
     def parameters(self) -> dict[str, str]:
-        """Like `fetch`, for a consumer in Lambda, whose sessions have limits. It asks only after a failure or after minutes."""
+        """Like `fetch`, but for a consumer in Lambda, whose sessions have `SESSION_LIMITS`.
+
+        A secret is read on every call, since a consumer asks for its login only after a failure or after some minutes.
+        """
         found = DEFAULTS | IN_LAMBDA | self.bare(secret_seconds=0)
-        # A transaction pooler refuses them. There the login user has them.
+        # A transaction pooler refuses the limits as startup options. Behind such a pooler, they are set on the database user
+        # instead.
         if self._variables.get("DATABASE_POOLER") == "transaction":
             return found
         if "DATABASE_IAM_USER" in self._variables:
@@ -97,14 +116,17 @@ class Login:
     def _with_token(self, login: dict[str, str]) -> dict[str, str]:
         where = {"DBHostname": login["host"], "Port": int(login["port"]), "DBUsername": login["user"]}
         try:
-            # Signing needs no call, but renewing the credentials may.
+            # Signing a token needs no network call, but renewing the AWS credentials may need one.
             return login | {"password": _client("rds").generate_db_auth_token(**where)}
         except Exception as error:
-            # The driver's own error makes this an outage, which costs a job no attempt.
+            # Raise the driver's own error, so that the failure counts as an outage of the database and costs a job no attempt.
             raise libpq().OperationalError(f"the AWS credentials are missing or have expired: {error}") from error
 
     def _read_secret(self, max_age: float) -> dict[str, str]:
-        """Keeps the last password while the secret cannot be read: it is probably still right."""
+        """Returns the login in the secret, which is read again once the last read is `max_age` seconds old.
+
+        While the secret cannot be read, the last password stays in use, since it is probably still right.
+        """
         if self._secret and time.monotonic() - self._secret_read_at < max_age:
             return self._secret
         arn, self._secret_read_at = self._variables["DATABASE_SECRET_ARN"], time.monotonic()
@@ -120,13 +142,19 @@ class Login:
 
 
 def preferring_url(variables: Mapping[str, str]) -> dict[str, str]:
-    """Outside Lambda a URL wins, since a developer exports it beside the settings for production."""
+    """Returns `variables` without the other ways to log in, if DATABASE_URL is set.
+
+    Outside Lambda the URL takes precedence, since a developer may export it beside the variables for production.
+    """
     ignored = set(WAYS) - {"DATABASE_URL"} if variables.get("DATABASE_URL") else set()
     return {name: value for name, value in variables.items() if name not in ignored}
 
 
 def session_limits(parameters: Mapping[str, str]) -> dict[str, str]:
-    """Those that a session is to have for good, with the values of the URL where it has any."""
+    """Returns the limits that a session opened with `parameters` must keep for as long as it lasts, or none if it has no limits.
+
+    Where the URL's `options` give a limit another value, that value is returned.
+    """
     if isinstance(parameters, _LimitedBySet):
         return SESSION_LIMITS
     options = dict(re.findall(r"(\w+)=(\S+)", parameters.get("options", "").replace("\\ ", "")))
@@ -140,15 +168,18 @@ def of_url(url: str) -> dict[str, str]:
         else libpq().extensions.parse_dsn
     )
     try:
-        # SQLAlchemy's URLs name a driver.
+        # SQLAlchemy's URLs name a driver, as in `postgresql+psycopg:`, which libpq would not understand.
         return dict(parse(re.sub(r"^postgres(ql)?\+\w+:", "postgresql:", url)))
     except libpq().Error:
-        # Its text may quote the password.
+        # Hide the driver's error, since its text may quote the password.
         raise Error("the database's URL is not one that libpq understands") from None
 
 
 def _of_secret(arn: str, text: str, database: str | None) -> dict[str, str]:
-    """A URL, or the format of RDS with `sslmode` and `sslrootcert` for other servers."""
+    """Parses the text of a secret, which is either a URL or JSON in the format of RDS.
+
+    For servers other than RDS, the JSON may also have `sslmode` and `sslrootcert`.
+    """
     if _secret_url.SCHEME.match(text):
         return _secret_url.parse(arn, text, database)
     try:
@@ -169,14 +200,14 @@ def _login_of_service() -> Login:
     return Login(preferring_url(os.environ))
 
 
-# boto3's default session must not make two clients at once.
+# This lock is held while a client is created, since boto3's default session must not create two clients at once.
 _making_client = threading.Lock()
 
 
 @cache
 def _client(service: str) -> Any:
     try:
-        # Lambda's runtime has it. It is slow to import, and nothing else needs it.
+        # Lambda's runtime includes boto3. It is imported only here, since that is slow and a login by URL does not need it.
         import boto3
         from botocore.config import Config
     except ImportError:

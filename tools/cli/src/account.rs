@@ -35,7 +35,8 @@ impl Account {
         }
         let Some(profile) = &self.profile else { return loader.load().await };
         let config = loader.profile_name(profile).load().await;
-        // The SDK would still prefer keys in the environment, and so act on another account than `aws` and `sam` do.
+        // Take the credentials from the profile explicitly. The SDK would otherwise prefer keys in the environment,
+        // and so act on a different account than `aws` and `sam` do with the same `--profile`.
         let clients = ProviderConfig::without_region().with_http_client(http::for_aws());
         let clients =
             clients.with_region(config.region().cloned()).with_behavior_version(config.behavior_version());

@@ -1,8 +1,9 @@
-//! The database in `DATABASE_URL`, or the one that the variables of a stack's functions describe.
+//! Connects the command to its database. That is the database in `DATABASE_URL`, or else the one that the variables for a
+//! login by IAM or from a secret describe, as they do for a stack's functions.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`url_login`] | turns the URL into a login, and replaces that after a failure |
+//! | [`url_login`] | turns the URL into a login, and replaces the login after a failed connection |
 //! | [`tls`] | reads the settings and files for TLS as libpq does |
 //! | [`verifier`], [`certificate`] | decide whether to trust a server |
 //! | [`tunnel`] | does TLS with that verifier on sqlx's behalf |
@@ -30,12 +31,13 @@ use crate::account::Account;
 use crate::python::Django;
 use crate::{Error, output};
 
-/// Enough for a database that has to wake up.
+/// How long the command waits for a connection. This is long enough for a paused database to wake up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// sqlx sends this parameter when it connects, and a pgbouncer with default settings refuses it. No value that we read
 /// depends on it.
 const FLOAT_DIGITS: &str = "extra_float_digits";
-/// Enough to catch a pooler that picks among its sessions at random.
+/// How many times a connection is asked for the id of its server process, to detect a pooler in transaction mode. Several
+/// probes are needed, since such a pooler may pick among its sessions at random.
 const POOLER_PROBES: usize = 8;
 const EXPORT_URL: &str = "export it as postgres://user:password@host/database";
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
@@ -52,7 +54,8 @@ impl Database {
         is_set("DATABASE_URL")
     }
 
-    /// Does not connect yet. Sets nothing for the session, which a pooler would refuse.
+    /// Reads the login from the environment, but does not connect yet. The connections send no session settings as startup
+    /// options, since a pooler would refuse those.
     pub async fn from_environment(account: &Account) -> Result<Self, Error> {
         let url = UrlLogin::from_environment()?.map(Arc::new);
         let source: Arc<dyn Source> = match &url {
@@ -69,7 +72,8 @@ impl Database {
         self.keeper.pool()
     }
 
-    /// For a worker, which replaces bad connections itself. Checking each before its use would delay every claim.
+    /// Returns a pool that does not test a connection before handing it out. A worker replaces bad connections itself, and the
+    /// test would delay every claim.
     pub fn unchecked_pool(&self, connections: u32) -> PgPool {
         let pool = self.pool().options().clone().max_connections(connections);
         let pool = pool.before_acquire(|_, _| Box::pin(async { Ok(true) }));
@@ -78,7 +82,7 @@ impl Database {
         pool
     }
 
-    /// Under `manage.py`, this is where the login comes from.
+    /// Returns the handle for asking Django for its login, if the command runs under `manage.py`.
     pub fn django(&self) -> Option<&Django> {
         self.url.as_ref()?.django.as_ref()
     }
@@ -89,7 +93,8 @@ impl Database {
         tokio::spawn(async move { keeper.run().await });
     }
 
-    /// Waits out an outage, a password that is being changed, or expired credentials, and says so. Any other failure is final.
+    /// Waits until the login works, and logs a warning after each failed try. It waits through an outage, a change of the
+    /// password, and expired credentials. Any other failure is returned as an error.
     pub async fn wait_for_login(&self) -> Result<(), Error> {
         while let Err(error) = self.keeper.check().await {
             let explained = self.cannot_connect(&error);
@@ -114,7 +119,8 @@ impl Database {
             Err(login::Error::Connect(error)) if is_from_server(&error) => false,
             Err(error) => return Err(self.cannot_connect(&error)),
         };
-        // A pooler gives itself away by refusing this parameter.
+        // Detect a pooler by sending `extra_float_digits`, which PostgreSQL accepts and a pgbouncer with default settings
+        // refuses.
         self.ask_for_float_digits(Some(2));
         if let Err(sqlx::Error::Database(refusal)) = self.connect().await
             && refusal.message().contains(FLOAT_DIGITS)
@@ -143,8 +149,9 @@ impl Database {
         Ok(())
     }
 
-    /// Leaves out the parameter that a pooler has refused. In transaction mode the migrator's lock and settings would
-    /// stay with the pooler's other clients, so that is an error.
+    /// Prepares a migration through a pooler that has refused `extra_float_digits`, by no longer sending that parameter. Fails
+    /// if the pooler is in transaction mode, where the migrator's lock and settings would stay in sessions that other clients
+    /// then use.
     async fn pass_session_pooler(&self) -> Result<(), Error> {
         self.ask_for_float_digits(None);
         if self.has_own_sessions().await.map_err(|error| self.cannot_connect(&error))? {
@@ -158,7 +165,8 @@ impl Database {
         self.pool().set_connect_options((*self.pool().connect_options()).clone().extra_float_digits(digits));
     }
 
-    /// A pooler does not tell its mode. But only in session mode does each client keep a server process to itself.
+    /// Whether each connection keeps a server process to itself. A pooler does not report its mode, but this holds only in
+    /// session mode.
     async fn has_own_sessions(&self) -> sqlx::Result<bool> {
         let mut first = self.connect().await?;
         let of_first = server_processes(&mut first).await?;
@@ -169,12 +177,13 @@ impl Database {
             && server_processes(&mut first).await? == of_first)
     }
 
-    /// `None` if it has no outbox.
+    /// Returns the layout of the outbox, or `None` if the database has no outbox.
     pub async fn layout(&self) -> Result<Option<Layout>, Error> {
         Ok(Layout::find(&mut self.log_in().await?).await?)
     }
 
-    /// What a stack's functions `api` and `operator` serve.
+    /// Checks the login and the outbox, and returns the console and the HTTP API. These are the routes that the functions
+    /// `api` and `operator` serve in a stack.
     pub async fn pages(self) -> Result<Router, Error> {
         self.log_in().await?;
         self.keep_login();
@@ -187,7 +196,7 @@ impl Database {
         Ok(self.unchecked_pages())
     }
 
-    /// For a worker, which may start before its database.
+    /// Returns the same routes as `pages` without checking the database, since a worker may start before its database does.
     pub fn unchecked_pages(&self) -> Router {
         tailcar::api::direct(self.pool().clone())
     }
@@ -196,7 +205,8 @@ impl Database {
         self.keeper.connect(CONNECT_TIMEOUT).await.map_err(|error| self.cannot_connect(&error))
     }
 
-    /// Uses the pool's options as they are, so a refusal fetches no other login.
+    /// Opens a connection with the pool's current options. Unlike `log_in`, it fetches no new login if the server refuses the
+    /// connection.
     async fn connect(&self) -> sqlx::Result<PgConnection> {
         let options = self.pool().connect_options();
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect()).await.map_err(std::io::Error::from)?
@@ -218,13 +228,13 @@ fn is_from_server(error: &sqlx::Error) -> bool {
 async fn server_processes(connection: &mut PgConnection) -> sqlx::Result<BTreeSet<i32>> {
     let mut ids = BTreeSet::new();
     for _ in 0..POOLER_PROBES {
-        // Not prepared, since the statement would stay in a session that other clients share.
+        // The statement is not prepared, since it would then stay in a session that other clients share.
         ids.insert(sqlx::raw_sql("select pg_backend_pid()").fetch_one(&mut *connection).await?.try_get(0)?);
     }
     Ok(ids)
 }
 
-/// Without the password.
+/// Names the database and its address for messages, and never shows the password.
 impl fmt::Display for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of_pool = self.pool().connect_options();
@@ -234,7 +244,8 @@ impl fmt::Display for Database {
     }
 }
 
-/// sqlx ends a database's error with a line of the server's C source, which reads like one of the user's.
+/// Removes the "at line N" with which sqlx ends a database's error. That is a line of PostgreSQL's C source, but users would
+/// take it for a line of their own code.
 pub fn without_server_line(error: &str) -> &str {
     match error.rsplit_once(" at line ") {
         Some((text, line)) if text.contains("returned from database") && line.parse::<u32>().is_ok() => text,

@@ -1,4 +1,5 @@
-//! Finds out whether a stack's alarms reach anybody. An email that was never confirmed is as silent as none.
+//! Finds out whether a stack's alarms reach anybody. SNS sends no alarm to an email address until its owner has confirmed
+//! the subscription.
 
 use serde::Deserialize;
 
@@ -8,7 +9,8 @@ use crate::endpoint::endpoint;
 use crate::signed::{Client, Request};
 use crate::stack::Stack;
 
-/// Only warns: the jobs run all the same, and the caller may lack the permission to read the topic.
+/// Prints a warning if the alarms' topic has no confirmed subscriber. This check never fails the command, since jobs run
+/// without alarms too, and the caller may lack the permission to read the topic.
 pub async fn warn_if_none(stack: &Stack) {
     let Ok(topic) = stack.output("AlarmTopicArn") else { return };
     match has_confirmed_subscriber(stack, topic).await {
@@ -28,7 +30,8 @@ pub async fn warn_if_none(stack: &Stack) {
     }
 }
 
-/// Looks only at the first page, which has up to a hundred subscriptions.
+/// Whether `topic` has a confirmed subscription. Only the first page of the list is read, which has up to a hundred
+/// subscriptions.
 async fn has_confirmed_subscriber(stack: &Stack, topic: &str) -> Result<bool, Error> {
     let client = Client::new(&stack.aws, &endpoint(&stack.aws, "SNS").await?)?;
     let body = &url::form_urlencoded::Serializer::new(String::new())
@@ -49,7 +52,8 @@ async fn has_confirmed_subscriber(stack: &Stack, topic: &str) -> Result<bool, Er
 fn lists_confirmed(xml: &str) -> Result<bool, Error> {
     let response: Response = quick_xml::de::from_str(xml)?;
     let subscriptions = response.list_subscriptions_by_topic_result.subscriptions.member;
-    // A subscription gets its ARN when it is confirmed. Until then, and once it is deleted, SNS lists a word in its place.
+    // A subscription gets its ARN when it is confirmed. Before that, and after its deletion, SNS lists a word such as
+    // `PendingConfirmation` in place of the ARN.
     Ok(subscriptions.iter().any(|subscription| subscription.subscription_arn.starts_with("arn:")))
 }
 

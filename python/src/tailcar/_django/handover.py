@@ -1,4 +1,8 @@
-"""What `manage.py tailcar` tells the processes that the command starts, so that they set Django up as it was there."""
+"""Passes Django's setup from `manage.py tailcar` to the Python processes that the command `tailcar` starts.
+
+`variables` puts the setup, called the *handover*, into the command's environment. Each new process inherits the handover and calls
+`set_up_django`. That usually *replays* manage.py: it runs the script again, up to the point where the command would start.
+"""
 
 import json
 import os
@@ -22,9 +26,10 @@ def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bo
     script = {"module": main.__spec__ and main.__spec__.name, "file": getattr(main, "__file__", None), "argv": sys.argv}
     replays = replays and bool(script["file"])
     handover = {
-        # The command reads these two.
+        # The command itself reads `python` and `settings`. The other keys are for the processes that it starts.
         "python": sys.executable,
-        # Only the same script leads to the same database. A caller of `call_command`, such as a test, may have chosen another.
+        # Without a digest, the command never asks Django for a newer login. Only a replay of the script is sure to reach the same
+        # database, since a caller of `call_command`, such as a test, may have chosen another database.
         "settings": digest_of_settings(database) if replays else None,
         "path": list(map(str, sys.path)),
         "script": script if replays else None,
@@ -35,9 +40,9 @@ def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bo
 
 
 def set_up_django() -> tuple[str, bool]:
-    """Returns the command's URL, and whether Django can be asked for a newer login.
+    """Sets Django up from the handover. Returns the command's database URL, and whether Django can be asked for a newer login.
 
-    Afterwards DATABASE_URL is the service's own again, since its settings may read that.
+    Afterwards DATABASE_URL has the value that the service had given it, since the service's settings may read that variable.
     """
     handover, url = json.loads(os.environ.pop(HANDOVER)), os.environ.pop("DATABASE_URL")
     if handover["own_url"] is not None:
@@ -51,7 +56,10 @@ def set_up_django() -> tuple[str, bool]:
 
 
 def current_login() -> dict[str, str]:
-    """What the command asks a new process for when its login has stopped working."""
+    """Returns Django's current login, or the error with which Django fails to connect.
+
+    When the command's own login has stopped working, it starts a new process that calls this function.
+    """
     set_up_django()
 
     from .project import outbox_alias
@@ -69,7 +77,10 @@ def is_replaying() -> bool:
 
 
 def _replay(script: dict[str, Any]) -> None:
-    """Runs manage.py up to the command. It may patch libraries or install an importer, as that of django-configurations does."""
+    """Runs manage.py again, up to the point where it would start the command.
+
+    The script may do setup that tasks need, such as patching libraries or installing the importer of django-configurations.
+    """
     sys.argv[:] = script["argv"]
     _replaying.set()
     try:

@@ -1,7 +1,7 @@
-"""Django's login, for the command `tailcar` and for connections that bypass Django.
+"""Finds out how Django logs in, for the command `tailcar` and for connections that bypass Django.
 
-It is read from an open connection, since settings may name a service, a password file or several hosts, and a backend may fetch
-tokens.
+The login is read from an open connection, because the settings do not always contain it: they may name a libpq service, a password
+file or several hosts, and a database backend may fetch tokens.
 """
 
 import hashlib
@@ -14,9 +14,9 @@ from django.db import connections
 
 from .._login import DEFAULTS, Fetch
 
-# Those of libpq's parameters that the command knows too.
+# The parameters of libpq that are passed on in the URL beside the address and the user, since the command understands them too.
 PASSED = ("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "options")
-# libpq and the command trust this file unless `sslrootcert` is given.
+# The default file of root certificates, which libpq and the command trust unless `sslrootcert` is given.
 DEFAULT_ROOTS = "~/.postgresql/root.crt"
 
 
@@ -28,7 +28,8 @@ def url_of(database: Any, application_name: str = "") -> str:
     given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
     login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
     if login["sslrootcert"] == "system" and not os.path.exists(os.path.expanduser(DEFAULT_ROOTS)):
-        # The command then trusts the public authorities anyway, and one before 0.1.4 would take the word for a file's name.
+        # Without a root file the command trusts the public authorities anyway, so `system` can be left out. A command before 0.1.4
+        # would mistake that word for a file's name.
         del login["sslrootcert"]
     if role != "none":
         escaped = role.replace("\\", "\\\\").replace(" ", "\\ ")
@@ -37,7 +38,10 @@ def url_of(database: Any, application_name: str = "") -> str:
 
 
 def asker(alias: str) -> Fetch:
-    """Returns a function that finds out where and as whom Django would log in now. It sends none of Django's signals."""
+    """Returns a function that finds out where and as whom Django would log in now.
+
+    That function opens a connection of its own, and sends none of Django's signals.
+    """
     database = connections[alias]
     copy: Any = type(database)({**database.settings_dict, "OPTIONS": direct_options(database)}, alias)
 
@@ -49,14 +53,17 @@ def asker(alias: str) -> Fetch:
 
 
 def direct_options(database: Any) -> dict[str, Any]:
-    """Returns the database's OPTIONS without a pool, whose connections may stem from an older login."""
+    """Returns the database's OPTIONS without `pool`, since a pooled connection may have been opened with an older login."""
     options = {name: value for name, value in database.settings_dict["OPTIONS"].items() if name != "pool"}
-    # Without a timeout, libpq would wait minutes for a host that has vanished before it tries the next.
+    # Without a timeout, libpq would wait minutes for a database host that has vanished before it tries the next host.
     return {"connect_timeout": DEFAULTS["connect_timeout"]} | options
 
 
 def digest_of_settings(database: Any) -> str:
-    """Changes with the login in Django's settings, which a process reads only once."""
+    """Returns a hash of the login in Django's settings.
+
+    A process reads the settings only once. So the command compares these hashes to notice that its running processes are outdated.
+    """
     settings = [database.settings_dict[name] for name in ("NAME", "USER", "PASSWORD", "HOST", "PORT")]
     return hashlib.sha256(repr(settings).encode()).hexdigest()
 

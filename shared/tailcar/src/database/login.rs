@@ -1,10 +1,13 @@
-//! Keeps the login of a process that runs for days: tokens expire, passwords change, and a failover moves the server.
+//! Keeps the database login current in a process that runs for days, during which tokens expire, passwords change, and a
+//! failover may move the server.
 //!
-//! sqlx has no hook that runs before it connects. So a [`Keeper`] gives the pools a new login when the old one is due, and
-//! when a connection has failed. It leaves open connections alone, and opens none of its own while all is well.
+//! sqlx has no hook that runs before it connects. So a [`Keeper`] gives the pools a new login when the old login's lifetime
+//! is over, and when a connection has failed. The keeper leaves open connections alone, and opens none of its own while all
+//! is well.
 //!
-//! A process has one login, which comes from its environment. Failures and their cause are therefore recorded for the whole
-//! process, so that code which has only a `PgPool` can report the one and show the other.
+//! A process has one login, which comes from its environment. Failures and their cause are therefore recorded in statics, for
+//! the whole process. So code that has only a `PgPool`, and no keeper, can still report a failure or show why the login
+//! fails.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,20 +28,23 @@ use crate::process::telemetry::Chain;
 const TICK: Duration = Duration::from_secs(1);
 /// How long a check waits for a connection. A server that has vanished never answers.
 const CHECK_TIME: Duration = Duration::from_secs(5);
-/// The pause between checks during an outage. Asking a source may take seconds of CPU, as when it imports Django.
+/// The pauses between checks during an outage. They grow, since fetching a login may take seconds of CPU, as when the source
+/// has to import Django.
 const PAUSES: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
-/// The pause after a check that found nothing wrong. A pool that is merely busy reports failures all the time.
+/// The pause after a check that found nothing wrong. A pool that is merely busy reports failures all the time, and would
+/// otherwise cause a check every second.
 const QUIET_TIME: Duration = Duration::from_secs(4);
 
 static FAILURES: AtomicU64 = AtomicU64::new(0);
 static TROUBLE: Mutex<Option<String>> = Mutex::new(None);
 
-/// Has the keeper check the login, because a connection could not be opened or has led to a reader.
+/// Asks the keeper to check the login, because a connection could not be opened or has reached a read-only server.
 pub fn report_failure() {
     FAILURES.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Why this process cannot log in, for as long as that lasts. A mere outage does not count.
+/// Returns why this process cannot log in, or `None` if the last check found no fault with the login. A mere outage of the
+/// database is no such fault.
 pub(crate) fn trouble() -> Option<String> {
     TROUBLE.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
@@ -51,13 +57,14 @@ pub fn is_refused(error: &sqlx::Error) -> bool {
 
 /// Where a login comes from.
 pub trait Source: Send + Sync {
-    /// What is known of the login before the first fetch.
+    /// Returns the parts of the login that are known before the first call of `fetch`.
     fn initial(&self) -> PgConnectOptions;
 
     /// How long a login that works is used before it is fetched again.
     fn lifetime(&self) -> Duration;
 
-    /// Returns the current login, or `None` if it has not changed. `failure` is why the last one did not work.
+    /// Returns the current login, or `None` if it has not changed. `failure` is the error with which the previous login
+    /// failed, if it did.
     fn fetch<'a>(
         &'a self,
         failure: Option<&'a sqlx::Error>,
@@ -91,7 +98,7 @@ impl Keeper {
         Self { pools, source, asks_for_limits: false, has_fetched: OnceLock::new() }
     }
 
-    /// For pools that were made with another login than that of `source`.
+    /// Creates a keeper for pools that were made with a different login, and gives them the login of `source` at once.
     pub(crate) fn taking_over(pools: Pools, source: Arc<dyn Source>, asks_for_limits: bool) -> Self {
         let keeper = Self { asks_for_limits, ..Self::of(pools, source) };
         keeper.adopt(keeper.source.initial());
@@ -102,12 +109,13 @@ impl Keeper {
         &self.pools.main
     }
 
-    /// Keeps the login of this pool too.
+    /// Adds `pool` to the pools whose login this keeper renews.
     pub fn add(&self, pool: &PgPool) {
         self.pools.add(pool);
     }
 
-    /// Opens a connection, if necessary with a new login. It bypasses the pool, which would hide the reason behind a timeout.
+    /// Opens a connection, if necessary with a new login. It bypasses the pool, which would report only a timeout and hide
+    /// why connecting has failed.
     pub async fn connect(&self, limit: Duration) -> Result<PgConnection, Error> {
         if self.has_fetched.get().is_none() {
             self.fetch(None).await.map_err(Error::Source)?;
@@ -119,12 +127,13 @@ impl Keeper {
         match self.fetch(Some(&failure)).await {
             Ok(true) => Ok(self.open(limit).await?),
             Err(cause) if is_refused(&failure) => Err(Error::Source(cause)),
-            // During an outage the source may fail too, which explains nothing.
+            // During an outage the source may fail too. Its error would not explain the outage, so return the connection's
+            // error.
             Ok(false) | Err(_) => Err(failure.into()),
         }
     }
 
-    /// Tries the login, replaces it if it does not lead to a writer, and records the result for the health check.
+    /// Tries the login, replaces it if it does not reach a writable server, and records the result for the health check.
     pub async fn check(&self) -> Result<(), Error> {
         let checked = self.reach_writer().await;
         let trouble = match &checked {
@@ -135,7 +144,7 @@ impl Keeper {
         checked
     }
 
-    /// Keeps the login for as long as this future is polled.
+    /// Keeps the login current for as long as this future is polled.
     pub async fn run(&self) -> Infallible {
         tokio::select! {
             never = self.renew_when_due() => never,
@@ -183,14 +192,15 @@ impl Keeper {
         };
         if !timeout(CHECK_TIME, ask).await.map_err(timed_out)?? {
             let reader = sqlx::Error::from(std::io::Error::other("the server is read-only"));
-            // While there is no writer the source may fail too.
+            // Fetch a new login, which may name the new writable server. Ignore the source's error, since the source may fail
+            // too while no server is writable.
             drop(self.fetch(Some(&reader)).await);
             return Err(reader.into());
         }
         Ok(())
     }
 
-    /// Returns whether the pools have got another login.
+    /// Fetches the login from the source and gives it to the pools. Returns false if the source reports no change.
     async fn fetch(&self, failure: Option<&sqlx::Error>) -> Result<bool, Failed> {
         let fetched = self.source.fetch(failure).await?;
         self.has_fetched.get_or_init(|| ());

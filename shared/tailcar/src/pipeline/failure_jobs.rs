@@ -1,4 +1,5 @@
-//! Which job is enqueued when a job of a type dies. The database does the enqueuing; this only checks the declarations.
+//! Collects and checks a pipeline's declarations of failure jobs. A *failure job* is enqueued when a job of a given
+//! type dies. The database does that enqueuing, not this module.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +7,7 @@ use std::iter::successors;
 
 use crate::JobType;
 
-/// The type of each job type's failure job, with the place in the source that has declared it.
+/// Maps a job type to the type of its failure job, and to the location in the source code of that declaration.
 #[derive(Default)]
 pub(super) struct FailureJobs(BTreeMap<String, (String, String)>);
 
@@ -36,7 +37,8 @@ impl FailureJobs {
         self.0.get(job_type).map(|(failure_type, _)| failure_type.as_str())
     }
 
-    /// Both types need a handler, since only that gives the database their rows.
+    /// Checks that each job type and the type of its failure job both have a handler. The database gets a row for a job
+    /// type only if the type has a handler.
     pub fn check(&self, known: &[JobType]) -> Result<(), String> {
         for (job_type, (failure_type, place)) in &self.0 {
             let is_unknown = |name: &&String| known.iter().all(|known| known.name != *name);

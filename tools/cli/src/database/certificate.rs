@@ -1,4 +1,5 @@
-//! Reads the few fields of a certificate that rustls does not offer, also from one of X.509 version 1, which it cannot parse.
+//! Reads the few fields of a certificate that rustls does not expose. It also reads certificates of X.509 version 1, which
+//! rustls cannot parse.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -11,14 +12,14 @@ use webpki::RawPublicKeyEntity;
 
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
-/// RFC 5280, section 4.1, has the layout.
+/// The fields of an X.509 certificate that the verifier needs. RFC 5280, section 4.1, describes their layout.
 pub(super) struct Certificate<'a> {
     pub is_version_1: bool,
     /// The part that the issuer has signed.
     body: Vec<u8>,
     algorithm: &'a [u8],
     signature: &'a [u8],
-    /// The times count from 1970.
+    /// The period in which the certificate is valid. Both ends are durations since the Unix epoch.
     validity: RangeInclusive<Duration>,
     subject: AnyRef<'a>,
     key: SubjectPublicKeyInfoDer<'static>,
@@ -56,7 +57,7 @@ impl<'a> Certificate<'a> {
         self.validity.contains(&Duration::from_secs(now.as_secs()))
     }
 
-    /// Returns the first one, as libpq does.
+    /// Returns the subject's common name. If there are several, it returns the first, as libpq does.
     pub fn common_name(&self) -> Option<&'a str> {
         let attributes = children(self.subject).ok()?.into_iter().flat_map(children).flatten();
         let mut pairs = attributes.filter_map(|attribute| leading(&children(attribute).ok()?).ok());

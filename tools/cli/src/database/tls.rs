@@ -1,6 +1,7 @@
-//! What libpq makes of `sslmode`, the `ssl…` files of a URL, their `PGSSL…` variables, and the files in `~/.postgresql`.
+//! Reads the settings for TLS as libpq does: from a URL's `sslmode` and other `ssl…` parameters, from the `PGSSL…`
+//! variables, and from the files in `~/.postgresql`.
 //!
-//! Like libpq, it reads the files for each connection, so a renewed certificate needs no restart.
+//! As in libpq, the files are read again for each connection, so a renewed certificate needs no restart.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,10 +20,12 @@ use crate::Error;
 /// The value of `sslrootcert` that stands for the operating system's authorities.
 const SYSTEM: &str = "system";
 
-/// Each file is a path, or its PEM text, which sqlx allows in the variables.
+/// The settings for TLS. A field that stands for a file holds either its path or its PEM text, since sqlx allows such text
+/// in the `PGSSL…` variables.
 pub(super) struct Tls {
     pub mode: PgSslMode,
-    /// It is `None` if nothing is verified, or if only the public authorities are left to trust.
+    /// The file of root certificates, or `system`. It is `None` if the server is not verified, or if there is no root file
+    /// and the public authorities are trusted instead.
     roots: Option<String>,
     revocations: Vec<String>,
     /// The client's certificate and its key.
@@ -44,9 +47,11 @@ impl Tls {
             (PgSslMode::Disable, _) => (mode, None),
             (_, Some(roots)) if roots == SYSTEM => (PgSslMode::VerifyFull, Some(roots)),
             (PgSslMode::Require, Some(roots)) if exists(&roots) => (PgSslMode::VerifyCa, Some(roots)),
-            // With `allow` and `prefer`, libpq goes on without TLS if it cannot verify. So roots would protect nothing.
+            // With `allow` and `prefer`, libpq goes on without TLS if it cannot verify the server, so root certificates
+            // would protect nothing. `require` without a root file verifies nothing either.
             (PgSslMode::Allow | PgSslMode::Prefer | PgSslMode::Require, _) => (mode, None),
-            // libpq refuses this. Anybody can get a certificate from a public authority, so only its name proves anything.
+            // libpq refuses these modes without a root file, while the command trusts the public authorities. Anybody can
+            // get a certificate from those, so the host's name must be checked too.
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, None) => (PgSslMode::VerifyFull, None),
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, roots) => (mode, roots),
         };
@@ -61,7 +66,8 @@ impl Tls {
         Self { mode, roots, revocations, identity: exists(&certificate).then_some((certificate, key)) }
     }
 
-    /// Whether sqlx would go wrong: it trusts the public authorities beside any root, and knows no default files.
+    /// Whether root certificates or a client certificate are in use. sqlx would handle them differently from libpq: it
+    /// trusts the public authorities beside any given root, and does not read the files in `~/.postgresql`.
     pub fn has_files(&self) -> bool {
         !matches!(self.mode, PgSslMode::Disable) && (self.roots.is_some() || self.identity.is_some())
     }
@@ -81,7 +87,7 @@ impl Tls {
         let key = read::<PrivateKeyDer<'_>>("sslkey", key)?.pop();
         let key =
             key.ok_or("sslkey has no key in PEM without a passphrase: convert it with `openssl pkey`")?;
-        // rustls's shorter way would refuse a certificate of version 1.
+        // rustls's `with_client_auth_cert` would be shorter, but would refuse a certificate of X.509 version 1.
         let identity =
             CertifiedKey::new(read("sslcert", certificate)?, provider.key_provider.load_private_key(key)?);
         Ok(config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
@@ -156,7 +162,8 @@ fn exists(file: &str) -> bool {
     is_text(file) || Path::new(file).is_file()
 }
 
-/// No error quotes the content, which may be a key.
+/// Reads the PEM items of `file`, which the setting `parameter` names. No error quotes the file's content, since that may
+/// be a private key.
 fn read<T: PemObject>(parameter: &str, file: &str) -> Result<Vec<T>, Error> {
     let text = if is_text(file) { Ok(file.into()) } else { fs::read(file) };
     let text = text

@@ -1,11 +1,13 @@
-//! Does TLS on sqlx's behalf, where that would trust more or fewer servers than libpq. sqlx takes no verifier of ours.
+//! A proxy inside the command that does TLS on sqlx's behalf. It is used where sqlx would trust more or fewer servers than
+//! libpq, since sqlx cannot be given a custom certificate verifier.
 //!
 //! ```text
 //! sqlx ── plain, on loopback, with a key ──▶ tunnel ── TLS ──▶ server
 //! ```
 //!
-//! The key keeps other users of this machine from borrowing the client's certificate. The tunnel has a thread of its own, so
-//! that nothing which blocks the command delays the renewal of a lease.
+//! The key is a random value that sqlx must send as a startup option. Without that check, other users of this machine could
+//! connect through the tunnel and log in with the client's certificate. The tunnel has a thread of its own, so that code
+//! which blocks the command's other threads cannot delay the renewal of a lease.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -25,19 +27,22 @@ use uuid::Uuid;
 
 use super::tls::Tls;
 
-/// The tunnel reports its failures to sqlx as a server would, with SQLSTATEs of its own in the class of connection errors.
+/// The SQLSTATE for a server that cannot be reached. The tunnel reports its failures to sqlx as a server would, with
+/// SQLSTATEs of its own in the class of connection errors.
 const UNREACHABLE: &str = "08T00";
-/// This one is for a certificate or a setting that a person has to correct.
+/// The SQLSTATE for a certificate or a setting that a person has to correct.
 const MISCONFIGURED: &str = "08T01";
-/// The name of the startup option that has the key.
+/// The name of the startup option in which sqlx sends the tunnel's key.
 const KEY_OPTION: &str = "tailcar.tunnel";
 /// PostgreSQL's `SSLRequest`: its length, and the number 80877103.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
-/// PostgreSQL has the same limit for a startup message.
+/// The largest startup message that the tunnel reads. PostgreSQL has the same limit.
 const STARTUP_BYTES_MAX: u32 = 10_000;
-/// This is longer than any caller waits, and only frees what they have given up.
+/// How long the tunnel waits for a client's startup message, and then for the server's first response. Callers time out
+/// sooner, so this limit only frees the connections that they have abandoned.
 const OPEN_TIME: Duration = Duration::from_secs(30);
-/// An accept fails while the process has no descriptor left.
+/// The pause after a failed `accept`. That call keeps failing while the process has no file descriptor left, so the loop
+/// would otherwise spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) fn is_from_tunnel(error: &sqlx::Error) -> bool {
@@ -68,7 +73,7 @@ pub(super) struct Tunnel {
 }
 
 impl Tunnel {
-    /// The tunnel lasts as long as the process.
+    /// Starts a tunnel to `server` on a free loopback port. The tunnel lasts as long as the process.
     pub fn open(server: Arc<Server>) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -86,7 +91,7 @@ impl Tunnel {
         Ok(Self { address, key, server })
     }
 
-    /// Leads new connections to `server`, and returns `login` with the tunnel's address.
+    /// Makes the tunnel forward new connections to `server`. Returns `login` with the tunnel's address and key.
     pub fn lead_to(&self, server: Arc<Server>, login: PgConnectOptions) -> PgConnectOptions {
         self.server.send_replace(server);
         let login = login.hostaddr(self.address.ip()).port(self.address.port());
@@ -115,7 +120,7 @@ async fn carry(mut client: TcpStream, key: String, server: Arc<Server>) -> io::R
     }
 }
 
-/// Returns the client's first message without the key, and fails if it has none.
+/// Reads the client's startup message, and returns it with the key removed. Fails if the message lacks the key.
 async fn read_startup(client: &mut TcpStream, key: &str) -> io::Result<Vec<u8>> {
     let length = client.read_u32().await?.clamp(8, STARTUP_BYTES_MAX);
     let (version, mut pairs) = (client.read_u32().await?, vec![0; length as usize - 8]);
@@ -124,7 +129,8 @@ async fn read_startup(client: &mut TcpStream, key: &str) -> io::Result<Vec<u8>> 
     with_length(&[&version.to_be_bytes(), pairs.ok_or(io::ErrorKind::PermissionDenied)?.as_bytes()].concat())
 }
 
-/// A pooler may refuse even empty `options`, so they are left out if they had only the key.
+/// Removes `key` from the startup parameters in `pairs`, or returns `None` if it is not there. If `options` held only the
+/// key, that parameter is left out, since a pooler may refuse it even when it is empty.
 fn without_key(pairs: &str, key: &str) -> Option<String> {
     let rest = pairs.replacen(&format!("\0options\0{key}\0"), "\0", 1).replacen(key, "", 1);
     (rest != pairs).then_some(rest)
@@ -149,7 +155,8 @@ fn misconfigured(text: String) -> Failure {
 }
 
 impl Server {
-    /// Waits for the first response, since with TLS 1.3 only that shows whether the server takes the client's certificate.
+    /// Connects, sends the startup message, and waits for the server's first response. With TLS 1.3, only that response
+    /// shows whether the server accepts the client's certificate.
     async fn start(&self, startup: &[u8]) -> Result<impl Stream + use<>, Failure> {
         let mut stream = BufReader::new(self.connect().await?);
         let exchange = async {
@@ -186,7 +193,8 @@ impl Server {
         }
     }
 
-    /// Reads exactly one byte, so that nothing which was sent in plain text counts as encrypted.
+    /// Connects, asks the server for TLS, and returns its response. Exactly one byte is read, so that no further plain text
+    /// can be mistaken for data that came through TLS.
     async fn ask_for_tls(&self) -> io::Result<(TcpStream, u8)> {
         let mut stream = TcpStream::connect((&*self.address, self.port)).await?;
         stream.set_nodelay(true)?;

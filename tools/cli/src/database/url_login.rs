@@ -1,4 +1,5 @@
-//! The login in `DATABASE_URL`. After a failure it asks Django for a new one, or lets [the tunnel](super::tunnel) do TLS.
+//! Turns `DATABASE_URL` into a login. After a failed connection it asks Django for a new URL, if the command runs under
+//! `manage.py`. If the failure concerned TLS, later connections go through [the tunnel](super::tunnel).
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +16,8 @@ use crate::Error;
 use crate::python::Django;
 
 pub struct UrlLogin {
-    /// The login's first address, for messages. The tunnel hides it from the pool.
+    /// The server's address as the URL gave it at the start, for messages. The pool's options cannot serve for that,
+    /// since they may have the tunnel's address instead.
     pub(super) address: PgConnectOptions,
     pub(super) django: Option<Django>,
     state: Mutex<State>,
@@ -23,13 +25,13 @@ pub struct UrlLogin {
 
 struct State {
     url: String,
-    /// Once a connection has needed the tunnel, all later ones take it.
+    /// The tunnel, if a connection has needed it. All later connections that may use TLS then go through it too.
     tunnel: Option<Tunnel>,
     login: PgConnectOptions,
 }
 
 impl UrlLogin {
-    /// Returns `None` if the variable is not set.
+    /// Returns `None` if `DATABASE_URL` is not set.
     pub fn from_environment() -> Result<Option<Self>, Error> {
         super::is_set("DATABASE_URL")
             .then(|| Self::new(std::env::var("DATABASE_URL").unwrap_or_default()))
@@ -62,7 +64,8 @@ impl UrlLogin {
 }
 
 impl State {
-    /// Makes `login` from `url`. It sets nothing for the session, which a pooler would refuse.
+    /// Makes `login` from `url`, and opens the tunnel if the TLS files or `failure` call for it. The login has no session
+    /// settings of Tailcar's, since a pooler would refuse those.
     fn route(&mut self, failure: Option<&sqlx::Error>) -> Result<(), Error> {
         let (url, login) = (Url::parse(&self.url)?, pool::parse(&self.url)?.extra_float_digits(None));
         if login.get_socket().is_some() || login.get_host().starts_with('/') {
@@ -93,12 +96,13 @@ fn server(url: &Url, login: &PgConnectOptions) -> Server {
     Server { host, address, port: login.get_port(), tls: Tls::of(url, login.get_ssl_mode()) }
 }
 
-/// Whether libpq might have got further than sqlx. If not, the tunnel at least says why in words.
+/// Whether to try the tunnel after `failure`, because libpq might have connected where sqlx did not. If the tunnel fails
+/// too, its error at least explains the cause.
 fn needs_tunnel(tls: &Tls, failure: &sqlx::Error) -> bool {
     match failure {
         sqlx::Error::Tls(_) => true,
         sqlx::Error::Io(error) => matches!(error.get_ref(), Some(cause) if cause.is::<rustls::Error>()),
-        // In this mode libpq tries TLS after a refusal, and sqlx never does.
+        // With `sslmode=allow`, libpq tries again with TLS after the server has refused a plain login. sqlx never does.
         refusal => matches!(tls.mode, PgSslMode::Allow) && is_refused(refusal),
     }
 }

@@ -1,7 +1,7 @@
 //! Verifies a server's certificate as libpq does.
 //!
-//! rustls decides, by the rules of the web. PostgreSQL's manual teaches three things that those forbid and libpq accepts, so
-//! they are accepted here too:
+//! rustls does the verification, by the rules for certificates on the web. PostgreSQL's manual teaches three setups that
+//! those rules forbid and libpq accepts, so they are accepted here too:
 //!
 //! - a self-signed certificate that is its own root;
 //! - a certificate of X.509 version 1, if a root has signed it directly;
@@ -21,7 +21,8 @@ use super::certificate::Certificate;
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub provider: Arc<CryptoProvider>,
-    /// Without this, any certificate will do, as with `sslmode=require`.
+    /// What the server's certificate is verified against. With `None`, any certificate is accepted, as with
+    /// `sslmode=require`.
     pub trust: Option<Trust>,
 }
 
@@ -44,7 +45,7 @@ impl Trust {
         if !parsed.is_valid_at(now) {
             return Err(CertificateError::Expired.into());
         }
-        // rustls would trust a root that has expired.
+        // Leave out the roots that are not valid now, since rustls would trust a root that has expired.
         let is_current =
             |root: &&CertificateDer<'_>| Certificate::parse(root).is_ok_and(|root| root.is_valid_at(now));
         let roots: Vec<_> = self.roots.iter().filter(is_current).cloned().collect();
@@ -53,7 +54,8 @@ impl Trust {
             let has_issued = || Certificate::parse(root).is_ok_and(|root| parsed.is_issued_by(&root, known));
             root == server || (parsed.is_version_1 && !constrains_names(root) && has_issued())
         };
-        // Only rustls can look a certificate up in a revocation list.
+        // Accept a certificate that is itself a root, or is of version 1 and signed by a root. That shortcut is not taken if
+        // there are revocation lists, since only rustls can look a certificate up in those.
         if self.revocations.is_empty() && roots.iter().any(vouches) {
             return Ok(());
         }
@@ -66,7 +68,8 @@ impl Trust {
         let of_web = of_web.with_crls(self.revocations.clone()).enforce_revocation_expiration().build();
         let of_web = of_web.map_err(|error| Error::General(error.to_string()))?;
         match of_web.verify_server_cert(server, intermediates, name, &[], now) {
-            // rustls checks the name last.
+            // rustls checks the name last, so an error about the name means that the issuer is trusted. `verify_name` checks
+            // the name if the mode asks for that.
             Ok(_) | Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. })) => Ok(()),
             Err(error) => Err(error),
         }
@@ -87,7 +90,8 @@ impl Trust {
                 verified => return verified,
             }
         }
-        // rustls has not compared the common name with the names that an authority is limited to.
+        // The certificate has no alternative names, so its common name decides. That name is refused if any authority is
+        // limited to certain names, since rustls has not checked it against those limits.
         let is_constrained =
             self.roots.iter().any(constrains_names) || intermediates.iter().any(constrains_names);
         match parsed.common_name() {
@@ -101,7 +105,7 @@ fn constrains_names(authority: &CertificateDer<'_>) -> bool {
     !webpki::anchor_from_trusted_cert(authority).is_ok_and(|anchor| anchor.name_constraints.is_none())
 }
 
-/// A leading `*` stands for one label.
+/// Whether `host` matches `pattern`, in which a leading `*` stands for exactly one label of the host's name.
 fn matches(pattern: &str, host: &str) -> bool {
     match (pattern.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, of_host))) => domain.eq_ignore_ascii_case(of_host),

@@ -1,6 +1,7 @@
 //! Under `manage.py tailcar`, asks Django how it logs in now.
 //!
-//! Each question starts a new process, which reads the settings again. No idle Django stays in memory for it.
+//! Each request for the login starts a new Python process, which reads Django's settings again. So no idle
+//! Django has to stay in memory between requests.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use tokio::time::timeout;
 use super::app::{Handover, local_command};
 use crate::Error;
 
-/// This covers importing a large service, and trying each of its hosts.
+/// How long the command waits for the new process to report Django's login. The process may have to import a
+/// large service, and then try each of the database's hosts in turn.
 const ANSWER_TIME: Duration = Duration::from_mins(2);
 
 #[derive(Deserialize)]
@@ -33,7 +35,8 @@ impl Django {
         Some(Self { settings: watch::Sender::new(Handover::read()?.settings?) })
     }
 
-    /// It changes when a new process has other settings than those that are running.
+    /// Returns a receiver for the digest of Django's login settings. The digest changes when a new process
+    /// reads other settings than the running processes have read.
     pub fn settings(&self) -> watch::Receiver<String> {
         self.settings.subscribe()
     }
@@ -43,7 +46,7 @@ impl Django {
         let process = command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let ended = timeout(ANSWER_TIME, process.wait_with_output()).await;
         let ended = ended.map_err(|_| format!("Django has not named its login within {ANSWER_TIME:?}"))??;
-        // serde's error might quote the password.
+        // Drop serde's error, since it might quote the password.
         match serde_json::from_slice(&ended.stdout).map_err(|_| "Django could not be asked for its login")? {
             Answer::Failure { error } => {
                 Err(format!("Django cannot connect either: {}", error.trim()).into())

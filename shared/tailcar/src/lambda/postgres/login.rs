@@ -1,4 +1,4 @@
-//! The login that the settings describe: a URL, a secret, or a user for whom IAM tokens are signed.
+//! Makes a database login from the settings, which give a URL, a secret, or a user for whom IAM tokens are signed.
 
 use std::time::Duration;
 
@@ -15,17 +15,18 @@ use crate::process::{Failed, settings};
 
 /// Root certificates of RDS and its proxies; see `certificates/README.md`.
 const RDS_ROOTS: &[u8] = include_bytes!("../../../certificates/rds.pem");
-/// A secret is fetched again after this time. Open connections outlive a changed password, but new ones would
-/// be refused until then.
+/// How long a login from a secret is used before the secret is read again. Open connections outlive a changed password,
+/// but new connections would be refused until that read.
 pub(super) const SECRET_HELD_MAX: Duration = Duration::from_mins(5);
-/// A token ends early if its credentials do, and signing one takes microseconds. So none gets old.
+/// How long an IAM token is used before a new token is signed. The time is short because a token expires early if its AWS
+/// credentials do, and signing takes only microseconds.
 const TOKEN_HELD_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct Login {
     pub(super) access: Access,
     aws: SdkConfig,
-    /// These lack a token, and anything that comes from a secret.
+    /// The connection options, without the IAM token and without anything that comes from a secret.
     options: PgConnectOptions,
     signer: Signer,
 }
@@ -36,7 +37,8 @@ impl Login {
         Ok(Self { access, aws: aws.clone(), options, signer: Signer::new(aws) })
     }
 
-    /// For a process that is no function. It asks nothing of the session, which may be the service's or lead to a pooler.
+    /// Reads the login of a process that is not one of a stack's functions. The login sets no session limits, since its
+    /// connections may belong to the user's service or go through a pooler.
     pub fn from_environment(aws: &SdkConfig) -> Result<Self, Failed> {
         let settings = settings::read(|env| {
             env.set_default("DATABASE_CONNECTIONS_MAX", "1");
@@ -46,7 +48,7 @@ impl Login {
         Ok(Self { options: login.options.extra_float_digits(None), ..login })
     }
 
-    /// Signs a token, or reads the secret.
+    /// Returns the options for a new connection, for which it signs a token or reads the secret if the login needs that.
     pub(super) async fn current(&self) -> Result<PgConnectOptions, Error> {
         let options = self.options.clone();
         match self.access {

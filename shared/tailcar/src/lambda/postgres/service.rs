@@ -1,4 +1,4 @@
-//! A pool for the user's own service, which logs in as the functions do.
+//! A connection pool for the user's own service, which logs in as a stack's functions do.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -24,15 +24,16 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 ///
-/// It reads the variables of a stack's functions: `DATABASE_URL`, or else `DATABASE_SECRET_ARN`, or `DATABASE_IAM_USER` with
-/// `DATABASE_HOST` and `DATABASE_NAME`. It makes no settings for the session, so the pool suits your own statements and a
-/// [`Worker`](crate::Worker) alike.
+/// The login comes from the same environment variables that a stack's functions read: `DATABASE_URL`, or else
+/// `DATABASE_SECRET_ARN`, or `DATABASE_IAM_USER` with `DATABASE_HOST` and `DATABASE_NAME`. The pool changes no session
+/// settings, so it suits your own statements and a [`Worker`](crate::Worker) alike.
 ///
-/// A task renews the login and keeps one connection ready, until you [close](PgPool::close) the pool.
+/// A background task renews the login and keeps one connection ready, until you [close](PgPool::close) the pool.
 ///
 /// # Errors
 ///
-/// The variables are wrong, or the first connection fails. The error names expired AWS credentials as the cause.
+/// The variables are wrong, or the first connection fails. If the cause is that the AWS credentials have expired, the error
+/// says so.
 pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
     let login = Login::from_environment(&aws::load_without_calls().await)?;
     let db = options.connect_lazy_with(login.initial());
@@ -48,7 +49,8 @@ pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
     Ok(db)
 }
 
-/// The service's own statements report no failure to the keeper. So this opens the connection that they would need next.
+/// Opens a connection whenever the pool has no idle connection and is not full. The service's own statements do not report a
+/// failed login to the keeper, but `pool::acquire` does, and the keeper then renews the login.
 async fn notice_failures(db: &PgPool) -> Infallible {
     loop {
         sleep(WATCH_INTERVAL).await;

@@ -1,5 +1,5 @@
-//! An IAM token in place of a password: a presigned request that RDS checks when a connection is opened.
-//! Signing it needs no call; it is valid for fifteen minutes.
+//! Signs IAM tokens, which RDS accepts in place of a password. A token is a presigned request that RDS checks when a
+//! connection is opened. Signing needs no network call, and a token is valid for fifteen minutes.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,22 +18,25 @@ use crate::fault::FaultPoint;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
-/// The maximum of RDS, and as long as the longest invocation.
+/// How long a token is valid. This is the most that RDS allows, and equals the longest invocation in Lambda.
 const VALID_FOR: Duration = Duration::from_mins(15);
-/// A token ends with its credentials, so those are renewed early. EC2 offers new ones at least five minutes ahead.
+/// How long before their expiry the AWS credentials are renewed. A token expires with the credentials that signed it,
+/// and EC2 offers new credentials at least five minutes ahead.
 const RENEW_AHEAD: Duration = Duration::from_mins(4);
-/// Credentials that still work are renewed at most this often, since that may call STS or start a program.
+/// The shortest time between two renewals of credentials that still work. A renewal may call STS or start a program.
 const RENEW_PAUSE: Duration = Duration::from_secs(30);
 const RENEW_TIME: Duration = Duration::from_secs(20);
-/// In a VPC there may be no route to STS.
+/// How long to wait for STS to say whether the credentials have expired. The time is short, since a VPC may have no
+/// route to STS.
 const STS_TIME: Duration = Duration::from_secs(3);
 const EXPIRED: &str = "the AWS credentials have expired: renew them";
 
-/// Holds the credentials between two tokens. The SDK caches them only within its clients.
+/// Signs tokens, and caches the AWS credentials from one token to the next. The SDK caches credentials only within its
+/// own clients.
 #[derive(Debug)]
 pub(super) struct Signer {
     aws: SdkConfig,
-    /// With the time at which they were last asked for.
+    /// The cached credentials, and the time at which their provider was last asked for new credentials.
     held: Mutex<Option<(Credentials, Instant)>>,
 }
 
@@ -47,7 +50,8 @@ impl Signer {
         sign(self.credentials().await?, region.as_ref(), options)
     }
 
-    /// Explains a refused token. Temporary credentials from the environment have no known end, and RDS gives no reason.
+    /// Fails if the AWS credentials have expired, to explain why RDS has refused a token. It asks STS, since RDS gives
+    /// no reason, and temporary credentials from the environment have no known expiry.
     pub async fn require_unexpired(&self) -> Result<(), Failed> {
         let credentials = self.credentials().await?;
         if credentials.session_token().is_none() {
@@ -128,7 +132,8 @@ mod tests {
 
     use super::*;
 
-    /// Its credentials end at `expiry`, and have the keys key0, key1 and so on.
+    /// Returns a signer whose credentials expire at `expiry`. Each renewal has the next access key: `key0`, `key1` and
+    /// so on.
     fn signer(expiry: SystemTime) -> Signer {
         let count = Arc::new(AtomicU32::new(0));
         let provider = provide_credentials_fn(move || {
