@@ -8,14 +8,14 @@ use utoipa::ToSchema;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// What a person did with jobs.
+/// An entry of the audit log: an operator's action on jobs or on a destination.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Action {
     pub action_id: i64,
     pub acted_at: DateTime<Utc>,
     /// `REDRIVE`, `DISMISS`, `CANCEL`, `RUN_NOW`, `PAUSE`, `RESUME`, `DELETE` or `COPY`.
     pub action: String,
-    /// Nothing was changed.
+    /// True if the action was only a preview, and changed nothing.
     pub dry_run: bool,
     pub who: String,
     pub why: String,
@@ -23,9 +23,10 @@ pub struct Action {
     pub result: serde_json::Value,
     /// The destination that was paused or resumed.
     pub destination: Option<String>,
-    /// The first three jobs that it changed, or would have.
+    /// The ids of the first three jobs that the action changed, or that a preview would have changed.
     pub job_ids: Vec<String>,
-    /// The list of actions is full, so there may be older ones. The same in each action, since the list is a bare array.
+    /// True if the list of actions has reached its limit, so there may be older actions. Every action in the list has
+    /// the same value, since the response is a bare array with no other place for it.
     pub list_is_capped: bool,
 }
 

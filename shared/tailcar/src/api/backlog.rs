@@ -32,12 +32,12 @@ const DRAIN_SECONDS_MAX: u64 = 12 * 3_600;
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Backlog {
     pub jobs: u64,
-    /// Counting has stopped at 2,000,000.
+    /// True if counting stopped at 2,000,000 jobs, so the backlog may be larger.
     pub is_capped: bool,
     pub measured_at: DateTime<Utc>,
-    /// No worker or reconciler has measured it for three minutes. It may be larger or smaller by now.
+    /// True if no worker or reconciler has measured the backlog for three minutes. It may be larger or smaller by now.
     pub is_outdated: bool,
-    /// By how many jobs it has grown in a minute, over the last three. Null in its first minute.
+    /// By how many jobs a minute the backlog has grown over the last three minutes. Null during the backlog's first minute.
     pub growth_per_minute: Option<i64>,
     pub largest_type: Option<Part>,
     pub largest_group: Option<Part>,
@@ -45,7 +45,7 @@ pub struct Backlog {
     trend: Trend,
 }
 
-/// A part of a backlog. That of a group is estimated from a sample.
+/// The share that one job type or one group has in a backlog. A group's share is estimated from a sample.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Part {
     pub name: String,

@@ -13,24 +13,24 @@ use crate::monitor::gauges::COUNT_MAX;
 /// Dead jobs whose errors differ only in numbers, ids and mail addresses.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Cause {
-    /// Stands for all of them in a redrive or dismissal.
+    /// The id of this cause. In a redrive or a dismissal, it selects all jobs with this cause.
     pub cause: String,
     pub destination: String,
     pub reason: String,
     /// Null if the jobs have several types.
     pub job_type: Option<String>,
     pub jobs: u64,
-    /// Its destination has more dead jobs than were counted, so `jobs` means "this many or more".
+    /// True if the destination has more dead jobs than were counted, so `jobs` means "this many or more".
     pub is_capped: bool,
     pub first: DateTime<Utc>,
     pub last: DateTime<Utc>,
-    /// Of the newest job.
+    /// The last error of the job that died most recently.
     pub error: Option<String>,
-    /// What to do.
+    /// What an operator can do about these jobs.
     pub advice: &'static str,
-    /// The newest 100.
+    /// The ids of the 100 jobs that died most recently.
     pub job_ids: Vec<String>,
-    /// The types of those jobs that were ticks of a schedule.
+    /// The types of the periodic jobs among these dead jobs.
     #[serde(skip)]
     pub periodic_types: Vec<String>,
 }

@@ -22,31 +22,32 @@ use crate::monitor::throughput::{self, Minute};
 /// The `trouble` of a destination that has work but no lane, which means that no relay or worker has ever run it.
 pub const UNKNOWN_DESTINATION: &str = "no pipeline has run this destination";
 
-/// A queue and the jobs of its consumer. Counts stop at 2,000.
+/// The state of a destination: its queue, and the jobs of its consumer. Counts stop at 2,000.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Destination {
     pub destination: String,
-    /// Events that were not sent yet.
+    /// How many events in the outbox have not been sent to the queue yet.
     pub unsent: u64,
-    /// Jobs that are due and neither done nor dead, sent or not.
+    /// How many jobs are due and have not finished, whether or not they have been sent to the queue.
     pub unfinished: u64,
-    /// Of these: claimed by a consumer.
+    /// How many of the unfinished jobs a consumer has claimed.
     pub running: u64,
-    /// Of the running ones: nobody renews their leases, so they wait to be taken over.
+    /// How many of the running jobs wait to be taken over, because nobody renews their leases.
     pub lease_ended: u64,
-    /// Of the unfinished ones: wait for another attempt.
+    /// How many of the unfinished jobs wait for another attempt.
     pub retrying: u64,
-    /// Of the unfinished ones: wait for their turn in a group, or for the destination's rate. That wait is not in `oldest_seconds`.
+    /// How many of the unfinished jobs wait for their turn in a group, or for the destination's rate. That wait does not count
+    /// towards `oldest_seconds`.
     pub parked: u64,
     pub oldest_seconds: u64,
-    /// Jobs that wait for a person.
+    /// How many dead jobs wait for an operator to redrive or dismiss them.
     pub dead: u64,
-    /// Why nothing is sent at the moment.
+    /// Why nothing is sent to the destination's queue at the moment.
     pub trouble: Option<String>,
-    /// Jobs that are not due yet.
+    /// How many jobs are not due yet.
     pub scheduled: u64,
     pub paused_until: Option<DateTime<Utc>>,
-    /// Null if its handler paused it.
+    /// Who paused the destination. Null if its own handler paused it.
     pub paused_by: Option<String>,
     /// Jobs that succeeded, or integration events that were sent, in the last five minutes.
     pub recently_succeeded: u64,
@@ -54,7 +55,7 @@ pub struct Destination {
     pub recently_failed: u64,
     /// The names of the counts that mean "this many or more".
     pub capped: Vec<&'static str>,
-    /// The size of `unfinished` beyond the cap, and its trend. Null if it is small or was not measured.
+    /// The number of unfinished jobs without the limit of 2,000, and its trend. Null if the backlog is small or was not measured.
     pub backlog: Option<Backlog>,
     /// The age of the oldest integration event that was not sent yet.
     #[serde(skip)]

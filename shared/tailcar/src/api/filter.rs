@@ -18,7 +18,8 @@ pub const LIMIT_MAX: u16 = 1_000;
 #[serde(default, deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Filter {
-    /// One of dead, retrying, running, queued, scheduled, succeeded and cancelled. Without it, all in this order.
+    /// Lists only jobs in this state: dead, retrying, running, queued, scheduled, succeeded or cancelled. Without this
+    /// parameter, jobs of all states are listed, in that order.
     #[serde(deserialize_with = "state")]
     #[param(value_type = Option<String>)]
     pub state: Option<JobState>,
@@ -32,14 +33,16 @@ pub struct Filter {
     /// The beginning of a key, or at least eight characters of the beginning of an id.
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
-    /// In place of `search`, and finds what that does. It also finds any part of a key, an error or a payload of up to
-    /// 2 kB, in either case, among the newest 20,000 finished jobs and up to 5,000 of each other list.
+    /// A text to search for, given in place of `search`. It finds the same jobs as `search`. It also finds the text anywhere
+    /// in a key, an error or a payload of up to 2 kB, ignoring case. That wider search examines the newest 20,000 finished
+    /// jobs, and up to 5,000 jobs of each other list, such as a destination's due jobs.
     #[serde(deserialize_with = "unless_blank")]
     pub contains: Option<String>,
-    /// Only jobs that finished before this time or date, newest first. Give a list's `searched_back_to` to go on from there.
+    /// Lists only jobs that finished before this time or date, newest first. To continue a search, pass the
+    /// `searched_back_to` of its last response.
     #[serde(deserialize_with = "time")]
     pub before: Option<DateTime<Utc>>,
-    /// 1 to 1,000; 50 by default.
+    /// The most jobs to list, from 1 to 1,000. The default is 50.
     pub limit: Option<u16>,
 }
 

@@ -1,8 +1,8 @@
 //! Reads a list of jobs, by state or by search.
 //!
-//! `scan` plans which indexes are read, and this module runs those scans and merges their results. A scan is bounded, so a list
-//! may be incomplete. For finished jobs it then says how far back it has searched, and a request with that time as `before`
-//! continues from there.
+//! The module `scan` plans which indexes are read, and this module runs those scans and merges their results. A scan reads a
+//! limited number of jobs, so a list may be incomplete. For finished jobs the list then says how far back the search went, and
+//! a request with that time as `before` continues from there.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -20,8 +20,8 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobState;
 
-/// The resolution of PostgreSQL's times. A search that continues from this much after a job's time includes all jobs of that
-/// time.
+/// The resolution of PostgreSQL's times. `before` is exclusive, so a search that must include the jobs of a certain time
+/// continues from that time plus this much.
 const TICK: TimeDelta = TimeDelta::microseconds(1);
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -36,22 +36,24 @@ pub struct ListedJob {
     pub state: JobState,
     pub attempts: i32,
     pub max_attempts: i32,
-    /// When it finished; if it is retrying, its next attempt; otherwise when it is or was due.
+    /// When the job finished. For a retrying job this is the time of its next attempt, and for any other unfinished job the
+    /// time at which it is or was due.
     pub at: DateTime<Utc>,
-    /// When the attempt began that is running or has succeeded, if its consumer has recorded that.
+    /// When the job's running or successful attempt began, if its consumer has recorded that.
     pub started_at: Option<DateTime<Utc>>,
-    /// Its state is running, but nobody renews its lease. It waits for another consumer to take it over.
+    /// True if the job's state is running, but nobody renews its lease. The job waits for another consumer to take it over.
     pub lease_ended: bool,
-    /// Its state is retrying, but no attempt has failed: its handler has asked to be called again later.
+    /// True if the job's state is retrying because its handler has asked to be called again later, and not because the attempt
+    /// failed.
     pub snoozed: bool,
-    /// The first 500 characters of its last error.
+    /// The first 500 characters of the job's last error.
     pub error: Option<String>,
     pub dead_reason: Option<String>,
     pub dismissed: bool,
-    /// The part of its payload that matched `contains`, with some text around it.
+    /// The part of the job's payload that matched `contains`, with some text around it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excerpt: Option<String>,
-    /// Its time in the index of finished jobs in which it was found.
+    /// The time by which the job is sorted in an index of finished jobs, if the scan found it in such an index.
     #[serde(skip)]
     indexed_at: Option<DateTime<Utc>>,
 }
@@ -70,14 +72,15 @@ fn as_word<S: Serializer>(state: &JobState, serializer: S) -> Result<S::Ok, S::E
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct JobList {
     pub jobs: Vec<ListedJob>,
-    /// More jobs match than the limit allows.
+    /// True if more jobs match than `limit` allows.
     pub more: bool,
-    /// The scan stopped at its bound, so further jobs may match.
+    /// True if the search stopped before it had examined every job, so further jobs may match.
     pub partial: bool,
-    /// Not all unfinished jobs were examined. `before` does not reach the others.
+    /// True if some unfinished jobs were not examined. A request with `before` cannot find those jobs, since it searches only
+    /// finished jobs.
     pub partial_backlog: bool,
-    /// Jobs that finished before this time may match too. Give it as `before` to go on: that skips no job, but may list one
-    /// again.
+    /// Jobs that finished before this time may match too. To continue the search, pass this time as `before`. The next list
+    /// then skips no job, but may repeat a job of this list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub searched_back_to: Option<DateTime<Utc>>,
 }
@@ -87,7 +90,7 @@ impl JobList {
         let plan = Scan::plan(filter, counts);
         let mut unread = plan.len();
         let scans: Vec<_> = plan.into_iter().map(|scan| Self::scan(db, scan, filter)).collect();
-        // A search usually needs all its scans, so two run at once. A plain list usually needs only the first.
+        // A search usually needs all its scans, so two scans run at once. A plain list usually needs only the first scan.
         let mut scans = stream::iter(scans).buffered(if filter.is_selective() { 2 } else { 1 });
         let (mut list, mut seen) = (Self::default(), HashSet::new());
         while let Some(found) = scans.try_next().await? {
@@ -97,8 +100,8 @@ impl JobList {
             list.searched_back_to = list.searched_back_to.max(found.searched_back_to);
             // A job that changes its state between two scans is found by both, and must be listed only once.
             list.jobs.extend(found.jobs.into_iter().filter(|job| seen.insert(job.job_id.clone())));
-            // If a single index of finished jobs is left, it is read even though the list is full. Only then can the search be
-            // continued.
+            // If a single index of finished jobs is left, it is read even though the list is full, because `cut` can offer a
+            // time from which to continue only after all indexes have been read.
             let is_nearly_done = unread == 1 && list.jobs.last().is_some_and(|job| job.indexed_at.is_some());
             if filter.before.is_none() && !is_nearly_done && list.jobs.len() > filter.limit().into() {
                 break;
@@ -145,8 +148,8 @@ impl JobList {
             state.map(JobState::as_str),
             filter.destination,
             i64::from(most),
-            // Two rows beyond the limit are asked for. One shows that there are more jobs. The other may be the last row that
-            // the scan read, which is returned even if it does not match.
+            // Ask for two rows beyond the limit. The first extra row shows that there are more jobs. The second leaves room for
+            // the last row that the scan read, which is returned even if it does not match.
             i64::from(filter.limit()) + 2,
             filter.job_type,
             &part.map(spellings).unwrap_or_default(),
@@ -158,8 +161,8 @@ impl JobList {
         .await?;
         let partial = rows.iter().any(|row| row.is_last);
         let reached = rows.iter().filter(|row| row.is_last).filter_map(|row| row.indexed_at).max();
-        // Only a scan with `before` has read all jobs of the last time that it reached. After any other, that time is searched
-        // again.
+        // Only a scan with `before` has read all jobs that share the oldest time that it reached. After any other scan, the
+        // next request must search that time again.
         let searched_back_to = reached.map(|time| if filter.before.is_some() { time } else { time + TICK });
         let jobs = rows.into_iter().filter(|row| row.matches).filter_map(|row| {
             Some(ListedJob {

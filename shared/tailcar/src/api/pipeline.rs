@@ -23,7 +23,7 @@ pub(super) struct Pipeline {
     /// For how long the oldest unfinished job, or unsent integration event, has waited.
     pub oldest_seconds: u64,
     pub destinations: Vec<Destination>,
-    /// Dead jobs that wait for a person, by cause.
+    /// The dead jobs that need an operator, grouped by cause.
     pub causes: Vec<Cause>,
     /// Messages in dead-letter queues that belong to no known job.
     pub quarantined_messages: u64,

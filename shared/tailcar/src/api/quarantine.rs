@@ -11,20 +11,20 @@ use crate::job::values::unsigned;
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Quarantine {
-    /// The newest 100.
+    /// The newest 100 quarantined messages.
     pub messages: Vec<QuarantinedMessage>,
-    /// The list is full, so there may be older ones.
+    /// True if the list has reached its limit, so there may be older messages.
     pub is_capped: bool,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct QuarantinedMessage {
     pub message_id: String,
-    /// The ARN of its dead-letter queue.
+    /// The ARN of the dead-letter queue in which the message was found.
     pub queue: String,
     pub reason: String,
     pub detail: String,
-    /// The first 4,000 characters.
+    /// The first 4,000 characters of the message's body.
     pub body: Option<String>,
     pub body_truncated: bool,
     pub first_seen_at: DateTime<Utc>,

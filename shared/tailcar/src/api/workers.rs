@@ -17,7 +17,8 @@ pub const GONE_MAX: i64 = 50;
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Workers {
-    /// Those that run come first, and then those that were seen last. Workers before 0.1.3 are not listed.
+    /// The live workers come first, followed by the stopped or silent workers that were seen most recently. Workers
+    /// before 0.1.3 are not listed.
     pub workers: Vec<Worker>,
     /// More workers have stopped or fallen silent than are listed.
     pub more: bool,
@@ -29,17 +30,18 @@ pub struct Worker {
     pub host: String,
     pub pid: i64,
     pub state: WorkerState,
-    /// What its health check said when it was last seen. Null for a worker before 0.1.4.
+    /// What the worker's health check said when the worker was last seen. Null for a worker before 0.1.4.
     pub health: Option<String>,
-    /// The version of Tailcar.
+    /// The version of Tailcar that the worker runs.
     pub version: String,
-    /// What `TAILCAR_SERVICE_VERSION` says.
+    /// The version of the user's service, from the worker's `TAILCAR_SERVICE_VERSION`.
     pub service_version: Option<String>,
-    /// The concurrency of each destination that it runs.
+    /// The destinations that the worker runs, each with its concurrency.
     pub destinations: BTreeMap<String, u64>,
-    /// How many jobs it held when it was last seen.
+    /// How many jobs the worker held when it was last seen.
     pub running: u64,
-    /// The 20 of those that it had held for longest, without those of the last second.
+    /// The ids of the 20 jobs that the worker had held for longest when it was last seen. Jobs that it had held for
+    /// less than a second are left out.
     pub job_ids: Vec<String>,
     pub started_at: DateTime<Utc>,
     pub seen_at: DateTime<Utc>,
@@ -47,7 +49,8 @@ pub struct Worker {
     pub lease_seconds: u64,
     #[serde(skip)]
     pub is_beside_stack: bool,
-    /// A job that may have killed a worker, and the latest end of the others' wait for it.
+    /// The id of a job in this worker that may have crashed a worker, and the time until which other jobs wait for it
+    /// at most.
     #[serde(skip)]
     pub suspect: Option<(String, DateTime<Utc>)>,
     #[serde(skip)]
@@ -59,11 +62,12 @@ pub struct Worker {
 pub enum WorkerState {
     Starting,
     Running,
-    /// It takes no more jobs, and lets those end that it has.
+    /// The worker takes no more jobs, and lets its running jobs end.
     Stopping,
-    /// It lives, but cannot take jobs or record their outcomes. Its `health` says why.
+    /// The worker is alive, but cannot take jobs or record their outcomes. Its `health` says why.
     InTrouble,
-    /// It has not been seen for a lease, or for 30 s, and has not said that it stops.
+    /// The worker has written no heartbeat for 30 s, or for one lease if that is shorter, and has not reported that it
+    /// stopped.
     Silent,
     Stopped,
 }

@@ -94,7 +94,7 @@ impl Kind {
     }
 }
 
-/// Something that needs attention.
+/// A problem of the pipeline that needs an operator's attention.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Finding {
     pub severity: Severity,
@@ -108,7 +108,7 @@ pub struct Finding {
     pub job_type: Option<String>,
     pub summary: String,
     pub advice: String,
-    /// The page that shows more.
+    /// The path of the console's page that shows more about the problem.
     pub link: Option<String>,
 }
 
