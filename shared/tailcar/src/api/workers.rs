@@ -41,7 +41,7 @@ pub struct Worker {
     /// How many jobs the worker held when it was last seen.
     pub running: u64,
     /// The ids of the 20 jobs that the worker had held for longest when it was last seen. Jobs that it had held for
-    /// less than a second are left out.
+    /// less than a second, or a sixth of the lease if that is shorter, are left out.
     pub job_ids: Vec<String>,
     pub started_at: DateTime<Utc>,
     pub seen_at: DateTime<Utc>,
