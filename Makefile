@@ -270,7 +270,7 @@ fuzz-short: ## Fuzz each parser for ten seconds
 ##@ Measure and generate
 
 .PHONY: bench
-bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, RATE=170, SNAPSHOT_MINUTES=5, ONLY="words"; Linux)
+bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, RATE=340, SNAPSHOT_MINUTES=5, ONLY="words"; Linux)
 	python3 -m tools.bench $(ONLY)
 
 .PHONY: bench-build
