@@ -31,7 +31,8 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The least time that a commit or a rollback gets, also at the deadline.
 const ENDING_TIME: Duration = Duration::from_secs(30);
-/// How long to wait for the final error of a backend that has gone. If it sent one, it did so long before it was missed.
+/// How long to wait for the final error of a PostgreSQL backend that has ended. The wait can be short, since any such error was
+/// sent long before the worker noticed the backend's absence.
 const LAST_WORDS_TIME: Duration = Duration::from_secs(1);
 
 /// The statements that make a transaction fit for sharing.
@@ -54,7 +55,7 @@ pub(crate) enum Aborted {
     EndedBy(usize),
     /// The time limit has passed. A statement may still be running, so the connection must be closed.
     TimedOut,
-    /// The handler was stopped, or the server is silent. The connection must be closed in this case too.
+    /// The handler was stopped, or the server is silent. As after a timeout, the connection must be closed.
     Stopped(Unfinished),
 }
 
@@ -87,7 +88,7 @@ impl From<Unfinished> for Aborted {
 /// Why the savepoint cannot tell whether a failed `apply` has ended the transaction.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Interruption {
-    /// If Citus cannot release the savepoint on another node, it is gone here too, through no fault of `apply`.
+    /// Citus has lost another node. The savepoint is then gone on this node too, through no fault of `apply`.
     LostNode,
     /// The handler was stopped at its type's timeout, perhaps within a statement.
     Timeout,
@@ -97,7 +98,7 @@ enum Interruption {
 pub(crate) struct Transaction<'a, 'd> {
     jobs: Vec<&'a Ready<'d>>,
     settings: &'a str,
-    /// The position of the last job that was begun.
+    /// The position in the list of jobs of the last one whose `apply` has begun.
     last: usize,
     interruption: Option<Interruption>,
     /// Whether the savepoint should still exist. Tailcar releases it itself after the last `apply`.

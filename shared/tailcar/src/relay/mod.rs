@@ -10,14 +10,19 @@
 //! a deadline (`run_time`) and the `settings`, and each loop fills in a `report`. The SQL statements are in `lease` (for
 //! lanes), `outbox` (for events) and `burial` (for events that can never be sent). These modules do the rest:
 //!
-//! ```text
-//! work    take a lane, drain it, give it back      rhythm    when to look again
-//! drain   one pass over a lane: read ▸ send        batch     what fits into a call
-//! call    one call, its results ▸ settle           classify  who is responsible for a refusal
-//! sender  the interface to a queue                 admission gives the jobs of groups their turn
-//! watch   wakes the lanes that have work           on_demand ends a run that nothing needs
-//! duty    which run that is, and what needs it
-//! ```
+//! | module | purpose |
+//! |---|---|
+//! | `work` | takes a lane, drains it, and gives it back |
+//! | `drain` | makes one pass over a lane: reads its due events, and sends them |
+//! | `batch` | decides which events fit into one call |
+//! | `call` | makes one call to the queue, and records its results |
+//! | `classify` | decides whether a refusal is the fault of the event or of the queue |
+//! | `sender` | is the interface to a queue |
+//! | `admission` | gives the jobs of groups their turns |
+//! | `watch` | wakes the lanes that have work |
+//! | `rhythm` | decides when to poll a lane again |
+//! | `on_demand` | in the profile of that name, ends the relay's run once no work is left or expected |
+//! | `duty` | chooses the one run that stays in that profile, and asks the database whether work is expected |
 
 pub mod admission;
 pub(crate) mod batch;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub(super) struct FairShare {
     pub total: usize,
     usage: BTreeMap<&'static str, Usage>,
-    /// How many grants there have been, which numbers them.
+    /// How often units have been granted so far. The count also serves as the sequence number of the newest grant.
     grants: u64,
 }
 
@@ -19,7 +19,7 @@ pub(super) struct FairShare {
 pub(super) struct Usage {
     pub held: usize,
     pub waiting: usize,
-    /// The number of the grant from which the destination last got a unit.
+    /// The sequence number of the grant from which the destination last got a unit.
     last_grant: u64,
 }
 

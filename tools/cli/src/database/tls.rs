@@ -130,7 +130,7 @@ impl Tls {
                     .to_owned()
             }
             CertificateError::Expired | CertificateError::ExpiredContext { .. } | CertificateError::Revoked => {
-                "the server's certificate has expired, is revoked or is not valid yet: renew it".to_owned()
+                "the server's certificate has expired, is revoked or is not valid yet: renew it, or correct this machine's clock".to_owned()
             }
             other => format!(
                 "the server's certificate cannot be verified with {roots} ({other}): put the certificate of its direct issuer \

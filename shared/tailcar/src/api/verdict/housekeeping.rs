@@ -7,7 +7,7 @@ use crate::api::format::{duration, number, plural};
 use crate::api::retention::Snapshot;
 use crate::api::workers::Worker;
 
-/// How long the janitor may go without catching up. That of an older template runs only once an hour.
+/// How long the janitor may go without catching up. In a stack with an older template it runs only once an hour.
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
 /// The age at which a snapshot is a problem. A backup or a report is over sooner, so a younger one is reported only while jobs
 /// are late.
@@ -18,7 +18,8 @@ const QUIET_JOBS: i64 = 10_000;
 /// a day.
 const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
-/// Returns these findings. `others` are the findings so far, which may explain one of these or make it urgent.
+/// Returns the findings about the reconciler, the janitor, an old snapshot and the quarantine. `others` are the findings so
+/// far: a missing worker explains a silent reconciler, and late jobs make an old snapshot urgent.
 pub fn findings(evidence: &Evidence, others: &[Finding]) -> Vec<Finding> {
     let (now, scene) = (evidence.now, &evidence.scene);
     let has = |kinds: &[Kind]| others.iter().any(|finding| kinds.contains(&finding.kind));

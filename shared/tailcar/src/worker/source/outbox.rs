@@ -1,5 +1,7 @@
 //! The outbox as a worker's queue, with neither a relay nor SQS between them.
 //!
+//! An *exchange* is the statement that completes finished jobs and claims new ones.
+//!
 //! Events are read after a cursor. While an old snapshot is open, the index keeps the entries of all finished events, and a
 //! read from the start would have to pass them. But a writer may commit an event behind the cursor. So an exchange that has
 //! caught up reads the last few seconds again, and the poller finds older events.
@@ -26,13 +28,14 @@ use crate::relay::admission::Gate;
 use crate::relay::outbox::{Cursor, EventKey};
 use crate::worker::context::Context;
 
-/// The most jobs that one exchange takes. With more, the first would wait noticeably for the last.
+/// The most jobs that one statement claims. None of them starts before the statement has ended, so a larger batch would delay
+/// them noticeably.
 const TAKEN_MAX: usize = 500;
-/// How long settling messages and admitting jobs are put off while there is no room, in the hope of sharing an exchange that
-/// takes jobs too.
+/// While all slots are taken, acknowledging messages and admitting jobs are put off for this long. A slot may become free
+/// meanwhile, and one exchange can then do all of it.
 const CHORE_DELAY: Duration = Duration::from_millis(100);
-/// The time between two admissions of a destination that has no room. It still admits, so that the retries and scheduled jobs
-/// of its groups keep their turns.
+/// The time between two runs of admission while all slots are taken. Admission has to go on even then, so that the retries and
+/// scheduled jobs of the destination's groups keep their turns.
 const ADMISSION_SPACING: Duration = Duration::from_secs(1);
 /// Begins an exchange's transaction. The idle timeout frees its locks if the worker freezes before its commit.
 const BEGIN: &str =
