@@ -42,10 +42,10 @@ impl Target {
 
     /// Chooses the target if neither `--stack` nor `--database` was given.
     ///
-    /// A script that means the default stack may have a `DATABASE_URL` for other reasons. So the database is
-    /// chosen only if its outbox has a schema of its own, and so cannot be the market's, or if the default
-    /// stack does not exist. A `DATABASE_URL` that cannot be read is an error, since it might have been
-    /// meant.
+    /// The default stack is that of the market pipeline, whose outbox shares a schema with its other tables. A script that
+    /// means this stack may have a `DATABASE_URL` for other reasons. So the database is chosen only in two cases: its outbox
+    /// has a schema of its own, or the default stack does not exist. A `DATABASE_URL` that cannot be read is an error, since
+    /// the user might have meant that database.
     async fn by_default(account: &Account) -> Result<Self, Error> {
         let layout = async {
             if !Database::has_url() {

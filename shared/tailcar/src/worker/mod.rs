@@ -152,7 +152,8 @@ impl Worker {
         }
     }
 
-    /// Limits the worker's jobs by its child processes, in place of each destination's default concurrency.
+    /// For a worker whose handlers run in child processes: it then runs as many jobs at once as those processes have `capacity`
+    /// for, and the default concurrency of a destination no longer applies.
     pub(crate) fn within(mut self, capacity: Capacity, stop_time: Duration) -> Self {
         self.options.stop_time = stop_time;
         self.options.default_concurrency = options::CONCURRENCY_MAX;

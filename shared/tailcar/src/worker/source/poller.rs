@@ -2,7 +2,7 @@
 //!
 //! An ordinary poll, or *look*, sees only the events that became due in the last few seconds. A *rescan* reads further back, and
 //! so finds the events that committed behind a destination's cursor. It reads from the very start whenever that is cheap. While
-//! an old snapshot makes that slow, most rescans read only the last minutes, and whatever the one before has left.
+//! an old snapshot makes that slow, most rescans begin two minutes back, or at an older event that is known to be due.
 //!
 //! The poller only wakes destinations and moves their cursors back. After an error it does so for all of them, and each then
 //! reports its own error.
@@ -33,8 +33,8 @@ const HINTED: Duration = Duration::from_millis(1);
 const ACTIVE: Duration = Duration::from_millis(10);
 /// The pause between two rescans while they are cheap, which sets the pace of an idle worker.
 const IDLE: Duration = Duration::from_millis(300);
-/// The pause between two looks while no rescan ends. It is longer than [`IDLE`], so that no such look is made while rescans are
-/// cheap.
+/// If no rescan has ended for this long, the idle destinations are polled without one. The time is longer than [`IDLE`], so that
+/// frequent rescans, which poll them too, make those polls unnecessary.
 const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
 /// How far back a look reads. An event is due from the start of its writer's transaction, so a look finds the events of
 /// transactions that took no longer than this. A rescan finds the others.
@@ -70,7 +70,8 @@ impl Poller {
         }
     }
 
-    /// Rescans as often as that is cheap. The same statement looks at the idle destinations.
+    /// Searches again and again for events that have committed behind the destinations' cursors. The longer a search takes, the
+    /// longer the pause after it. Each search also polls the idle destinations, which saves a statement.
     async fn rescan(&self, db: &BoundedPool) -> Infallible {
         let (mut rhythm, mut from_start, mut starts) = (Rhythm::new(), Throttle::default(), Starts::new());
         loop {
@@ -91,7 +92,7 @@ impl Poller {
         }
     }
 
-    /// Keeps up the steady pace of looks while rescans are slow or seldom.
+    /// Goes on polling the idle destinations while rescans are too slow or too seldom to do that.
     async fn look_between_rescans(&self, db: &BoundedPool) -> Infallible {
         loop {
             if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
@@ -100,7 +101,8 @@ impl Poller {
         }
     }
 
-    /// Looks soon after a job or an enqueue, and then less and less often, until the steady pace is enough.
+    /// Polls within milliseconds after a job or an enqueue, since more work is likely then. The pause doubles until it reaches
+    /// [`IDLE`], from where the other two loops take over.
     async fn look_after_activity(&self, db: &BoundedPool) -> Infallible {
         let mut hints = hint::subscribe();
         let (mut pause, mut look_at) = (IDLE, Instant::now() + IDLE);
@@ -164,7 +166,7 @@ impl Poller {
         self.look_and_rescan(db, &mut Starts::new(), false).await
     }
 
-    /// Like [`look`](Self::look), but also rescans the destinations of `starts`, and moves their starts on.
+    /// Like [`look`](Self::look), but also rescans each destination in `starts`, and stores there where its next rescan begins.
     async fn look_and_rescan(&self, db: &BoundedPool, starts: &mut Starts, is_from_start: bool) -> bool {
         let idle: Vec<_> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
         if idle.is_empty() && starts.is_empty() {
@@ -172,8 +174,8 @@ impl Poller {
         }
         let found =
             db.run(async |db| ask(db, &idle, starts, is_from_start).await).await.unwrap_or_else(|_| {
-                // A cursor goes back only to its destination's start. If a timeout has ended a rescan from the very start, it would
-                // end an exchange from there too.
+                // Each cursor goes back only to the time in `starts`. If reading the whole index has just timed out, the statement
+                // that takes the jobs would time out on it too.
                 let at = |next_attempt_at| Cursor { next_attempt_at, sequence: 0 };
                 let rewound =
                     starts.iter().map(|(name, start)| (name.clone(), Some(start.map_or(Cursor::START, at))));
