@@ -40,7 +40,9 @@ _current: ContextVar[StopSignal] = ContextVar("tailcar_stop")
 def stop_signal() -> StopSignal:
     """Returns the running job's stop signal. It is set at a shutdown, a timeout or a cancellation, and when the attempt has ended.
 
-    When the signal is set, raise an exception, since returning would complete the job. During a shutdown that costs no attempt.
+    When the signal is set, raise an exception, since returning would complete the job. If the worker is shutting down, the
+    exception costs the job no attempt.
+
     Call this function in the handler, and pass the signal to any thread that you start. Outside a job the signal is never set.
     """
     signal = _current.get(None) or StopSignal()

@@ -27,7 +27,8 @@ TCP_INFO = struct.Struct("2xBB40xI8xI")
 NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH)
 
 # The inode of each watched socket, by its file descriptor. The inode shows whether the number has been reused for another file. No
-# reference to the connection is kept, since psycopg2's connection is lent only while nothing else refers to it.
+# reference to the connection is kept, because the library gives a psycopg2 connection to the next handler only if its
+# reference count shows that nobody else holds it.
 _inodes: dict[int, int] = {}
 
 

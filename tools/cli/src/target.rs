@@ -81,8 +81,8 @@ impl Target {
 
     async fn database(database: Database) -> Result<Self, Error> {
         eprintln!("Using {database}");
-        // Print the routes' errors here. They log why the database refused a request, and without a stack
-        // there is no function's log in which to read that.
+        // The console's HTTP handlers now run in this process, and log why the database has refused a request. There is no
+        // Lambda function whose log would have those lines, so they are printed.
         let shown =
             Targets::new().with_default(Level::ERROR).with_target("tailcar::lambda::sqs::waker", Level::WARN);
         tracing_subscriber::fmt()

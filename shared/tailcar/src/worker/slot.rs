@@ -42,9 +42,9 @@ impl Slot {
         Self { delivery, reports, is_vacant: false.into(), is_deleted: false.into() }
     }
 
-    /// Asks the loop to complete the job in its next exchange. Returns `None` if that exchange fails.
+    /// Asks the destination's loop to complete the job with its next statement. Returns `None` if that statement fails.
     ///
-    /// The slot is vacated at once, so that the same exchange can take the next job for it.
+    /// The slot is vacated at once, so that the same statement can claim the next job for it.
     pub async fn complete(&self, claim: &Claim) -> Option<Completion> {
         let (reply, completion) = oneshot::channel();
         let done = Done { claim: claim.clone(), receipt: self.delivery.receipt_handle.clone()? };

@@ -60,8 +60,8 @@ pub(in crate::worker) struct Poller {
 impl Poller {
     /// Runs the poller's three loops.
     ///
-    /// Rescans can be slow, so they have a loop of their own, and use the connections for `upkeep`. Otherwise a rescan and two
-    /// slow repairs could take all connections from the jobs.
+    /// `db` has the few connections for the worker's own statements, and `upkeep` is the part of them that background work
+    /// may use. Rescans can be slow, so they keep to that part, which leaves a connection for claiming and completing jobs.
     pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
             never = self.rescan(upkeep) => never,
