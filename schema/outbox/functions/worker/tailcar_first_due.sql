@@ -1,9 +1,10 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The position of the first event that tailcar_exchange could take, for each destination that has one. Beside an old
--- snapshot this passes all dead events.
-CREATE FUNCTION tailcar_first_due(queues text[])
- RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint)
+-- For each destination, the position of the first event from its start on that tailcar_exchange could take, if there is
+-- one. Without a start this passes all dead events. A call with next_start misses only the events of a transaction that
+-- is open now, and has been for longer than reach.
+CREATE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval)
+ RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint, next_start timestamp with time zone)
  LANGUAGE plpgsql
  STABLE
  SET plan_cache_mode TO 'force_generic_plan'
@@ -16,14 +17,18 @@ CREATE FUNCTION tailcar_first_due(queues text[])
 AS $function$
 begin
     return query
-    select name, first.next_attempt_at, first.sequence
-      from unnest(queues) as name
-     cross join lateral (select next_attempt_at, sequence
+    select name, case when is_open then first.next_attempt_at end, case when is_open then first.sequence end,
+           -- The events of a paused destination count here too, so that a rescan finds them as soon as it is resumed.
+           least(first.next_attempt_at, now() - reach)
+      from unnest(queues, starts) as asked (name, start)
+     cross join lateral (select (select paused_until > now() from lane where destination = name collate "C") is not true)
+           as pause (is_open)
+      left join lateral (select next_attempt_at, sequence
                            from outbox_event
-                          where destination = name collate "C" and status = 'NEW' and next_attempt_at <= now()
+                          where destination = name collate "C" and status = 'NEW'
+                            and next_attempt_at between coalesce(start, '-infinity') and now()
                             and event_type <> 'tailcar-event'
-                            and (select paused_until > now() from lane where destination = name collate "C") is not true
                           order by next_attempt_at, sequence
-                          limit 1) as first;
+                          limit 1) as first on true;
 end
 $function$;
