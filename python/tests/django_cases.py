@@ -195,7 +195,7 @@ class Tasks(TestCase):
         self.assertEqual([outcome.state for outcome in run_queued()], ["dead", "succeeded"])
 
         self.assertEqual((Order.objects.get().email, death()), (f"buyer 2 REFUSED {dead.id}", None))
-        self.assertRaisesMessage(TypeError, "decorate the function with @task", options, on_failure=hook)
+        self.assertRaisesMessage(TypeError, "pass the function itself", options, on_failure=hook)
 
     def test_task_is_cancelled_by_its_whole_id_and_no_other_is(self):
         kept, dropped = plain.enqueue("kept"), plain.enqueue("dropped")

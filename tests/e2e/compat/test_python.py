@@ -59,9 +59,14 @@ def project(request, tmp_path, servers, release):
     return project
 
 
-def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, release):
+def write_tutorial(folder, root):
+    """Releases differ in which of these pages has which file."""
     for page in ("python.md", "python-tutorial.md"):
-        pages.write(project.folder, pages.files(release.source() / "docs" / page))
+        pages.write(folder, pages.files(root / "docs" / page))
+
+
+def test_first_job_and_tutorial_run_their_jobs_and_pass_their_test(project, release):
+    write_tutorial(project.folder, release.source())
 
     project.run("python", "welcome.py")
     assert "Welcome, user 17!" in project.work("welcome")
@@ -97,7 +102,7 @@ def test_django_service_passes_its_test_and_runs_the_tasks_that_each_library_has
 
 
 def test_template_that_the_release_wrote_is_updated_in_place(tmp_path, servers, old):
-    pages.write(tmp_path, pages.files(old.root / "docs/python.md"))
+    write_tutorial(tmp_path, old.root)
     Project(tmp_path, servers, old, old).run("tailcar", "init", "welcome", "--stack=shop-jobs")
     upgraded = Project(tmp_path, servers, TODAY, TODAY)
 
