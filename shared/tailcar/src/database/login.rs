@@ -65,7 +65,7 @@ pub trait Source: Send + Sync {
 
     /// Returns the current login, or `None` if it has not changed. `failure` is the error with which the previous login
     /// failed, if it did.
-    fn fetch<'a>(
+    fn current_login<'a>(
         &'a self,
         failure: Option<&'a sqlx::Error>,
     ) -> BoxFuture<'a, Result<Option<PgConnectOptions>, Failed>>;
@@ -118,13 +118,13 @@ impl Keeper {
     /// why connecting has failed.
     pub async fn connect(&self, limit: Duration) -> Result<PgConnection, Error> {
         if self.has_fetched.get().is_none() {
-            self.fetch(None).await.map_err(Error::Source)?;
+            self.renew(None).await.map_err(Error::Source)?;
         }
         let failure = match self.open(limit).await {
             Ok(connection) => return Ok(connection),
             Err(failure) => failure,
         };
-        match self.fetch(Some(&failure)).await {
+        match self.renew(Some(&failure)).await {
             Ok(true) => Ok(self.open(limit).await?),
             Err(cause) if is_refused(&failure) => Err(Error::Source(cause)),
             // During an outage the source may fail too. Its error would not explain the outage, so return the connection's
@@ -155,7 +155,7 @@ impl Keeper {
     async fn renew_when_due(&self) -> Infallible {
         loop {
             sleep(self.source.lifetime()).await;
-            if let Err(error) = self.fetch(None).await {
+            if let Err(error) = self.renew(None).await {
                 warn!(error = %Chain(&*error), "the database's login was not renewed; the old one stays in use");
                 sleep(PAUSES.cap).await;
             }
@@ -194,15 +194,15 @@ impl Keeper {
             let reader = sqlx::Error::from(std::io::Error::other("the server is read-only"));
             // Fetch a new login, which may name the new writable server. Ignore the source's error, since the source may fail
             // too while no server is writable.
-            drop(self.fetch(Some(&reader)).await);
+            drop(self.renew(Some(&reader)).await);
             return Err(reader.into());
         }
         Ok(())
     }
 
     /// Fetches the login from the source and gives it to the pools. Returns false if the source reports no change.
-    async fn fetch(&self, failure: Option<&sqlx::Error>) -> Result<bool, Failed> {
-        let fetched = self.source.fetch(failure).await?;
+    async fn renew(&self, failure: Option<&sqlx::Error>) -> Result<bool, Failed> {
+        let fetched = self.source.current_login(failure).await?;
         self.has_fetched.get_or_init(|| ());
         Ok(fetched.map(|login| self.adopt(login)).is_some())
     }

@@ -116,7 +116,7 @@ impl Source for UrlLogin {
         Duration::MAX
     }
 
-    fn fetch<'a>(
+    fn current_login<'a>(
         &'a self,
         failure: Option<&'a sqlx::Error>,
     ) -> Pin<Box<dyn Future<Output = Result<Option<PgConnectOptions>, Error>> + Send + 'a>> {

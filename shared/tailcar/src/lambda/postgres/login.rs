@@ -75,7 +75,7 @@ impl Source for Login {
         }
     }
 
-    fn fetch<'a>(
+    fn current_login<'a>(
         &'a self,
         failure: Option<&'a sqlx::Error>,
     ) -> BoxFuture<'a, Result<Option<PgConnectOptions>, Failed>> {
