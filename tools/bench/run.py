@@ -42,7 +42,7 @@ def run(words):
         workers.write(values)
         backups = backup.runs(values)
         backup.write(backups)
-        if len(backups) == len(backup.LINES):
+        if {"Tailcar", "River"} <= {each.title for each in backups}:
             (PROJECT / "docs/backup.svg").write_text(backup.draw(backups))
         if not words:
             (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
