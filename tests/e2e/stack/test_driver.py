@@ -16,9 +16,12 @@ class Driver(unittest.TestCase):
         shell = process.find(identity)
         while not (children := shell.children()):
             pass
+        child = {"pid": children[0].pid, "started": children[0].create_time()}
+        self.assertIsNotNone(process.find(child))
         process.end(identity)
         self.assertIsNone(process.find(identity))
-        self.assertFalse(children[0].is_running())
+        # `find` ignores a zombie. The orphaned child stays one until init collects it, which can take seconds.
+        self.assertIsNone(process.find(child))
 
     def test_unknown_command_shows_the_commands_and_fails(self):
         shown = subprocess.run([sys.executable, "-m", "tools.stack", "dance"], capture_output=True, text=True, check=False)
