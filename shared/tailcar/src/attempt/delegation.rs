@@ -51,7 +51,7 @@ struct Flags {
 impl Delegation {
     pub(crate) fn take(claim: &Claim) -> Statement {
         claim.delegation().0.taken_at.get_or_init(Instant::now);
-        let sql = if claim.is_only() { FINISH_ONLY_ATTEMPT } else { FINISH };
+        let sql = if claim.is_only_attempt() { FINISH_ONLY_ATTEMPT } else { FINISH };
         Statement { sql, parameter: format!("{} {}", claim.job_id(), claim.claimed_by()) }
     }
 
@@ -64,7 +64,7 @@ impl Delegation {
     }
 
     /// Records that Tailcar's own library in another process has seen the commit, so the database need not be asked.
-    pub(crate) fn vouch(&self) {
+    pub(crate) fn mark_committed(&self) {
         self.0.is_committed.store(true, Ordering::SeqCst);
     }
 }

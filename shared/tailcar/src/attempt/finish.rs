@@ -16,8 +16,8 @@ use super::deadline::Deadline;
 use super::host::Host;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
-use crate::database::patience::Patience;
 use crate::database::pool;
+use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
 use crate::job::words::words;
 use crate::process::telemetry::Chain;
@@ -159,16 +159,16 @@ pub(crate) enum Step {
 impl Step {
     /// Runs this step, and returns whether `claim` has completed its job. While the database is unavailable, the statement is
     /// repeated until the deadline.
-    pub(super) async fn patiently(
+    pub(super) async fn with_retries(
         self,
         db: &PgPool,
         deadline: Deadline,
         claim: &Claim,
     ) -> Result<bool, Error> {
-        let mut patience = Patience::lasting(deadline.remaining());
+        let mut retries = Retries::lasting(deadline.remaining());
         loop {
             match self.once(db, deadline, &[claim]).await {
-                Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}
+                Err(error) if error.is_transient() && !db.is_closed() && retries.wait().await => {}
                 done => return Ok(!done?.is_empty()),
             }
         }

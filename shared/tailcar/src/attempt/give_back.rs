@@ -18,8 +18,8 @@ use super::claim::Claim;
 use super::deadline::Deadline;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
-use crate::database::patience::Patience;
 use crate::database::pool;
+use crate::database::retries::Retries;
 use crate::database::watchdog::ANSWER_TIME;
 use crate::fault::FaultPoint;
 use crate::job::DeadReason;
@@ -200,7 +200,7 @@ impl<'a> End<'a> {
     }
 
     /// Records it, and repeats the statement while the database is unavailable, until just before the invocation ends.
-    pub(super) async fn patiently(
+    pub(super) async fn with_retries(
         self,
         db: &PgPool,
         deadline: Deadline,
@@ -208,7 +208,7 @@ impl<'a> End<'a> {
         why: &str,
     ) -> Result<ClaimEnd, Error> {
         let left = || deadline.until_end().saturating_sub(RESERVE);
-        let mut patience = Patience::lasting(left());
+        let mut retries = Retries::lasting(left());
         loop {
             let ended = async {
                 let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
@@ -217,7 +217,7 @@ impl<'a> End<'a> {
                 BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), end).await
             };
             match ended.await {
-                Err(error) if error.is_transient() && !db.is_closed() && patience.wait().await => {}
+                Err(error) if error.is_transient() && !db.is_closed() && retries.wait().await => {}
                 ended => return ended,
             }
         }

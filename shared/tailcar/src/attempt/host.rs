@@ -38,7 +38,7 @@ pub(crate) trait Host: Sync {
 
     /// Runs `step`, and retries while the database is unavailable. Returns whether `claim` has completed its job.
     fn finish<'a>(&'a self, claim: &'a Claim, step: Step) -> BoxFuture<'a, Result<bool, Error>> {
-        step.patiently(&self.pools().main, self.deadline(), claim).boxed()
+        step.with_retries(&self.pools().main, self.deadline(), claim).boxed()
     }
 
     /// Ends a claim whose job was not done. It retries while the database is unavailable, because a claim that nobody ends
@@ -49,7 +49,7 @@ pub(crate) trait Host: Sync {
         end: End<'a>,
         why: &'a str,
     ) -> BoxFuture<'a, Result<ClaimEnd, Error>> {
-        end.patiently(&self.pools().main, self.deadline(), claim, why).boxed()
+        end.with_retries(&self.pools().main, self.deadline(), claim, why).boxed()
     }
 
     /// Tells the host that a handler's own transaction has failed on a concurrent update, which a renewal of the lease may have

@@ -17,7 +17,7 @@
 //! | `session`, `own_commit` | lend a connection to `apply`, and notice if `apply` has ended the transaction itself |
 //! | `finish` | the statements that complete jobs |
 //! | `delegation` | handlers that complete their job in a transaction of their own |
-//! | `unfinished`, `ending` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
+//! | `unfinished`, `policy` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
 //! | `give_back`, `pause` | the statements that record that decision |
 //! | `host`, `deadline` | what differs between Lambda and a worker |
 //! | `run_time` | measures how long the handler has run |
@@ -28,7 +28,6 @@ pub mod answer;
 pub mod claim;
 pub(crate) mod deadline;
 pub(crate) mod delegation;
-pub(crate) mod ending;
 #[doc(hidden)]
 pub mod finish;
 #[doc(hidden)]
@@ -37,6 +36,7 @@ pub(crate) mod host;
 mod own_commit;
 #[doc(hidden)]
 pub mod pause;
+pub(crate) mod policy;
 mod run_time;
 pub(crate) mod session;
 pub(crate) mod transaction;
@@ -52,8 +52,8 @@ use tokio::time::timeout;
 use tracing::{Instrument, Span, info_span};
 
 use self::claim::{Claim, ClaimedJob};
-use self::ending::{Ending, Outcome};
 use self::host::Host;
+use self::policy::{Outcome, Policy};
 pub(crate) use self::unfinished::Unfinished;
 use crate::Failure;
 use crate::handler::dispatch::{Dispatch, Effects};
@@ -139,14 +139,14 @@ impl Attempt {
     /// Ends the attempt: sets the stop signal, tells the hook, and gives the job back unless it is `done`.
     pub(crate) async fn end(&self, host: &dyn Host, done: Result<(), Unfinished>) -> Outcome {
         self.claim.stop().set();
-        match done.map_err(Unfinished::or_its_excuse) {
+        match done.map_err(Unfinished::or_process_error) {
             Ok(()) => {
                 self.around.end(None);
                 Outcome::Done
             }
             Err(unfinished) => {
                 unfinished.as_failure(|failure| self.around.end(Some(failure)));
-                Box::pin(Ending { host, attempt: self }.after(unfinished).instrument(self.span.clone())).await
+                Box::pin(Policy { host, attempt: self }.after(unfinished).instrument(self.span.clone())).await
             }
         }
     }
@@ -181,7 +181,7 @@ impl Attempt {
         self.claim.run_time().set(prepared_in);
         let unfinished = match prepared {
             Ok(Ok(effects)) => return Ok(Ready { attempt: self, window, effects, prepared_in }),
-            Ok(Err(failure)) if !self.has_obeyed(&failure, prepared_in >= limit) => {
+            Ok(Err(failure)) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
                 Unfinished::Failed("prepare", failure).of_other_connection()
             }
             _ if prepared_in >= self.timeout => self.timed_out("prepare"),
@@ -192,7 +192,7 @@ impl Attempt {
 
     /// Whether the handler has probably failed because the stop signal said that its time is over. Such a failure is reported
     /// as a timeout, just as if the handler had been dropped.
-    fn has_obeyed(&self, failure: &Failure, is_late: bool) -> bool {
+    fn is_reaction_to_stop(&self, failure: &Failure, is_late: bool) -> bool {
         is_late && self.claim.stop().is_watched() && matches!(failure, Failure::Transient(_))
     }
 

@@ -33,7 +33,7 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 const ENDING_TIME: Duration = Duration::from_secs(30);
 /// How long to wait for the final error of a PostgreSQL backend that has ended. The wait can be short, since any such error was
 /// sent long before the worker noticed the backend's absence.
-const LAST_WORDS_TIME: Duration = Duration::from_secs(1);
+const FATAL_ERROR_TIME: Duration = Duration::from_secs(1);
 
 /// The statements that make a transaction fit for sharing.
 ///
@@ -164,7 +164,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
             }
             Ok(Ok(applied)) => return self.end_watched(open, applied, host).await,
             Ok(Err(_)) => Aborted::TimedOut,
-            Err(Unfinished::BackendGone) => return Err(Aborted::Stopped(last_words(open.tx()).await)),
+            Err(Unfinished::BackendGone) => return Err(Aborted::Stopped(read_fatal_error(open.tx()).await)),
             Err(Unfinished::Lost) => return Err(Aborted::Stopped(Unfinished::Lost)),
             Err(stopped) => Aborted::Stopped(stopped),
         };
@@ -316,8 +316,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
 
 /// Reads the error with which the server has ended the transaction's backend, if it sent one. If the handler had left its
 /// transaction idle for too long, that error costs the job an attempt.
-async fn last_words(tx: &mut PgConnection) -> Unfinished {
-    match timeout(LAST_WORDS_TIME, tx.ping()).await {
+async fn read_fatal_error(tx: &mut PgConnection) -> Unfinished {
+    match timeout(FATAL_ERROR_TIME, tx.ping()).await {
         Ok(Err(error)) => Unfinished::Failed("apply", Failure::transient(error)),
         _ => Unfinished::BackendGone,
     }

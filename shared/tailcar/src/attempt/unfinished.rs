@@ -1,4 +1,4 @@
-//! The reasons why an attempt can end without completing its job. `ending` decides what each of them means for the job.
+//! The reasons why an attempt can end without completing its job. `policy` decides what each of them means for the job.
 
 use crate::Failure;
 use crate::job::error::Obstacle;
@@ -30,7 +30,7 @@ pub(crate) enum Unfinished {
 
 /// The error with which a worker's child process reports that the job is not to blame for its failed attempt.
 #[derive(Debug, thiserror::Error)]
-pub enum Excuse {
+pub enum ProcessError {
     /// A lock, a connection or a shutdown was in the way.
     #[error("{0}")]
     Blocked(String),
@@ -52,9 +52,9 @@ pub(crate) struct NoHandler {
     pub destination: &'static str,
 }
 
-impl From<Excuse> for Failure {
-    fn from(excuse: Excuse) -> Self {
-        Self::transient(excuse)
+impl From<ProcessError> for Failure {
+    fn from(error: ProcessError) -> Self {
+        Self::transient(error)
     }
 }
 
@@ -73,11 +73,11 @@ impl Unfinished {
         }
     }
 
-    pub(super) fn or_its_excuse(self) -> Self {
+    pub(super) fn or_process_error(self) -> Self {
         let Self::Failed(_, Failure::Transient(source)) = &self else { return self };
         match source.downcast_ref() {
-            Some(Excuse::Blocked(why)) => Self::Blocked(why.clone()),
-            Some(Excuse::NotStarted(why)) => Self::Skipped(why),
+            Some(ProcessError::Blocked(why)) => Self::Blocked(why.clone()),
+            Some(ProcessError::NotStarted(why)) => Self::Skipped(why),
             None => self,
         }
     }

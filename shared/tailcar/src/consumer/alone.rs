@@ -25,7 +25,7 @@ impl<'d> Batch<'d> {
         mut needed: Duration,
     ) -> Vec<Decided<'d>> {
         if !deliveries.is_empty() && !self.has_room_for(needed) {
-            self.engine.owes_turn.store(true, Ordering::Relaxed);
+            self.engine.solo_jobs_go_first.store(true, Ordering::Relaxed);
         }
         let mut decided = Vec::new();
         for delivery in deliveries {

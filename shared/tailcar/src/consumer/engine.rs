@@ -63,7 +63,7 @@ pub(super) struct State {
     pub(super) limits: Limits,
     pub(super) unrecorded: Unrecorded,
     /// Whether a batch has had no time for any of its jobs that must run alone. The next such jobs then go first.
-    pub(super) owes_turn: AtomicBool,
+    pub(super) solo_jobs_go_first: AtomicBool,
 }
 
 impl<H: Dispatch, Q> Engine<H, Q> {
@@ -79,7 +79,7 @@ impl<H: Dispatch, Q> Engine<H, Q> {
             pools,
             limits,
             unrecorded: Unrecorded::default(),
-            owes_turn: AtomicBool::new(false),
+            solo_jobs_go_first: AtomicBool::new(false),
         };
         Self { queue, handler: Arc::new(handler), state }
     }

@@ -24,8 +24,8 @@ use crate::attempt::host::Host;
 use crate::attempt::session::Open;
 use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
 use crate::attempt::{Attempt, Ready, Unfinished, claim};
-use crate::database::patience::Patience;
 use crate::database::pool;
+use crate::database::retries::Retries;
 use crate::handler::mode::Writes;
 
 /// How many of the jobs that were set aside are retried at the same time. More would time out waiting for a connection.
@@ -130,20 +130,20 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     async fn repeat(&self, ready: Ready<'d>) {
         let outcome = match ready.effects.finish_mode().writes {
             Writes::Nothing => record(self.host, &ready.attempt.claim).await,
-            Writes::Alone | Writes::Shared => self.apply_patiently(&ready).await,
+            Writes::Alone | Writes::Shared => self.apply_with_retries(&ready).await,
         };
         (self.report)(ready.attempt, outcome);
     }
 
-    async fn apply_patiently(&self, ready: &Ready<'d>) -> Result<(), Unfinished> {
-        let mut patience = Patience::lasting(self.deadline.remaining());
+    async fn apply_with_retries(&self, ready: &Ready<'d>) -> Result<(), Unfinished> {
+        let mut retries = Retries::lasting(self.deadline.remaining());
         loop {
             let turn = self.turn.lock().await;
             let outcome = self.apply(&mut None, ready, false).await;
             drop(turn);
             match outcome {
                 Err(unfinished)
-                    if unfinished.is_obstacle() && !self.host.db().is_closed() && patience.wait().await => {}
+                    if unfinished.is_obstacle() && !self.host.db().is_closed() && retries.wait().await => {}
                 outcome => return outcome,
             }
         }

@@ -17,7 +17,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 use super::login;
 use super::watchdog::within;
 use crate::Error;
-use crate::database::patience::Patience;
+use crate::database::retries::Retries;
 use crate::job::error::is_turned_away;
 
 /// How long a statement waits for a connection, including the time to open one.
@@ -88,11 +88,11 @@ pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) 
 ///
 /// An idle connection comes at once, unless its server is silent. Then sqlx would wait its whole time for each.
 pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
-    let mut patience = Patience::lasting(db.options().get_acquire_timeout());
+    let mut retries = Retries::lasting(db.options().get_acquire_timeout());
     loop {
         let limit = if db.num_idle() > 0 { IDLE_ACQUIRE_TIMEOUT } else { Duration::MAX };
         match within(limit, Box::pin(db.acquire())).await {
-            Ok(Err(error)) if is_turned_away(&error) && patience.wait().await => {}
+            Ok(Err(error)) if is_turned_away(&error) && retries.wait().await => {}
             Ok(acquired) => return acquired.inspect_err(|_| login::report_failure()),
             Err(_) => close_idle(db),
         }

@@ -33,14 +33,14 @@ const DELIVERY_TIME: Duration = Duration::from_millis(500);
 pub(crate) struct Watchdog {
     pub db: PgPool,
     /// How long a connection may be silent before the server is asked, and again between two questions.
-    patience: Duration,
+    probe_after: Duration,
     /// All clones together open one connection at a time.
     probing: Arc<Mutex<()>>,
 }
 
 impl Watchdog {
-    pub fn new(db: &PgPool, patience: Duration) -> Self {
-        Self { db: db.clone(), patience, probing: Arc::default() }
+    pub fn new(db: &PgPool, probe_after: Duration) -> Self {
+        Self { db: db.clone(), probe_after, probing: Arc::default() }
     }
 
     /// Waits for Tailcar's own `statements`. After an error, their connection has to be closed.
@@ -82,7 +82,7 @@ impl Watchdog {
         let (began, mut asked_at, mut has_warned) = (heard_at(), heard_at(), false);
         loop {
             let silent_since = heard_at();
-            sleep_until(silent_since.max(asked_at) + self.patience).await;
+            sleep_until(silent_since.max(asked_at) + self.probe_after).await;
             if heard_at() != silent_since {
                 continue;
             }

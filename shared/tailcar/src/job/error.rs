@@ -251,11 +251,11 @@ fn is_transient(error: &sqlx::Error) -> bool {
 fn may_pass(refusal: &PgDatabaseError) -> bool {
     // The database has `allow_connections false`, as during maintenance. A statement gets that code for its own mistakes.
     let is_closed = refusal.severity() == PgSeverity::Fatal && refusal.code() == "55000";
-    is_closed || is_passing(refusal.code())
+    is_closed || is_transient_code(refusal.code())
 }
 
 /// Whether this SQLSTATE may go away by itself.
-fn is_passing(code: &str) -> bool {
+fn is_transient_code(code: &str) -> bool {
     const PASSING: [&str; 13] = [
         "25006", // read only: after a fail-over we are still on the old writer
         "40001", // serialization failure
@@ -285,10 +285,10 @@ mod tests {
             "40P01", "40001", "55P03", "57P01", "57P02", "57P03", "08006", "08P01", "25006", "53100",
             "53300", "28P01",
         ] {
-            assert!(is_passing(code), "{code}");
+            assert!(is_transient_code(code), "{code}");
         }
         for code in ["23505", "23514", "42P01", "22P02", ""] {
-            assert!(!is_passing(code), "{code}");
+            assert!(!is_transient_code(code), "{code}");
         }
     }
 

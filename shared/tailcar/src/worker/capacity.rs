@@ -40,12 +40,12 @@ impl Capacity {
     }
 
     /// Adds a process that is ready. Keep the result until the process has ended its job.
-    pub fn add(&self) -> ReadyProcess {
+    pub fn add(&self) -> CapacityGuard {
         self.0.send_modify(|state| {
             state.processes.total += 1;
             state.trouble = None;
         });
-        ReadyProcess(self.clone())
+        CapacityGuard(self.clone())
     }
 
     /// Returns once a process is ready.
@@ -109,9 +109,9 @@ impl State {
 }
 
 /// A guard that makes one process count towards the [`Capacity`] until it is dropped.
-pub struct ReadyProcess(Capacity);
+pub struct CapacityGuard(Capacity);
 
-impl Drop for ReadyProcess {
+impl Drop for CapacityGuard {
     fn drop(&mut self) {
         self.0.0.send_modify(|state| state.processes.total -= 1);
     }

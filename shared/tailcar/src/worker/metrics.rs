@@ -14,7 +14,7 @@ use super::status::Activity;
 use crate::Error;
 use crate::api::backlog::Backlog;
 use crate::api::pipeline;
-use crate::attempt::ending::Outcome;
+use crate::attempt::policy::Outcome;
 use crate::monitor::Gauges;
 use crate::monitor::gauges::COUNT_MAX;
 use crate::monitor::survey::{Phase, Survey};

@@ -19,7 +19,7 @@ use crate::attempt::claim::Claim;
 use crate::attempt::finish::{Guards, Step};
 use crate::attempt::give_back::{ClaimEnd, End};
 use crate::database::bounded_pool::BoundedPool;
-use crate::database::patience::Patience;
+use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::{error_text, interval};
@@ -138,12 +138,12 @@ impl Recorder {
 /// statement fail ends up alone, and fails no other job.
 struct Batches {
     size: usize,
-    patience: Patience,
+    retries: Retries,
 }
 
 impl Batches {
     fn new() -> Self {
-        Self { size: BATCH_MAX, patience: Patience::lasting(Duration::MAX) }
+        Self { size: BATCH_MAX, retries: Retries::lasting(Duration::MAX) }
     }
 
     /// Runs one statement, and returns the requests whose jobs are locked.
@@ -165,7 +165,7 @@ impl Batches {
         };
         self.size = batch.len().div_ceil(2);
         if error.is_transient() && !db.db().is_closed() {
-            self.patience.wait().await;
+            self.retries.wait().await;
         } else if batch.len() == 1 {
             drop(batch.remove(0).reply.send(Err(error)));
         }

@@ -57,7 +57,7 @@ pub(super) async fn start(
         warn!("with panic = \"abort\" a handler that panics ends the whole process");
     }
     require_database(db, options, status).await?;
-    let server = patiently(db, status, async || ask_server(db).await).await?;
+    let server = with_retries(db, status, async || ask_server(db).await).await?;
 
     let settings = ConsumerSettings {
         artifact_bucket: artifact_bucket(),
@@ -92,8 +92,8 @@ pub(super) async fn start(
     }
     if !options.is_beside_stack() {
         let lanes: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        patiently(db, status, async || runner::mark_deployed(db).await).await?;
-        patiently(db, status, async || lease::declare(db, &lanes).await).await?;
+        with_retries(db, status, async || runner::mark_deployed(db).await).await?;
+        with_retries(db, status, async || lease::declare(db, &lanes).await).await?;
     }
     Ok(Started {
         destinations,
@@ -133,13 +133,13 @@ fn source(
 }
 
 async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Result<(), Failed> {
-    let schema = patiently(db, status, async || migrate::require(db).await).await;
+    let schema = with_retries(db, status, async || migrate::require(db).await).await;
     // If the user may not read the schema's version, the check goes on, so that the error can name the missing grant.
     if schema.as_ref().is_err_and(|error| !matches!(error, Error::Database(error) if is_denied(error))) {
         return Ok(schema?);
     }
     let components = if options.is_beside_stack() { &COMPONENTS[..1] } else { &COMPONENTS };
-    let lacking = patiently(db, status, async || roles::lacking(db, components).await).await?;
+    let lacking = with_retries(db, status, async || roles::lacking(db, components).await).await?;
     if lacking.is_empty() {
         return Ok(schema?);
     }
@@ -173,7 +173,7 @@ async fn ask_server(db: &PgPool) -> Result<Server, Error> {
 }
 
 /// Repeats `step` for as long as the database is unavailable.
-pub(super) async fn patiently<T>(
+pub(super) async fn with_retries<T>(
     db: &PgPool,
     status: &Status,
     step: impl AsyncFn() -> Result<T, Error>,

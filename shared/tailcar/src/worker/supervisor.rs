@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::options::Options;
-use super::start::{Started, patiently, start};
+use super::start::{Started, start, with_retries};
 use super::status::{Phase, Status};
 use super::throttle::Throttle;
 use super::upkeep::{STEP, Upkeep, step};
@@ -96,7 +96,7 @@ async fn live(
         let mut pipeline = pipeline();
         let declarations = pipeline.declarations();
         let started = start(&mut pipeline, &pools, options, status).await?;
-        let since_relay = patiently(db, status, async || runner::since_relay(db).await).await?;
+        let since_relay = with_retries(db, status, async || runner::since_relay(db).await).await?;
         let upkeep = Upkeep {
             db: started.upkeep_pool.clone(),
             periodic: pipeline.periodic,

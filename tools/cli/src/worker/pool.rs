@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tailcar::Failure;
-use tailcar::foreign::{Assignment, Capacity, Excuse, Processes, ReadyProcess};
+use tailcar::foreign::{Assignment, Capacity, CapacityGuard, ProcessError, Processes};
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio::time::timeout;
 
@@ -31,7 +31,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// this holds whichever worker makes the next attempt.
 const RUNS_ALONE: &str = "; any further attempt gets a process to itself";
 
-pub(super) type Outcome = Result<(), Failure>;
+pub(super) type JobResult = Result<(), Failure>;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
@@ -42,11 +42,11 @@ pub(super) enum Kind {
 }
 
 /// A job that is handed to a thread, with the channel for its outcome.
-pub(super) struct Order {
+pub(super) struct Dispatch {
     pub job: Assignment,
     pub timeout: Option<Duration>,
     /// Takes the job's outcome. The worker closes this channel if the job was cancelled or taken over.
-    pub reply: oneshot::Sender<Outcome>,
+    pub reply: oneshot::Sender<JobResult>,
 }
 
 pub(super) struct Pool {
@@ -97,11 +97,11 @@ impl Pool {
 
     /// Offers an idle thread for the next job. `thread` is the thread's number within its process.
     pub fn offer(&self, kind: Kind, thread: usize) -> Offer<'_> {
-        let (queue, (sender, order)) = (self.queue(kind), oneshot::channel());
+        let (queue, (sender, dispatch)) = (self.queue(kind), oneshot::channel());
         let key = (thread, queue.offers.fetch_add(1, Ordering::Relaxed));
         queue.idle().insert(key, (sender, (kind == self.main_kind).then(|| self.capacity.add())));
         queue.offered.notify_one();
-        Offer { queue, key, order }
+        Offer { queue, key, dispatch }
     }
 
     /// Completes when a job is waiting for a process of this kind.
@@ -166,7 +166,7 @@ impl Pool {
         }
     }
 
-    async fn dispatch(&self, job: Assignment) -> Outcome {
+    async fn dispatch(&self, job: Assignment) -> JobResult {
         let is_isolated = job.last_error.as_ref().is_some_and(|error| error.ends_with(RUNS_ALONE));
         let is_solo = is_isolated || self.described.has_transaction(&job.job_type);
         let kind = if is_solo { Kind::Solo } else { self.main_kind };
@@ -176,14 +176,18 @@ impl Pool {
         let _substitute = substitute.map(|permit| (permit, self.capacity.add()));
         let not_started = |why: &str| {
             let why = format!("not started: {why}");
-            Failure::from(Excuse::NotStarted(interned(&if is_isolated { self.isolating(&why) } else { why })))
+            Failure::from(ProcessError::NotStarted(interned(&if is_isolated {
+                self.isolating(&why)
+            } else {
+                why
+            })))
         };
 
         let taken = self.unless_over(timeout(WAIT_MAX, self.queue(kind).take())).await;
         let (thread, _counted) =
             taken.and_then(Result::ok).ok_or_else(|| not_started("no process was free for it"))?;
         let (reply, outcome) = oneshot::channel();
-        drop(thread.send(Order { timeout: self.described.timeout_of(&job.job_type), job, reply }));
+        drop(thread.send(Dispatch { timeout: self.described.timeout_of(&job.job_type), job, reply }));
         outcome.await.map_err(|_| not_started("its process had ended, or had no connection"))?
     }
 }
@@ -197,7 +201,7 @@ impl Processes for Pool {
         STOP_TIME + Duration::from_secs(1)
     }
 
-    fn run(&self, job: Assignment) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
+    fn run(&self, job: Assignment) -> Pin<Box<dyn Future<Output = JobResult> + Send + '_>> {
         Box::pin(self.dispatch(job))
     }
 }
@@ -205,7 +209,7 @@ impl Processes for Pool {
 /// Orders the idle threads: first by a thread's number within its process, and then by the age of its offer.
 /// Taking the lowest key first spreads jobs evenly over the processes, and leaves unneeded threads unstarted.
 type Key = (usize, u64);
-type IdleThread = (oneshot::Sender<Order>, Option<ReadyProcess>);
+type IdleThread = (oneshot::Sender<Dispatch>, Option<CapacityGuard>);
 
 /// The idle threads of one kind of process, and the jobs that wait for one.
 #[derive(Default)]
@@ -237,12 +241,12 @@ impl Queue {
     }
 }
 
-/// An idle thread's offer to take a job. Dropping the offer withdraws it. If an order has already arrived and
+/// An idle thread's offer to take a job. Dropping the offer withdraws it. If a job has already arrived and
 /// is dropped with it, that job counts as not started.
 pub(super) struct Offer<'a> {
     queue: &'a Queue,
     key: Key,
-    pub order: oneshot::Receiver<Order>,
+    pub dispatch: oneshot::Receiver<Dispatch>,
 }
 
 impl Drop for Offer<'_> {

@@ -36,7 +36,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tailcar::Failure;
 use tailcar::database::login;
-use tailcar::foreign::{Assignment, Excuse, Logged};
+use tailcar::foreign::{Assignment, Logged, ProcessError};
 
 use super::Options;
 use crate::Error;
@@ -233,7 +233,7 @@ impl From<Failed> for Failure {
                 // The child may have been unable to log in, so have the login checked, as `Refusal::report`
                 // does.
                 login::report_failure();
-                Excuse::Blocked(error).into()
+                ProcessError::Blocked(error).into()
             }
         }
     }

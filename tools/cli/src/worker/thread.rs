@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tailcar::Failure;
-use tailcar::foreign::{Assignment, Excuse};
+use tailcar::foreign::{Assignment, ProcessError};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
 use super::Options;
 use super::link::{Inbox, KeepAlive, Link, Phase, UNEXPECTED_ANSWER};
-use super::pool::{Kind, Order, Outcome, Pool};
+use super::pool::{Dispatch, JobResult, Kind, Pool};
 use super::process::STOP_TIME;
 use super::protocol::{Answer, Instruction, Stop, ToThread};
 
@@ -71,27 +71,27 @@ impl Thread {
         };
         let jobs_max = self.options.max_jobs.unwrap_or(u64::MAX);
         while link.phase() == Phase::Open && link.count_offer() <= jobs_max {
-            let Some(mut order) = self.next_order().await else { return };
+            let Some(mut dispatch) = self.next_job().await else { return };
             if link.count_job() == jobs_max && link.advance(Phase::Retired) {
                 info!(jobs = jobs_max, "a process is replaced after its running jobs");
             }
-            let Some(outcome) = self.run(&mut order).await else {
+            let Some(outcome) = self.run(&mut dispatch).await else {
                 link.advance(Phase::Retired);
                 return;
             };
-            drop(order.reply.send(outcome));
+            drop(dispatch.reply.send(outcome));
             if self.keep_alive.is_some() {
                 self.until_ready().await;
             }
         }
     }
 
-    async fn next_order(&mut self) -> Option<Order> {
+    async fn next_job(&mut self) -> Option<Dispatch> {
         let Address { link, kind, number } = &self.address;
         let mut offer = self.pool.offer(*kind, *number);
         tokio::select! {
             biased;
-            order = self.pool.unless_over(&mut offer.order) => order?.ok(),
+            dispatch = self.pool.unless_over(&mut offer.dispatch) => dispatch?.ok(),
             () = link.until(Phase::Retired) => None,
             () = sleep(IDLE_MAX), if *kind != self.pool.main_kind => None,
         }
@@ -119,16 +119,16 @@ impl Thread {
 
     /// Runs one job, and stops it at its timeout, at a cancellation, or at the end of the grace period.
     /// Returns `None` if the handler has not begun.
-    async fn run(&mut self, order: &mut Order) -> Option<Outcome> {
-        let limit = order.timeout.unwrap_or(Duration::MAX);
+    async fn run(&mut self, dispatch: &mut Dispatch) -> Option<JobResult> {
+        let limit = dispatch.timeout.unwrap_or(Duration::MAX);
         let answer = async {
-            if self.address.start(&order.job).await { Some(self.answers.recv().await) } else { None }
+            if self.address.start(&dispatch.job).await { Some(self.answers.recv().await) } else { None }
         };
         let stop = tokio::select! {
             biased;
             answer = answer => return self.outcome(answer?).await,
             () = sleep(limit) => Stop::Timeout,
-            _ = self.pool.unless_over(order.reply.closed()) => Stop::Interrupt,
+            _ = self.pool.unless_over(dispatch.reply.closed()) => Stop::Interrupt,
             () = self.address.until_blocked(self.options.lease()) => {
                 self.keep_alive = None;
                 let Some(answer) = self.answers.recv().await else { return Some(Err(self.blocked())) };
@@ -147,7 +147,7 @@ impl Thread {
             // An interrupt means a cancellation or a shutdown. After a cancellation nobody reads this
             // outcome, so it can be worded for a shutdown, which costs the job no attempt.
             (Err(Failure::Transient(_)), Stop::Interrupt) => {
-                Err(Excuse::Blocked(SHUT_DOWN.to_owned()).into())
+                Err(ProcessError::Blocked(SHUT_DOWN.to_owned()).into())
             }
             // The process did not respond, so another job may have blocked it, and this timeout costs no
             // attempt. If this job is to blame, it will time out again when it runs alone, and that counts.
@@ -197,7 +197,7 @@ impl Thread {
     ///
     /// `answer` is `None` if the process has ended without a response. The result is `None` if the handler
     /// has not begun.
-    async fn outcome(&mut self, answer: Option<Answer>) -> Option<Outcome> {
+    async fn outcome(&mut self, answer: Option<Answer>) -> Option<JobResult> {
         let outcome = match answer {
             Some(Answer::Done {}) => return Some(Ok(())),
             Some(Answer::Failed(failed)) if !failed.was_stopped => return Some(Err(failed.into())),
@@ -224,7 +224,7 @@ impl Thread {
     }
 
     fn blocked(&self) -> Failure {
-        Excuse::Blocked(self.pool.isolating(BLOCKED)).into()
+        ProcessError::Blocked(self.pool.isolating(BLOCKED)).into()
     }
 }
 

@@ -45,7 +45,7 @@ pub struct Claim {
     workflow_generation: i32,
     blocked_count: i32,
     deferred_count: i32,
-    is_only: bool,
+    is_only_attempt: bool,
     job_age: Duration,
     group: Option<String>,
     key: Option<String>,
@@ -93,8 +93,8 @@ impl Claim {
     }
 
     /// Whether the job's type allows only a single attempt.
-    pub(crate) fn is_only(&self) -> bool {
-        self.is_only
+    pub(crate) fn is_only_attempt(&self) -> bool {
+        self.is_only_attempt
     }
 
     pub(crate) fn group(&self) -> Option<&str> {

@@ -85,7 +85,7 @@ impl Row {
             workflow_generation: self.workflow_generation?,
             blocked_count: self.blocked_count?,
             deferred_count: self.deferred_count?,
-            is_only: self.max_attempts? == 1,
+            is_only_attempt: self.max_attempts? == 1,
             job_age: milliseconds(self.age_ms?),
             group: self.group_name,
             key: self.job_key,

@@ -28,8 +28,8 @@ use self::login::SECRET_HELD_MAX;
 use self::settings::{Access, Database, Pooler};
 use crate::database::login::{Source, is_refused};
 use crate::database::migrate;
-use crate::database::patience::Patience;
 use crate::database::pool::{self, Pools};
+use crate::database::retries::Retries;
 use crate::job::error::is_turned_away;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
@@ -130,15 +130,15 @@ impl Postgres {
     /// Like [`Self::ready`], but waits out an outage or a full pooler, for a third of `time_left`.
     pub(crate) async fn wait_until_ready(&self, time_left: TimeLeft) -> Result<(), Error> {
         self.wait_until_free().await;
-        let mut patience = Patience::before_work(time_left);
+        let mut retries = Retries::before_work(time_left);
         loop {
             match self.ready().await {
-                Err(Error::Database(error)) if error.is_transient() && patience.wait().await => {}
+                Err(Error::Database(error)) if error.is_transient() && retries.wait().await => {}
                 ready => break ready?,
             }
         }
         // No error, since the work may not need every pool.
-        while self.pools.open().await.is_err_and(|error| is_turned_away(&error)) && patience.wait().await {}
+        while self.pools.open().await.is_err_and(|error| is_turned_away(&error)) && retries.wait().await {}
         Ok(())
     }
 

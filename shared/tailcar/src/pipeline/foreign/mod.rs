@@ -17,11 +17,11 @@ use sqlx::PgPool;
 use self::processes::Proxy;
 pub use self::processes::{Assignment, Processes};
 use super::{MakeHandler, Pipeline, function};
-pub use crate::attempt::unfinished::{Excuse, Logged};
+pub use crate::attempt::unfinished::{Logged, ProcessError};
 use crate::job::payload;
 use crate::lambda::deploy::Needs;
 use crate::process::Failed;
-pub use crate::worker::capacity::{Capacity, ReadyProcess};
+pub use crate::worker::capacity::{Capacity, CapacityGuard};
 use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// Of the description. It rises when this code could not honour a newer one.

@@ -79,7 +79,7 @@ impl ExternalHandler for Proxy {
         let claim = &job.claimed().claim;
         // Its process may die after the commit, and then only the database knows.
         drop(Delegation::take(claim));
-        self.processes.run(assignment).await.map(|()| claim.delegation().vouch())
+        self.processes.run(assignment).await.map(|()| claim.delegation().mark_committed())
     }
 }
 

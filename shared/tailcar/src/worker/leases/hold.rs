@@ -84,7 +84,7 @@ impl Hold {
 
     /// Treats a transient failure during a shutdown as an interruption, if the handler has asked for its stop signal. The
     /// handler has then probably failed because it was told to stop, which should not cost the job an attempt.
-    pub fn excuse(&self, unfinished: Unfinished) -> Unfinished {
+    pub fn attribute_to_shutdown(&self, unfinished: Unfinished) -> Unfinished {
         match unfinished {
             Unfinished::Failed(_, Failure::Transient(source))
                 if self.worker.leases.is_closing() && self.claim.stop().is_watched() =>

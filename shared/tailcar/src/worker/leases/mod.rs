@@ -122,7 +122,7 @@ impl Held {
     /// Sets the handler's stop signal. A job with a single attempt is not asked to stop, since that would make it DEAD. It gets
     /// the whole grace time.
     fn ask_to_stop(&self) {
-        if !self.claim.is_only() {
+        if !self.claim.is_only_attempt() {
             self.claim.stop().set();
         }
     }
@@ -213,7 +213,7 @@ impl Leases {
     /// Such a handler may be waiting on a connection that is lost. The worker cannot see that connection, so it goes by the
     /// time. A job with a single attempt is left alone, since stopping it would make it DEAD.
     fn doubt_transactions_before(&self, server_changed_at: Instant) {
-        for held in self.held().values_mut().filter(|held| !held.claim.is_only()) {
+        for held in self.held().values_mut().filter(|held| !held.claim.is_only_attempt()) {
             if held.claim.delegation().taken_at().is_some_and(|at| at < server_changed_at) {
                 held.stop_at.get_or_insert(Instant::now() + self.length * DOUBT_LEASES);
             }

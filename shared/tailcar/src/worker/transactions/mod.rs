@@ -22,7 +22,7 @@ use crate::Failure;
 use crate::attempt::host::Host;
 use crate::attempt::transaction::{Aborted, Transaction};
 use crate::attempt::{Ready, Unfinished, claim};
-use crate::database::patience::Patience;
+use crate::database::retries::Retries;
 use crate::job::error::Obstacle;
 
 const TOO_LONG: &str =
@@ -51,7 +51,7 @@ impl Transactions {
         hold: &Hold,
         mut permit: Option<Permit>,
     ) -> Result<(), Unfinished> {
-        let (mut patience, mut blocked_since, mut tries) = (Patience::lasting(Duration::MAX), None, 0);
+        let (mut retries, mut blocked_since, mut tries) = (Retries::lasting(Duration::MAX), None, 0);
         loop {
             tries += 1;
             let unfinished = match self.try_once(ready, hold, permit.take()).await {
@@ -64,7 +64,7 @@ impl Transactions {
                 warn!(parent: &ready.attempt.span, tries, "other transactions have blocked apply for a whole lease");
                 return Err(unfinished);
             }
-            if hold.pools().main.is_closed() || !patience.wait().await {
+            if hold.pools().main.is_closed() || !retries.wait().await {
                 return Err(unfinished);
             }
         }

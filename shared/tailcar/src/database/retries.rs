@@ -9,13 +9,13 @@ use crate::process::time_left::TimeLeft;
 const PAUSES: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration::from_secs(1) };
 
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct Retries {
     began: Instant,
     time: Duration,
     tries: u32,
 }
 
-impl Patience {
+impl Retries {
     pub(crate) fn lasting(time: Duration) -> Self {
         Self { began: Instant::now(), time, tries: 0 }
     }

@@ -67,15 +67,17 @@ impl Outcome {
     }
 }
 
-pub(super) struct Ending<'a> {
+pub(super) struct Policy<'a> {
     pub host: &'a dyn Host,
     pub attempt: &'a Attempt,
 }
 
-impl Ending<'_> {
+impl Policy<'_> {
     pub(super) async fn after(&self, unfinished: Unfinished) -> Outcome {
         match unfinished {
-            Unfinished::CutOff(why) if self.attempt.claim.is_only() => self.retry("prepare", &why).await,
+            Unfinished::CutOff(why) if self.attempt.claim.is_only_attempt() => {
+                self.retry("prepare", &why).await
+            }
             Unfinished::CutOff(why) => self.release(Interruption::Deadline, &why).await,
             Unfinished::Blocked(why) => self.release(Interruption::Other, &why).await,
             Unfinished::Stopped(why) => self.release(Interruption::Shutdown, &why).await,
@@ -173,7 +175,7 @@ impl Ending<'_> {
 
     /// Gives back a job that could not be done because of something else.
     async fn release(&self, cause: Interruption, why: &str) -> Outcome {
-        if self.attempt.claim.is_only() && self.attempt.has_prepared {
+        if self.attempt.claim.is_only_attempt() && self.attempt.has_prepared {
             return self.retry("prepare", why).await;
         }
         self.host.count("blocked");
