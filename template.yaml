@@ -592,7 +592,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 78f460d385b75be8
+      SchemaHash: e2894c67042f0413
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -7,6 +7,9 @@ CREATE TABLE job_failure (
     attempt integer NOT NULL,
     error text NOT NULL,
     failed_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+    -- False if the consumer vanished during the attempt, and a later claim took the job over or found it past its
+    -- max_age. Null in rows from before 0.1.4.
+    has_ended boolean,
     CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt)
 );
 

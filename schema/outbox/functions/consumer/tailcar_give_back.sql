@@ -1,7 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
 -- Ends a claim whose job was not done. With the ending retry the attempt counts; with block, defer and skip it does
--- not; with bury the job is DEAD of reason. With block and defer, reason may name the cause for last_ending. The
+-- not; with bury the job is DEAD of reason. With retry, block and defer, reason may name the cause for last_ending. The
 -- outcome is waiting, in_outbox, dead or lost.
 CREATE FUNCTION tailcar_give_back(
     id text,
@@ -28,7 +28,10 @@ begin
                       case when death is not null then clock_timestamp() end,
                       attempt_count - (not counts and ending <> 'bury')::integer,
                       case when counts then 0 else blocked_count + (ending = 'block')::integer end,
-                      case when counts or ending = 'bury' then 'failed'
+                      case when ending = 'bury' then 'failed'
+                           -- A job that was not started has not shown that it is harmless.
+                           when reason = 'PROCESS' or ending = 'skip' and last_ending = 'process' then 'process'
+                           when counts then 'failed'
                            when ending = 'defer' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'snoozed' end
                            when reason in ('LOCK', 'CONNECTION', 'SHUTDOWN', 'DEADLINE') then lower(reason collate "C")
                            else 'other'

@@ -6,11 +6,12 @@ CREATE FUNCTION tailcar_keep_failure()
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    has_vanished constant boolean := (new.status = 'CLAIMED' or new.dead_reason = 'EXPIRED') is true;
 begin
-    insert into job_failure (job_id, redrive_generation, attempt, error)
-    select old.job_id, old.redrive_generation, old.attempt_count,
-           case when new.status = 'CLAIMED' or new.dead_reason = 'EXPIRED'
-                then 'the attempt never ended: its function was killed, ran out of time or of memory'
+    insert into job_failure (job_id, redrive_generation, attempt, has_ended, error)
+    select old.job_id, old.redrive_generation, old.attempt_count, not has_vanished,
+           case when has_vanished then 'the attempt never ended: its function was killed, ran out of time or of memory'
                 else coalesce(new.last_error, 'unknown')
            end
      -- A cancellation is no failure.

@@ -10,8 +10,8 @@ CREATE FUNCTION tailcar_last_ending(last_ending text, last_error text, blocked_c
             -- Consumers before 0.1.4 name no cause, and their rows from before the upgrade have no ending at all.
             when coalesce(last_ending, 'snoozed') = 'snoozed' and starts_with(last_error, 'the pipeline has no handler for ')
             then 'no_handler'
-            when last_ending is not null then last_ending
+            when last_ending <> 'process' then last_ending
             when blocked_count > 0 then 'other'
-            when deferred_count > 0 then 'snoozed'
+            when deferred_count > 0 and last_ending is null then 'snoozed'
             else 'failed'
        end;

@@ -12,6 +12,6 @@ select job_id as "job_id!",
        (claimed).dataset, (claimed).window_start, (claimed).window_generation, (claimed).max_attempts, (claimed).enqueued_at,
        (extract(epoch from now() - (claimed).enqueued_at) * 1000)::bigint as age_ms,
        (claimed).lease_until, (claimed).trace_header, nullif((claimed).group_name, '') as group_name, (claimed).job_key,
-       (claimed).dead_reason, (claimed).last_error, (claimed).death::text
+       (claimed).dead_reason, (claimed).last_error, (claimed).last_ending, (claimed).death::text
   from tailcar_outbox.tailcar_claim_jobs($1, $2, $3, $4, $5)
  order by place

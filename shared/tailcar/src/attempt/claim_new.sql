@@ -9,5 +9,5 @@ select job_id as "job_id!",
        max_attempts, enqueued_at,
        (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms,
        lease_until, trace_header, nullif(group_name, '') as group_name, job_key, dead_reason, last_error,
-       null::text as death
+       null::text as last_ending, null::text as death
   from tailcar_outbox.tailcar_claim_new($1, $2, $3)

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::Unfinished;
 use super::claim::Claim;
 use super::deadline::Deadline;
+use super::end::Outcome;
 use super::host::Host;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
@@ -157,19 +158,18 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Runs this step, and returns whether `claim` has completed its job. While the database is unavailable, the statement is
-    /// repeated until the deadline.
+    /// Runs this step for one claim. While the database is unavailable, the statement is repeated until the deadline.
     pub(super) async fn with_retries(
         self,
         db: &PgPool,
         deadline: Deadline,
         claim: &Claim,
-    ) -> Result<bool, Error> {
+    ) -> Result<Outcome, Error> {
         let mut retries = Retries::lasting(deadline.remaining());
         loop {
             match self.once(db, deadline, &[claim]).await {
                 Err(error) if error.is_transient() && !db.is_closed() && retries.wait().await => {}
-                done => return Ok(!done?.is_empty()),
+                done => return Ok(if done?.is_empty() { Outcome::Lost } else { Outcome::Done }),
             }
         }
     }

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use super::claim::Claim;
 use super::deadline::Deadline;
+use super::end::{End, Interruption, Outcome};
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
@@ -23,7 +24,7 @@ use crate::database::retries::Retries;
 use crate::database::watchdog::ANSWER_TIME;
 use crate::fault::FaultPoint;
 use crate::job::DeadReason;
-use crate::job::values::{error_text, interval, milliseconds};
+use crate::job::values::{error_text, interval};
 
 /// The time at the end of an invocation that is reserved for telling the queue what to do with the message.
 const RESERVE: Duration = Duration::from_millis(400);
@@ -46,12 +47,13 @@ pub enum ClaimEnd {
 }
 
 impl ClaimEnd {
-    pub(crate) fn read(outcome: &str, wait_ms: Option<i64>) -> Self {
+    /// Converts an outcome for the callers of this module's public functions, which cannot complete a job.
+    fn of(outcome: Outcome) -> Self {
         match outcome {
-            "waiting" => Self::Waiting { wait: milliseconds(wait_ms.unwrap_or(0)) },
-            "in_outbox" => Self::InOutbox,
-            "dead" => Self::Dead,
-            _ => Self::Lost,
+            Outcome::GivenBack { wait: Some(wait), .. } => Self::Waiting { wait },
+            Outcome::GivenBack { wait: None, .. } => Self::InOutbox,
+            Outcome::Dead => Self::Dead,
+            Outcome::Done | Outcome::Lost | Outcome::Unknown => Self::Lost,
         }
     }
 }
@@ -65,7 +67,7 @@ pub async fn release(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    End::Release(delay, Interruption::Other).record(db, claim, why).await
+    record(db, claim, &End::Release(delay, Interruption::Other), why).await.map(ClaimEnd::of)
 }
 
 /// Gives back a job whose handler said *later* or *busy*: RETRY after `delay`. Only the job's `max_age`
@@ -76,7 +78,7 @@ pub async fn defer(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    End::Defer(delay).record(db, claim, why).await
+    record(db, claim, &End::Defer(delay), why).await.map(ClaimEnd::of)
 }
 
 /// Like [`defer`], and no other job of its group starts until this one is due.
@@ -86,23 +88,7 @@ pub async fn pause_group(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    let ended = sqlx::query!(
-        r#"
-        -- give_back::pause_group
-        select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
-          from tailcar_outbox.tailcar_pause_group($1, $2, $3, $4, $5, $6)
-        "#,
-        claim.job_id().as_str(),
-        claim.claimed_by(),
-        claim.attempt_count(),
-        claim.redrive_generation(),
-        interval(delay),
-        error_text(why),
-    )
-    .fetch_one(db)
-    .fault_point("give_back::pause_group")
-    .await?;
-    Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
+    record(db, claim, &End::PauseGroup(delay), why).await.map(ClaimEnd::of)
 }
 
 /// Gives back a job that was not started, such as in a pause: RETRY after `delay`, and nothing is counted.
@@ -112,7 +98,7 @@ pub async fn skip(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    End::Skip(delay).record(db, claim, why).await
+    record(db, claim, &End::Skip(delay), why).await.map(ClaimEnd::of)
 }
 
 /// Gives back a job whose handler failed: RETRY, due after `delay`, or DEAD(`ATTEMPTS_EXHAUSTED`) if that was
@@ -123,7 +109,7 @@ pub async fn retry(
     delay: Duration,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    End::Retry(delay).record(db, claim, last_error).await
+    record(db, claim, &End::Retry(delay), last_error).await.map(ClaimEnd::of)
 }
 
 /// Gives the job up: DEAD with `reason`, until an operator redrives it.
@@ -133,119 +119,68 @@ pub async fn bury(
     reason: &DeadReason,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    End::Bury(reason).record(db, claim, last_error).await
+    record(db, claim, &End::Bury(reason.clone()), last_error).await.map(ClaimEnd::of)
 }
 
-/// How a host asks for a claim to end. A duration is the wait until the job's next attempt.
-#[derive(Clone, Copy)]
-pub(crate) enum End<'a> {
-    Retry(Duration),
-    Release(Duration, Interruption),
-    Defer(Duration),
-    /// Like `Defer`, but the job has no handler. Unlike a snooze, that wait makes it late.
-    AwaitHandler(Duration),
-    PauseGroup(Duration),
-    Skip(Duration),
-    Bury(&'a DeadReason),
+/// Like [`record`], but repeats the statement while the database is unavailable, until just before the invocation ends.
+pub(super) async fn record_with_retries(
+    db: &PgPool,
+    deadline: Deadline,
+    claim: &Claim,
+    end: &End,
+    why: &str,
+) -> Result<Outcome, Error> {
+    let left = || deadline.until_end().saturating_sub(RESERVE);
+    let mut retries = Retries::lasting(left());
+    loop {
+        let outcome = async {
+            let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
+            let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
+            let statement = async |db: &mut PgConnection| record(db, claim, end, why).await;
+            BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), statement).await
+        };
+        match outcome.await {
+            Err(error) if error.is_transient() && !db.is_closed() && retries.wait().await => {}
+            outcome => return outcome,
+        }
+    }
 }
 
-/// What has ended an attempt through no fault of its job. The job's row keeps it, so that the console can give the right advice.
-#[derive(Clone, Copy)]
-pub(crate) enum Interruption {
-    Lock,
-    Connection,
-    Shutdown,
-    Deadline,
-    Other,
-}
-
-impl<'a> End<'a> {
-    /// The arguments `ending` and `reason` of `tailcar_give_back` and `tailcar_end_claims`.
-    pub(crate) fn in_sql(self) -> (&'static str, Option<&'a str>) {
-        match self {
-            Self::Retry(_) => ("retry", None),
-            Self::Release(_, Interruption::Lock) => ("block", Some("LOCK")),
-            Self::Release(_, Interruption::Connection) => ("block", Some("CONNECTION")),
-            Self::Release(_, Interruption::Shutdown) => ("block", Some("SHUTDOWN")),
-            Self::Release(_, Interruption::Deadline) => ("block", Some("DEADLINE")),
-            Self::Release(_, Interruption::Other) => ("block", None),
-            Self::Defer(_) => ("defer", None),
-            Self::AwaitHandler(_) => ("defer", Some("UNKNOWN_JOB_TYPE")),
-            Self::PauseGroup(_) => ("pause_group", None),
-            Self::Skip(_) => ("skip", None),
-            Self::Bury(reason) => ("bury", Some(reason.as_str())),
-        }
-    }
-
-    /// The label under which logs and metrics count it.
-    pub(crate) fn metric(self) -> &'static str {
-        match self {
-            Self::Retry(_) => "retried",
-            Self::Release(..) | Self::Skip(_) => "released",
-            Self::Defer(_) | Self::AwaitHandler(_) | Self::PauseGroup(_) => "deferred",
-            Self::Bury(_) => "dead",
-        }
-    }
-
-    pub(crate) fn delay(self) -> Duration {
-        match self {
-            Self::Retry(delay)
-            | Self::Release(delay, _)
-            | Self::Defer(delay)
-            | Self::AwaitHandler(delay)
-            | Self::PauseGroup(delay)
-            | Self::Skip(delay) => delay,
-            Self::Bury(_) => Duration::ZERO,
-        }
-    }
-
-    /// Records it, and repeats the statement while the database is unavailable, until just before the invocation ends.
-    pub(super) async fn with_retries(
-        self,
-        db: &PgPool,
-        deadline: Deadline,
-        claim: &Claim,
-        why: &str,
-    ) -> Result<ClaimEnd, Error> {
-        let left = || deadline.until_end().saturating_sub(RESERVE);
-        let mut retries = Retries::lasting(left());
-        loop {
-            let ended = async {
-                let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
-                let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
-                let end = async |db: &mut PgConnection| self.record(db, claim, why).await;
-                BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), end).await
-            };
-            match ended.await {
-                Err(error) if error.is_transient() && !db.is_closed() && retries.wait().await => {}
-                ended => return ended,
-            }
-        }
-    }
-
-    async fn record(self, db: impl PgExecutor<'_>, claim: &Claim, why: &str) -> Result<ClaimEnd, Error> {
-        if let Self::PauseGroup(delay) = self {
-            return pause_group(db, claim, delay, why).await;
-        }
-        let (ending, reason) = self.in_sql();
+/// Gives the job back as `end` asks, and stores `why` as its last error.
+async fn record(db: impl PgExecutor<'_>, claim: &Claim, end: &End, why: &str) -> Result<Outcome, Error> {
+    if let End::PauseGroup(delay) = *end {
         let ended = sqlx::query!(
             r#"
-            -- give_back::give_back
+            -- give_back::pause_group
             select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
-              from tailcar_outbox.tailcar_give_back($1, $2, $3, $4, $5, $6, $7, $8)
+              from tailcar_outbox.tailcar_pause_group($1, $2, $3, $4, $5, $6)
             "#,
             claim.job_id().as_str(),
             claim.claimed_by(),
             claim.attempt_count(),
             claim.redrive_generation(),
-            ending,
-            interval(self.delay()),
+            interval(delay),
             error_text(why),
-            reason,
-        )
-        .fetch_one(db)
-        .fault_point("give_back::give_back")
-        .await?;
-        Ok(ClaimEnd::read(&ended.outcome, ended.wait_ms))
+        );
+        let ended = ended.fetch_one(db).fault_point("give_back::pause_group").await?;
+        return Ok(end.outcome(&ended.outcome, ended.wait_ms));
     }
+    let (ending, reason) = end.in_sql();
+    let ended = sqlx::query!(
+        r#"
+        -- give_back::give_back
+        select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
+          from tailcar_outbox.tailcar_give_back($1, $2, $3, $4, $5, $6, $7, $8)
+        "#,
+        claim.job_id().as_str(),
+        claim.claimed_by(),
+        claim.attempt_count(),
+        claim.redrive_generation(),
+        ending,
+        interval(end.delay()),
+        error_text(why),
+        reason,
+    );
+    let ended = ended.fetch_one(db).fault_point("give_back::give_back").await?;
+    Ok(end.outcome(&ended.outcome, ended.wait_ms))
 }

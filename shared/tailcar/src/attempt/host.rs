@@ -10,8 +10,9 @@ use sqlx::{PgConnection, PgPool};
 use super::Unfinished;
 use super::claim::Claim;
 use super::deadline::Deadline;
+use super::end::{End, Outcome};
 use super::finish::Step;
-use super::give_back::{ClaimEnd, End};
+use super::give_back;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool::Pools;
@@ -36,20 +37,16 @@ pub(crate) trait Host: Sync {
         BoundedPool::whole(&self.pools().main)
     }
 
-    /// Runs `step`, and retries while the database is unavailable. Returns whether `claim` has completed its job.
-    fn finish<'a>(&'a self, claim: &'a Claim, step: Step) -> BoxFuture<'a, Result<bool, Error>> {
-        step.with_retries(&self.pools().main, self.deadline(), claim).boxed()
-    }
-
-    /// Ends a claim whose job was not done. It retries while the database is unavailable, because a claim that nobody ends
-    /// looks like a crash, and costs the job an attempt.
-    fn give_back<'a>(
-        &'a self,
-        claim: &'a Claim,
-        end: End<'a>,
-        why: &'a str,
-    ) -> BoxFuture<'a, Result<ClaimEnd, Error>> {
-        end.with_retries(&self.pools().main, self.deadline(), claim, why).boxed()
+    /// Asks the database to end `claim`, and stores `why` as the job's last error unless the job is done. It retries while the
+    /// database is unavailable, because a claim that nobody ends looks like a crash, and costs the job an attempt.
+    fn end<'a>(&'a self, claim: &'a Claim, end: End, why: &'a str) -> BoxFuture<'a, Result<Outcome, Error>> {
+        let (db, deadline) = (&self.pools().main, self.deadline());
+        match end {
+            End::Finish(step) => step.with_retries(db, deadline, claim).boxed(),
+            end => {
+                async move { give_back::record_with_retries(db, deadline, claim, &end, why).await }.boxed()
+            }
+        }
     }
 
     /// Tells the host that a handler's own transaction has failed on a concurrent update, which a renewal of the lease may have
@@ -65,6 +62,11 @@ pub(crate) trait Host: Sync {
 impl dyn Host + '_ {
     pub fn db(&self) -> &PgPool {
         &self.pools().main
+    }
+
+    /// Runs `step`, and returns whether `claim` has completed its job.
+    pub async fn finish(&self, claim: &Claim, step: Step) -> Result<bool, Error> {
+        Ok(matches!(self.end(claim, End::Finish(step), "").await?, Outcome::Done))
     }
 
     /// Runs `work` unless it is interrupted.

@@ -18,6 +18,7 @@
 //! | `finish` | the statements that complete jobs |
 //! | `delegation` | handlers that complete their job in a transaction of their own |
 //! | `unfinished`, `policy` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
+//! | `end` | the types for what a host asks the database to record, and for what was recorded |
 //! | `give_back`, `pause` | the statements that record that decision |
 //! | `host`, `deadline` | what differs between Lambda and a worker |
 //! | `run_time` | measures how long the handler has run |
@@ -28,6 +29,7 @@ pub mod answer;
 pub mod claim;
 pub(crate) mod deadline;
 pub(crate) mod delegation;
+pub(crate) mod end;
 #[doc(hidden)]
 pub mod finish;
 #[doc(hidden)]
@@ -36,7 +38,7 @@ pub(crate) mod host;
 mod own_commit;
 #[doc(hidden)]
 pub mod pause;
-pub(crate) mod policy;
+mod policy;
 mod run_time;
 pub(crate) mod session;
 pub(crate) mod transaction;
@@ -52,8 +54,9 @@ use tokio::time::timeout;
 use tracing::{Instrument, Span, info_span};
 
 use self::claim::{Claim, ClaimedJob};
+use self::end::Outcome;
 use self::host::Host;
-use self::policy::{Outcome, Policy};
+use self::policy::Policy;
 pub(crate) use self::unfinished::Unfinished;
 use crate::Failure;
 use crate::handler::dispatch::{Dispatch, Effects};

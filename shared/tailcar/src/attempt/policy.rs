@@ -1,4 +1,4 @@
-//! Decides what becomes of a job that was not done, and of its message. `give_back` then records the decision.
+//! Decides what becomes of a job that was not done, and of its message. The host then records the decision.
 //!
 //! Only a failure of the job itself uses up an attempt. If something else was in the way, such as a lock or an outage, the job
 //! is *released*, and only every 20th release in a row counts as an attempt. A job with a single attempt is the exception: it
@@ -11,10 +11,9 @@ use sqlx::PgConnection;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use super::answer::MessageAction;
-use super::give_back::{ClaimEnd, End, Interruption};
+use super::end::{End, Interruption, Outcome};
 use super::host::Host;
-use super::unfinished::{Logged, NoHandler};
+use super::unfinished::{Logged, NoHandler, ProcessError};
 use super::{Attempt, Unfinished, pause};
 use crate::Failure;
 use crate::job::error::Obstacle;
@@ -27,46 +26,7 @@ const BLOCKED: Backoff = Backoff { base: Duration::from_secs(2), cap: Duration::
 /// A database that gives no connection in this time counts as unavailable.
 const CONNECT_TIME: Duration = Duration::from_secs(3);
 
-/// How a claim has ended.
-#[derive(Clone, Copy)]
-pub(crate) enum Outcome {
-    Done,
-    Dead,
-    /// Its job waits: with its message for `wait`, or else in the outbox.
-    GivenBack {
-        word: &'static str,
-        wait: Option<Duration>,
-    },
-    Lost,
-    Unknown,
-}
-
-impl Outcome {
-    pub(crate) const WORDS: [&str; 7] =
-        ["done", "retried", "dead", "released", "deferred", "lost", "unknown"];
-
-    /// What logs and metrics count it as.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Self::Done => "done",
-            Self::Dead => "dead",
-            Self::GivenBack { word, .. } => word,
-            Self::Lost => "lost",
-            Self::Unknown => "unknown",
-        }
-    }
-
-    /// What happens to its message, which was delivered `receives` times.
-    pub(crate) fn action(self, receives: u32) -> MessageAction {
-        match self {
-            Self::Done | Self::Dead | Self::GivenBack { wait: None, .. } => MessageAction::Delete,
-            Self::GivenBack { wait: Some(wait), .. } => MessageAction::keep_for(wait),
-            Self::Lost => MessageAction::soon(),
-            Self::Unknown => MessageAction::after_outage(receives),
-        }
-    }
-}
-
+/// Decides how one attempt ends, and has its host record that.
 pub(super) struct Policy<'a> {
     pub host: &'a dyn Host,
     pub attempt: &'a Attempt,
@@ -81,6 +41,7 @@ impl Policy<'_> {
             Unfinished::CutOff(why) => self.release(Interruption::Deadline, &why).await,
             Unfinished::Blocked(why) => self.release(Interruption::Other, &why).await,
             Unfinished::Stopped(why) => self.release(Interruption::Shutdown, &why).await,
+            Unfinished::Stalled(why) => self.release(Interruption::Process, &why).await,
             Unfinished::BackendGone => {
                 self.release(Interruption::Connection, "its transaction has lost its server").await
             }
@@ -113,13 +74,18 @@ impl Policy<'_> {
     async fn fail(&self, stage: &'static str, failure: Failure) -> Outcome {
         let pauses_group = failure.pauses_group();
         match failure {
+            Failure::Transient(source) if matches!(source.downcast_ref(), Some(ProcessError::Crashed(_))) => {
+                let why = source.to_string();
+                warn!(error = why, stage, "the attempt failed");
+                self.give_back(End::Crash(self.count_attempt(stage)), &why).await
+            }
             Failure::Transient(source) if crate::job::is_obstacle(&*source) => {
                 let is_lock = Obstacle::of(&*source) == Some(Obstacle::Contention);
                 let cause = if is_lock { Interruption::Lock } else { Interruption::Connection };
                 self.release(cause, &with_causes(&*source)).await
             }
             Failure::Transient(source) if source.is::<Logged>() => {
-                self.record(self.count_attempt(stage), &source.to_string()).await
+                self.record(End::Retry(self.count_attempt(stage)), &source.to_string()).await
             }
             Failure::Transient(source) => self.retry(stage, &with_causes(&*source)).await,
             Failure::Permanent { reason, source } => {
@@ -128,11 +94,11 @@ impl Policy<'_> {
                 if !source.is::<Logged>() {
                     error!(error = why, stage, job.dead_reason = %reason, "the job cannot be done");
                 }
-                self.record(End::Bury(&reason), &why).await
+                self.record(End::Bury(reason), &why).await
             }
             Failure::Stale => {
                 info!("the job's subject has changed");
-                self.record(End::Bury(&DeadReason::Stale), "its subject has changed").await
+                self.record(End::Bury(DeadReason::Stale), "its subject has changed").await
             }
             Failure::Later { after, source } if pauses_group => {
                 let grown = || Backoff::DEFAULT.delay(self.attempt.claim.deferred_count() + 1, 1.0);
@@ -164,13 +130,14 @@ impl Policy<'_> {
 
     async fn retry(&self, stage: &'static str, why: &str) -> Outcome {
         warn!(error = why, stage, "the attempt failed");
-        self.give_back(self.count_attempt(stage), why).await
+        self.give_back(End::Retry(self.count_attempt(stage)), why).await
     }
 
-    fn count_attempt(&self, stage: &'static str) -> End<'static> {
+    /// Counts a failed attempt in the host's metrics, and returns the wait until the job's next attempt.
+    fn count_attempt(&self, stage: &'static str) -> Duration {
         self.host.count(stage);
         let attempts = u32::try_from(self.attempt.claim.attempt_count()).unwrap_or(1);
-        End::Retry(self.attempt.backoff.delay(attempts, fastrand::f64()))
+        self.attempt.backoff.delay(attempts, fastrand::f64())
     }
 
     /// Gives back a job that could not be done because of something else.
@@ -184,7 +151,7 @@ impl Policy<'_> {
         self.give_back(End::Release(delay, cause), why).await
     }
 
-    async fn defer(&self, end: End<'_>, why: &str) -> Outcome {
+    async fn defer(&self, end: End, why: &str) -> Outcome {
         info!(why, delay_s = end.delay().as_secs_f64(), "the job was snoozed");
         self.give_back(end, why).await
     }
@@ -205,7 +172,7 @@ impl Policy<'_> {
     }
 
     /// Records an end after which the job should run again, and logs it if the job has died instead.
-    async fn give_back(&self, end: End<'_>, why: &str) -> Outcome {
+    async fn give_back(&self, end: End, why: &str) -> Outcome {
         let outcome = self.record(end, why).await;
         if matches!(outcome, Outcome::Dead) {
             let reason = DeadReason::AttemptsExhausted;
@@ -214,12 +181,10 @@ impl Policy<'_> {
         outcome
     }
 
-    async fn record(&self, end: End<'_>, why: &str) -> Outcome {
-        match self.host.give_back(&self.attempt.claim, end, why).await {
-            Ok(ClaimEnd::Waiting { wait }) => Outcome::GivenBack { word: end.metric(), wait: Some(wait) },
-            Ok(ClaimEnd::InOutbox) => Outcome::GivenBack { word: end.metric(), wait: None },
-            Ok(ClaimEnd::Dead) => Outcome::Dead,
-            Ok(ClaimEnd::Lost) => self.lost(),
+    async fn record(&self, end: End, why: &str) -> Outcome {
+        match self.host.end(&self.attempt.claim, end, why).await {
+            Ok(Outcome::Lost) => self.lost(),
+            Ok(outcome) => outcome,
             Err(error) => unknown(&Chain(&error).to_string()),
         }
     }

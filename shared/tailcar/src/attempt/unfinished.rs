@@ -8,6 +8,8 @@ use crate::process::telemetry::Chain;
 pub(crate) enum Unfinished {
     /// Something else was in the way, such as a lock or a lost connection. It says nothing about the job.
     Blocked(String),
+    /// The child process that ran the handler has stopped responding, perhaps because of another of its jobs.
+    Stalled(String),
     /// The handler was stopped at the deadline, perhaps only because the other jobs of its batch had taken the time.
     CutOff(String),
     /// The host has stopped the handler, for this reason.
@@ -28,12 +30,18 @@ pub(crate) enum Unfinished {
     TransactionEnded,
 }
 
-/// The error with which a worker's child process reports that the job is not to blame for its failed attempt.
+/// The error of an attempt in a worker's child process that has ended without a failure of the handler itself.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// A lock, a connection or a shutdown was in the way.
     #[error("{0}")]
     Blocked(String),
+    /// The process has died or was killed. This uses up an attempt, and the job's next attempt gets a process to itself.
+    #[error("{0}")]
+    Crashed(String),
+    /// The process has stopped responding. This uses up no attempt, but the job's next attempt gets a process to itself.
+    #[error("{0}")]
+    Stalled(String),
     /// The job's handler has not begun, for this reason.
     #[error("{0}")]
     NotStarted(&'static str),
@@ -78,7 +86,8 @@ impl Unfinished {
         match source.downcast_ref() {
             Some(ProcessError::Blocked(why)) => Self::Blocked(why.clone()),
             Some(ProcessError::NotStarted(why)) => Self::Skipped(why),
-            None => self,
+            Some(ProcessError::Stalled(why)) => Self::Stalled(why.clone()),
+            Some(ProcessError::Crashed(_)) | None => self,
         }
     }
 
@@ -90,6 +99,7 @@ impl Unfinished {
                 return show(&Failure::permanent("TRANSACTION_ENDED", "its handler ended the transaction"));
             }
             Self::Blocked(why)
+            | Self::Stalled(why)
             | Self::CutOff(why)
             | Self::Stopped(why)
             | Self::Unrecorded(why)

@@ -101,15 +101,23 @@ impl Watchdog {
     }
 }
 
-/// Whether the server runs one of Tailcar's statements that began at about the right time. A pooler hides which backend has
-/// ours, and mistaking another stalled statement for it only prolongs the wait until the stall is over.
+/// Whether the server is running a statement on the outbox that began at about the same time as ours.
+///
+/// A pooler hides which backend has our statement, so it is recognised by its locks. A statement holds or awaits a lock on each
+/// table that it uses until its commit has ended, and some of ours first wait for an advisory lock. If another stalled statement
+/// is mistaken for ours, that only prolongs the wait until the stall is over.
 async fn is_running(db: &mut PgConnection, began: Instant, silent_since: Instant) -> sqlx::Result<bool> {
     sqlx::query_scalar!(
         r#"
         -- watchdog::is_running
         select exists (select from pg_catalog.pg_stat_activity
-                        where datname = current_database() and state = 'active' and query ~ '^\s*(-- \w+::|COMMIT)'
-                          and statement_timestamp() - query_start between $1 and $2) as "is_running!"
+                         join pg_catalog.pg_locks using (pid)
+                         left join pg_catalog.pg_class on pg_class.oid = relation
+                        where datname = current_database() and state = 'active'
+                          and statement_timestamp() - query_start between $1 and $2
+                          and (locktype = 'advisory' and not granted
+                               or relnamespace in (select pronamespace from pg_catalog.pg_proc
+                                                    where proname = 'tailcar_insert_jobs'))) as "is_running!"
         "#,
         interval(silent_since.elapsed() / 2),
         interval(began.elapsed() + PROBE_TIME),

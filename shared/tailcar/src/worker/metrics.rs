@@ -14,7 +14,7 @@ use super::status::Activity;
 use crate::Error;
 use crate::api::backlog::Backlog;
 use crate::api::pipeline;
-use crate::attempt::policy::Outcome;
+use crate::attempt::end::Outcome;
 use crate::monitor::Gauges;
 use crate::monitor::gauges::COUNT_MAX;
 use crate::monitor::survey::{Phase, Survey};
@@ -148,7 +148,7 @@ impl Metrics {
         };
         header(f, OUTCOMES, "counter", "Attempts of this worker, by job type and by how they ended.")?;
         for (labels, attempts) in types() {
-            for outcome in Outcome::WORDS {
+            for outcome in Outcome::LABELS {
                 writeln!(
                     f,
                     r#"{OUTCOMES}{{{labels},outcome="{outcome}"}} {}"#,
@@ -186,7 +186,7 @@ impl Display for Metrics {
         )?;
         header(f, "tailcar_worker_attempts_total", "counter", "Attempts of this worker, by how they ended.")?;
         for (name, activity) in &self.activities {
-            for end in Outcome::WORDS {
+            for end in Outcome::LABELS {
                 let count: u64 = activity.attempts.values().map(|attempts| attempts.with_outcome(end)).sum();
                 writeln!(
                     f,

@@ -16,8 +16,8 @@ use super::leases::Leases;
 use super::status::Status;
 use crate::Error;
 use crate::attempt::claim::Claim;
-use crate::attempt::finish::{Guards, Step};
-use crate::attempt::give_back::{ClaimEnd, End};
+use crate::attempt::end::{End, Outcome};
+use crate::attempt::finish::Guards;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
@@ -34,40 +34,12 @@ const GATHER_TIME: Duration = Duration::from_millis(100);
 /// releasing jobs.
 const LOCKED: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration::from_secs(2) };
 
-/// How a claim is to end, in the words of `tailcar_end_claims`.
-pub(super) struct Ending {
-    word: &'static str,
-    delay: Duration,
-    error: String,
-    reason: Option<String>,
-}
-
-impl Ending {
-    pub fn finish(step: Step) -> Self {
-        let word = match step {
-            Step::Complete => "complete",
-            Step::Confirm => "confirm",
-        };
-        Self { word, delay: Duration::ZERO, error: String::new(), reason: None }
-    }
-
-    pub fn give_back(end: End<'_>, why: &str) -> Self {
-        let (word, reason) = end.in_sql();
-        Self { word, delay: end.delay(), error: error_text(why), reason: reason.map(str::to_owned) }
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Recorded {
-    Done,
-    NotDone(ClaimEnd),
-}
-
 struct Request {
     claim: Claim,
-    ending: Ending,
+    end: End,
+    error: String,
     found_locked: Arc<Notify>,
-    reply: oneshot::Sender<Result<Recorded, Error>>,
+    reply: oneshot::Sender<Result<Outcome, Error>>,
 }
 
 #[derive(Default)]
@@ -82,13 +54,15 @@ impl Recorder {
     pub async fn record(
         &self,
         claim: &Claim,
-        ending: Ending,
+        end: End,
+        why: &str,
         found_locked: &Arc<Notify>,
-    ) -> Result<Recorded, Error> {
+    ) -> Result<Outcome, Error> {
         let (reply, recorded) = oneshot::channel();
         self.queue().push_back(Request {
             claim: claim.clone(),
-            ending,
+            end,
+            error: error_text(why),
             found_locked: Arc::clone(found_locked),
             reply,
         });
@@ -174,24 +148,21 @@ impl Batches {
     }
 }
 
-fn reply_unless_locked((request, outcome): (Request, Option<Recorded>)) -> Option<Request> {
-    let Some(recorded) = outcome else {
+fn reply_unless_locked((request, outcome): (Request, Option<Outcome>)) -> Option<Request> {
+    let Some(outcome) = outcome else {
         request.found_locked.notify_one();
         return Some(request);
     };
-    drop(request.reply.send(Ok(recorded)));
+    drop(request.reply.send(Ok(outcome)));
     None
 }
 
 /// Returns an outcome for each request; `None` if its job is locked.
-async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Option<Recorded>>, Error> {
+async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Option<Outcome>>, Error> {
     let guards = Guards::of(&batch.iter().map(|request| &request.claim).collect::<Vec<_>>());
-    let (words, delays, errors, reasons): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = batch
-        .iter()
-        .map(|Request { ending, .. }| {
-            (ending.word, interval(ending.delay), &*ending.error, ending.reason.as_deref())
-        })
-        .collect();
+    let (words, reasons): (Vec<_>, Vec<_>) = batch.iter().map(|request| request.end.in_sql()).collect();
+    let (delays, errors): (Vec<_>, Vec<_>) =
+        batch.iter().map(|request| (interval(request.end.delay()), &*request.error)).collect();
     let rows = sqlx::query!(
         r#"
         -- recorder::end_claims
@@ -213,10 +184,8 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
     if rows.iter().any(|row| row.outcome == "in_outbox") {
         crate::job::wake::wake_in_background();
     }
-    let outcomes = rows.iter().map(|row| match row.outcome.as_str() {
-        "locked" => None,
-        "done" => Some(Recorded::Done),
-        other => Some(Recorded::NotDone(ClaimEnd::read(other, row.wait_ms))),
+    let outcomes = batch.iter().zip(&rows).map(|(request, row)| {
+        (row.outcome != "locked").then(|| request.end.outcome(&row.outcome, row.wait_ms))
     });
     Ok(outcomes.collect())
 }

@@ -13,8 +13,8 @@ use super::slot::Slot;
 use super::transactions::Permit;
 use crate::attempt::answer::MessageAction;
 use crate::attempt::claim::{Claim, ClaimedJob};
+use crate::attempt::end::Outcome;
 use crate::attempt::finish::{self, Completion};
-use crate::attempt::policy::Outcome;
 use crate::attempt::{Attempt, Unfinished};
 use crate::handler::mode::Writes;
 use crate::pipeline::router::Router;
@@ -73,7 +73,7 @@ impl Runner {
         status.update(destination, |activity| {
             activity.running -= 1;
             let attempts = activity.attempts.entry(job_type).or_default();
-            attempts.record(outcome.word(), run_time.get().unwrap_or_else(|| began.elapsed()));
+            attempts.record(outcome.label(), run_time.get().unwrap_or_else(|| began.elapsed()));
         });
         slot.settle(outcome.action(slot.delivery.receives));
     }
@@ -132,6 +132,6 @@ async fn vacating_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<
 async fn end(slot: &Slot, attempt: &Attempt, hold: &Hold, done: Result<(), Unfinished>) -> Outcome {
     let ending = attempt.end(hold, done.map_err(|unfinished| hold.attribute_to_shutdown(unfinished)));
     let outcome = vacating_if_locked(slot, hold, ending).await;
-    debug!(job.id = %attempt.claim.job_id(), end = outcome.word(), "the attempt has ended");
+    debug!(job.id = %attempt.claim.job_id(), end = outcome.label(), "the attempt has ended");
     outcome
 }

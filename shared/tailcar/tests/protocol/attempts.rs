@@ -177,3 +177,51 @@ async fn end_pause(db: &PgPool) {
         .await
         .unwrap();
 }
+
+#[testkit::test(OwnSchema)]
+async fn crash_is_told_from_a_failure_whatever_the_failure_says(db: PgPool) {
+    let id = queued(&db, &NewJob { max_attempts: 5, ..new_job("crashes") }).await;
+    let crashes = async || -> i32 {
+        let query =
+            "select tailcar_outbox.tailcar_crashes(job_id, redrive_generation, attempt_count) from job";
+        sqlx::query_scalar(query).fetch_one(&db).await.unwrap()
+    };
+    let failed =
+        give_back::retry(&db, &claim(&db, &id).await, NOW, "the attempt never ended: says the service").await;
+    assert!(matches!(failed.unwrap(), ClaimEnd::Waiting { .. }));
+    assert_eq!(crashes().await, 0);
+
+    let _vanished = claim(&db, &id).await;
+    end_lease(&db, &id).await;
+    let _running = claimed(&db, &id).await;
+    assert_eq!(crashes().await, 2, "the attempt that is running counts too");
+
+    // Earlier releases stored only the error.
+    sqlx::query("update job_failure set has_ended = null where attempt = 2").execute(&db).await.unwrap();
+    assert_eq!(crashes().await, 2);
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_whose_process_has_died_stays_marked_until_its_handler_has_run_again(db: PgPool) {
+    let id = queued(&db, &NewJob { max_attempts: 9, ..new_job("marked") }).await;
+    let give_back = "select tailcar_outbox.tailcar_give_back(job_id, claimed_by, attempt_count, redrive_generation, $1, '0', 'why', $2)
+                       from job";
+    let read = "select last_ending, tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count)
+                  from job";
+
+    for (ending, reason, stored, shown) in [
+        ("defer", None, "snoozed", "snoozed"),
+        ("retry", Some("PROCESS"), "process", "failed"),
+        ("skip", None, "process", "failed"),
+        ("retry", None, "failed", "failed"),
+        ("skip", None, "other", "other"),
+        ("block", Some("PROCESS"), "process", "other"),
+        ("bury", Some("PROCESS"), "failed", "failed"),
+    ] {
+        let _claim = claim(&db, &id).await;
+        sqlx::query(give_back).bind(ending).bind(reason).execute(&db).await.unwrap();
+
+        let found: (String, String) = sqlx::query_as(read).fetch_one(&db).await.unwrap();
+        assert_eq!((&*found.0, &*found.1), (stored, shown), "after {ending} with {reason:?}");
+    }
+}

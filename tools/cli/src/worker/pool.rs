@@ -22,14 +22,11 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio::time::timeout;
 
 use super::process::STOP_TIME;
-use super::protocol::{Described, Refusal, interned};
+use super::protocol::{Described, Refusal};
 
 /// How long a claimed job waits for a process. It is then released without using an attempt, so that another
 /// worker can take it.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// A job whose last error ends with these words gets a solo process. The error is stored with the job, so
-/// this holds whichever worker makes the next attempt.
-const RUNS_ALONE: &str = "; any further attempt gets a process to itself";
 
 pub(super) type JobResult = Result<(), Failure>;
 
@@ -112,10 +109,13 @@ impl Pool {
         }
     }
 
-    /// Marks the error of a job that may have harmed its process, so that the job's next attempt gets a
-    /// process to itself. See `RUNS_ALONE`.
-    pub fn isolating(&self, error: &str) -> String {
-        [error, if self.main_kind == Kind::Threaded { RUNS_ALONE } else { "" }].concat()
+    /// Adds to the error of a job whose process has died or stalled what follows from that. Without `--threads` every job has a
+    /// process to itself anyway, so nothing is added.
+    pub fn with_consequence(&self, error: &str) -> String {
+        match self.main_kind {
+            Kind::Threaded => format!("{error}; any further attempt gets a process to itself"),
+            Kind::Solo => error.to_owned(),
+        }
     }
 
     /// Returns a future that completes when the login in Django's settings differs from what it is now. A
@@ -167,28 +167,22 @@ impl Pool {
     }
 
     async fn dispatch(&self, job: Assignment) -> JobResult {
-        let is_isolated = job.last_error.as_ref().is_some_and(|error| error.ends_with(RUNS_ALONE));
-        let is_solo = is_isolated || self.described.has_transaction(&job.job_type);
+        let is_solo = job.needs_own_process || self.described.has_transaction(&job.job_type);
         let kind = if is_solo { Kind::Solo } else { self.main_kind };
         // This job goes to a solo process, so the thread that it was claimed for stays idle. Let the worker
         // claim another job for that thread.
         let substitute = if kind == self.main_kind { None } else { self.substitutes.try_acquire().ok() };
         let _substitute = substitute.map(|permit| (permit, self.capacity.add()));
-        let not_started = |why: &str| {
-            let why = format!("not started: {why}");
-            Failure::from(ProcessError::NotStarted(interned(&if is_isolated {
-                self.isolating(&why)
-            } else {
-                why
-            })))
-        };
 
         let taken = self.unless_over(timeout(WAIT_MAX, self.queue(kind).take())).await;
-        let (thread, _counted) =
-            taken.and_then(Result::ok).ok_or_else(|| not_started("no process was free for it"))?;
+        let (thread, _counted) = taken
+            .and_then(Result::ok)
+            .ok_or(ProcessError::NotStarted("not started: no process was free for it"))?;
         let (reply, outcome) = oneshot::channel();
         drop(thread.send(Dispatch { timeout: self.described.timeout_of(&job.job_type), job, reply }));
-        outcome.await.map_err(|_| not_started("its process had ended, or had no connection"))?
+        outcome.await.map_err(|_| {
+            ProcessError::NotStarted("not started: its process had ended, or had no connection")
+        })?
     }
 }
 

@@ -245,7 +245,7 @@ fn seconds(count: f64) -> Duration {
 
 /// Returns `word` as a `&'static str`, which is what `Failure` needs for a dead reason and for why a job was
 /// not started. Each distinct text is leaked only once, and a worker sees few of them.
-pub(super) fn interned(word: &str) -> &'static str {
+fn interned(word: &str) -> &'static str {
     static WORDS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut words = WORDS.lock().unwrap_or_else(PoisonError::into_inner);
     let word = words.get(word).copied().unwrap_or_else(|| word.to_owned().leak());

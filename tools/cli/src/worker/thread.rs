@@ -131,15 +131,15 @@ impl Thread {
             _ = self.pool.unless_over(dispatch.reply.closed()) => Stop::Interrupt,
             () = self.address.until_blocked(self.options.lease()) => {
                 self.keep_alive = None;
-                let Some(answer) = self.answers.recv().await else { return Some(Err(self.blocked())) };
+                let Some(answer) = self.answers.recv().await else { return Some(Err(self.stalled())) };
                 return self.outcome(Some(answer)).await;
             }
         };
 
         let (answer, was_heard) = self.stop(stop).await;
         let outcome = match answer {
-            None if self.address.link.fault().is_none() => Err(Failure::transient(self.pool.isolating(
-                &format!("its process was killed, since it did not stop at its type's timeout of {limit:?}"),
+            None if self.address.link.fault().is_none() => Err(self.crashed(&format!(
+                "its process was killed, since it did not stop at its type's timeout of {limit:?}"
             ))),
             answer => self.outcome(answer).await?,
         };
@@ -151,7 +151,7 @@ impl Thread {
             }
             // The process did not respond, so another job may have blocked it, and this timeout costs no
             // attempt. If this job is to blame, it will time out again when it runs alone, and that counts.
-            (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.blocked()),
+            (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.stalled()),
             (outcome, _) => outcome,
         })
     }
@@ -209,7 +209,7 @@ impl Thread {
             }
             Some(Answer::Ready { .. } | Answer::Pong {}) | None => {
                 let fault = self.address.link.fault().unwrap_or(UNEXPECTED_ANSWER);
-                Some(Err(Failure::transient(self.pool.isolating(&format!("its process {fault}")))))
+                Some(Err(self.crashed(&format!("its process {fault}"))))
             }
         };
         self.end_process().await;
@@ -223,8 +223,12 @@ impl Thread {
         while self.answers.recv().await.is_some() {}
     }
 
-    fn blocked(&self) -> Failure {
-        ProcessError::Blocked(self.pool.isolating(BLOCKED)).into()
+    fn crashed(&self, why: &str) -> Failure {
+        ProcessError::Crashed(self.pool.with_consequence(why)).into()
+    }
+
+    fn stalled(&self) -> Failure {
+        ProcessError::Stalled(self.pool.with_consequence(BLOCKED)).into()
     }
 }
 

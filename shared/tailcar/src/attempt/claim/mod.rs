@@ -49,7 +49,7 @@ pub struct Claim {
     job_age: Duration,
     group: Option<String>,
     key: Option<String>,
-    last_error: Option<String>,
+    needs_own_process: bool,
     death: Option<Box<Death>>,
     delegation: Delegation,
     stop: Stop,
@@ -105,10 +105,11 @@ impl Claim {
         self.key.as_deref()
     }
 
-    /// Why the job's previous claim has ended, if it has had one.
+    /// Whether the child process that ran the job's previous attempt has died or stopped responding. The job may be the cause, so
+    /// it must not share a process with other jobs.
     #[cfg(feature = "pipeline")]
-    pub(crate) fn last_error(&self) -> Option<&str> {
-        self.last_error.as_deref()
+    pub(crate) fn needs_own_process(&self) -> bool {
+        self.needs_own_process
     }
 
     pub(crate) fn death(&self) -> Option<&Death> {

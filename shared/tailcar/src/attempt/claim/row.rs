@@ -42,6 +42,7 @@ pub(crate) struct Row {
     pub job_key: Option<String>,
     pub dead_reason: Option<String>,
     pub last_error: Option<String>,
+    pub last_ending: Option<String>,
     pub death: Option<String>,
 }
 
@@ -89,7 +90,7 @@ impl Row {
             job_age: milliseconds(self.age_ms?),
             group: self.group_name,
             key: self.job_key,
-            last_error: self.last_error,
+            needs_own_process: self.last_ending.as_deref() == Some("process"),
             death: self.death.and_then(|json| serde_json::from_str(&json).ok()),
             delegation: Delegation::default(),
             stop: Stop::default(),

@@ -29,9 +29,9 @@ pub trait Processes: Send + Sync {
 pub struct Assignment {
     /// The name of its type.
     pub job_type: String,
-    /// Why its previous claim has ended, which may decide in which process it runs.
+    /// Whether the job may have harmed the process of its previous attempt, and so must not share a process with other jobs.
     #[serde(skip)]
-    pub last_error: Option<String>,
+    pub needs_own_process: bool,
     job_id: String,
     token: String,
     /// As text, so that no number is rounded on its way.
@@ -88,7 +88,7 @@ impl From<&Job<IgnoredAny>> for Assignment {
         let claimed = job.claimed();
         Self {
             job_type: claimed.job_type.clone(),
-            last_error: claimed.claim.last_error().map(str::to_owned),
+            needs_own_process: claimed.claim.needs_own_process(),
             job_id: job.id().to_string(),
             token: claimed.claim.claimed_by().to_string(),
             payload: claimed.payload.clone(),

@@ -12,15 +12,13 @@ use tokio::sync::{Notify, watch};
 use super::{Held, renew};
 use crate::attempt::Unfinished;
 use crate::attempt::claim::{self, Claim, ClaimedJob};
-use crate::attempt::finish::Step;
-use crate::attempt::give_back::{ClaimEnd, End};
+use crate::attempt::end::{End, Outcome};
 use crate::attempt::host::Host;
 use crate::database::backend::Backend;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool::Pools;
 use crate::process::telemetry::Chain;
 use crate::worker::context::Context;
-use crate::worker::recorder::{Ending, Recorded};
 use crate::{Error, Failure, FinishMode};
 
 /// The time limit of a transaction above read committed, in leases. A renewal during such a transaction would make its
@@ -189,21 +187,8 @@ impl Host for Hold {
         self.worker.statements.clone()
     }
 
-    fn finish<'a>(&'a self, claim: &'a Claim, step: Step) -> BoxFuture<'a, Result<bool, Error>> {
-        let recorded = self.worker.recorder.record(claim, Ending::finish(step), &self.found_locked);
-        Box::pin(async { Ok(recorded.await? == Recorded::Done) })
-    }
-
-    fn give_back<'a>(
-        &'a self,
-        claim: &'a Claim,
-        end: End<'a>,
-        why: &'a str,
-    ) -> BoxFuture<'a, Result<ClaimEnd, Error>> {
-        let recorded = self.worker.recorder.record(claim, Ending::give_back(end, why), &self.found_locked);
-        Box::pin(async {
-            Ok(if let Recorded::NotDone(end) = recorded.await? { end } else { ClaimEnd::Lost })
-        })
+    fn end<'a>(&'a self, claim: &'a Claim, end: End, why: &'a str) -> BoxFuture<'a, Result<Outcome, Error>> {
+        Box::pin(self.worker.recorder.record(claim, end, why, &self.found_locked))
     }
 
     /// If a renewal can have caused the conflict, jobs of this type get a long lease beforehand from now on.

@@ -1,0 +1,144 @@
+//! The two types that describe the end of a claim. An [`End`] is what a host asks the database to record, and an [`Outcome`] is
+//! what the database has recorded. The two can differ: a retry makes the job DEAD if that was its last attempt, and any request
+//! comes too late if the job has been cancelled.
+//!
+//! This is the only module that knows the words which SQL and the metrics use for them.
+
+use std::time::Duration;
+
+use super::answer::MessageAction;
+use super::finish::Step;
+use crate::job::DeadReason;
+use crate::job::values::milliseconds;
+
+/// How a host asks for a claim to end. Each duration is the wait until the job's next attempt.
+#[derive(Clone)]
+pub(crate) enum End {
+    /// The job is done, or its handler may have completed it.
+    Finish(Step),
+    /// The handler has failed, which uses up an attempt.
+    Retry(Duration),
+    /// Like `Retry`, but the child process that ran the handler has died, perhaps because of this job.
+    Crash(Duration),
+    /// Something other than the job has interrupted the attempt, so the attempt is not counted.
+    Release(Duration, Interruption),
+    /// The handler has snoozed its job.
+    Defer(Duration),
+    /// Like `Defer`, but the job has no handler. The console reports this wait as a problem, which it does not do for a snooze.
+    AwaitHandler(Duration),
+    /// Like `Defer`, and the other jobs of the job's group wait as well.
+    PauseGroup(Duration),
+    /// The handler was not started.
+    Skip(Duration),
+    /// The job cannot be done, and becomes DEAD.
+    Bury(DeadReason),
+}
+
+/// What has interrupted an attempt through no fault of its job. It is stored with the job, so that the console can give the
+/// right advice.
+#[derive(Clone, Copy)]
+pub(crate) enum Interruption {
+    Lock,
+    Connection,
+    Shutdown,
+    Deadline,
+    /// The child process that ran the handler has stopped responding, and it is not known which of its jobs is to blame.
+    Process,
+    Other,
+}
+
+/// How a claim has ended, according to the database.
+#[derive(Clone, Copy)]
+pub(crate) enum Outcome {
+    Done,
+    Dead,
+    /// The job will run again.
+    GivenBack {
+        /// The metrics' word for why the job was given back.
+        label: &'static str,
+        /// How long the job's message has to wait. It is `None` if the job waits in the outbox, and gets a new message later.
+        wait: Option<Duration>,
+    },
+    /// The claim no longer held the job, so nothing was changed.
+    Lost,
+    /// The database did not respond, so the request may or may not have been recorded.
+    Unknown,
+}
+
+impl End {
+    /// Returns the arguments `ending` and `reason` of the SQL functions `tailcar_give_back` and `tailcar_end_claims`.
+    pub(crate) fn in_sql(&self) -> (&'static str, Option<&str>) {
+        match self {
+            Self::Finish(Step::Complete) => ("complete", None),
+            Self::Finish(Step::Confirm) => ("confirm", None),
+            Self::Retry(_) => ("retry", None),
+            Self::Crash(_) => ("retry", Some("PROCESS")),
+            Self::Release(_, Interruption::Lock) => ("block", Some("LOCK")),
+            Self::Release(_, Interruption::Connection) => ("block", Some("CONNECTION")),
+            Self::Release(_, Interruption::Shutdown) => ("block", Some("SHUTDOWN")),
+            Self::Release(_, Interruption::Deadline) => ("block", Some("DEADLINE")),
+            Self::Release(_, Interruption::Process) => ("block", Some("PROCESS")),
+            Self::Release(_, Interruption::Other) => ("block", None),
+            Self::Defer(_) => ("defer", None),
+            Self::AwaitHandler(_) => ("defer", Some("UNKNOWN_JOB_TYPE")),
+            Self::PauseGroup(_) => ("pause_group", None),
+            Self::Skip(_) => ("skip", None),
+            Self::Bury(reason) => ("bury", Some(reason.as_str())),
+        }
+    }
+
+    /// Reads the row with which those SQL functions have responded to this request.
+    pub(crate) fn outcome(&self, outcome: &str, wait_ms: Option<i64>) -> Outcome {
+        let label = match self {
+            Self::Release(..) | Self::Skip(_) => "released",
+            Self::Defer(_) | Self::AwaitHandler(_) | Self::PauseGroup(_) => "deferred",
+            _ => "retried",
+        };
+        match outcome {
+            "done" => Outcome::Done,
+            "dead" => Outcome::Dead,
+            "waiting" => Outcome::GivenBack { label, wait: Some(milliseconds(wait_ms.unwrap_or(0))) },
+            "in_outbox" => Outcome::GivenBack { label, wait: None },
+            _ => Outcome::Lost,
+        }
+    }
+
+    pub(crate) fn delay(&self) -> Duration {
+        match *self {
+            Self::Retry(delay)
+            | Self::Crash(delay)
+            | Self::Release(delay, _)
+            | Self::Defer(delay)
+            | Self::AwaitHandler(delay)
+            | Self::PauseGroup(delay)
+            | Self::Skip(delay) => delay,
+            Self::Finish(_) | Self::Bury(_) => Duration::ZERO,
+        }
+    }
+}
+
+impl Outcome {
+    pub(crate) const LABELS: [&str; 7] =
+        ["done", "retried", "dead", "released", "deferred", "lost", "unknown"];
+
+    /// Returns the word under which logs and metrics count this outcome.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Done => "done",
+            Self::Dead => "dead",
+            Self::GivenBack { label, .. } => label,
+            Self::Lost => "lost",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// Returns what has to happen to the job's message, which has been delivered `receives` times.
+    pub(crate) fn action(self, receives: u32) -> MessageAction {
+        match self {
+            Self::Done | Self::Dead | Self::GivenBack { wait: None, .. } => MessageAction::Delete,
+            Self::GivenBack { wait: Some(wait), .. } => MessageAction::keep_for(wait),
+            Self::Lost => MessageAction::soon(),
+            Self::Unknown => MessageAction::after_outage(receives),
+        }
+    }
+}
