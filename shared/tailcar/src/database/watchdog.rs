@@ -142,3 +142,41 @@ pub(crate) async fn within<T>(limit: Duration, answer: impl Future<Output = T>) 
 pub(crate) fn silence() -> sqlx::Error {
     std::io::Error::new(ErrorKind::TimedOut, "the server did not answer").into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[testkit::test(OwnSchema)]
+    async fn statement_is_recognised_by_what_it_locks_and_not_by_its_text(db: PgPool) {
+        let began = Instant::now();
+        let mut probe = db.acquire().await.unwrap();
+        sqlx::query("select pg_advisory_lock(1)").execute(&mut *probe).await.unwrap();
+        let waits = "select pid from pg_stat_activity where datname = current_database() and query = $1 and state = 'active'
+                        and wait_event in ('PgSleep', 'advisory')";
+
+        for (statement, is_ours) in [
+            ("-- report::run\nselect pg_sleep(600)", false),
+            ("select pg_sleep(600), (select count(*) from tailcar_outbox.job)", true),
+            ("select pg_advisory_lock(1)", true),
+        ] {
+            let mut connection = db.connect_options().connect().await.unwrap();
+            let running = tokio::spawn(async move { sqlx::query(statement).execute(&mut connection).await });
+            let pid: i32 = loop {
+                match sqlx::query_scalar(waits).bind(statement).fetch_optional(&mut *probe).await.unwrap() {
+                    Some(pid) => break pid,
+                    None => sleep(Duration::from_millis(10)).await,
+                }
+            };
+
+            assert_eq!(is_running(&mut probe, began, Instant::now()).await.unwrap(), is_ours, "{statement}");
+
+            sqlx::query("select pg_terminate_backend($1, 60000)")
+                .bind(pid)
+                .execute(&mut *probe)
+                .await
+                .unwrap();
+            running.await.unwrap().unwrap_err();
+        }
+    }
+}
