@@ -46,8 +46,7 @@ test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
 .PHONY: check
 check: check-quick ## Check format, lints, types, generated files, the manual and the templates
 	$(TOOL) prepare --check
-	$(TOOL) check-template
-	$(E2E)/manual tests/e2e/crate/test_dependencies.py -m "not slow" -k "not test_reference"
+	$(E2E)/manual tests/e2e/template tests/e2e/crate/test_dependencies.py -m "not slow" -k "not test_reference"
 	python3 -m tools.stack.python types
 
 .PHONY: prepare
@@ -60,7 +59,7 @@ proofs: ## Run the long tests in Rust, which try many cases, fill tables or wait
 	$(TOOL) test -- long::
 
 .PHONY: test-python
-test-python: ## Test the Python library with each driver, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
+test-python: ## Test the Python library, with kills at every statement, and the consumer for Node (needs npm; ONLY="pytest's -k")
 	python3 -m tools.stack.python test $(if $(ONLY),-k "$(ONLY)")
 	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
@@ -138,8 +137,9 @@ test-deploy: ## Deploy the orders example to the emulator, and run jobs through 
 	$(E2E)/deploy -m "not slow"
 
 .PHONY: test-django-6
-test-django-6: ## Run the Django tests on Django 6 without django-tasks, and try each release of that package (needs micromamba)
+test-django-6: ## Run the Django tests on Django 6 without django-tasks, try each release of that package, and test handlers with psycopg2 and SQLAlchemy 2.0 (needs micromamba)
 	python3 -m tools.stack.python django-6
+	$(E2E)/python --capture=no --only=psycopg2
 
 .PHONY: test-wheels
 test-wheels: ## Install debug wheels without cargo, and follow the Python tutorial to a deploy
@@ -228,7 +228,8 @@ watch-test: ## Invoke every function under cargo lambda watch with its event fro
 	$(TOOL) watch-test
 
 .PHONY: test-aws-tools
-test-aws-tools: ## Try templates and functions with checkov and with AWS's own validator and runtime interface emulator, and run the slower deploys (Linux)
+test-aws-tools: ## Lint every kind of template, also for all regions; try checkov, AWS's validator and its runtime emulator; run the slower deploys and the tests of tools/stack (Linux)
+	$(TOOL) check-template
 	$(E2E)/deploy -m slow
 
 .PHONY: test-shared-layout

@@ -20,6 +20,7 @@ def stack():
         yield now
 
 
+@pytest.mark.slow
 def test_with_psycopg2_and_sqlalchemy_2_0(stack):
     older = HOME / "python-older"
     tools.ensure(older, Path(__file__).with_name("requirements.txt"), "Installing SQLAlchemy 2.0")

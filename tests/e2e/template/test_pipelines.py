@@ -5,6 +5,8 @@ import unittest
 from pathlib import Path
 from unittest.mock import patch
 
+import pytest
+
 from e2e.support.generated import DESTINATIONS
 from tools.stack import filled, scaffold, template, tools
 from tools.stack.paths import PROJECT, TEMPLATE
@@ -18,6 +20,12 @@ def shared_tests():
     names = [f"{__package__}.{file.stem}" for file in Path(__file__).parent.glob("test_*.py") if file.stem != Path(__file__).stem]
     tests = (test for module in unittest.TestLoader().loadTestsFromNames(names) for case in module for test in case)
     return [test for test in tests if getattr(getattr(test, test._testMethodName), "applies", lambda: True)()]
+
+
+def lint(*files):
+    command = [tools.tool("cfn-lint"), "--regions", "us-east-1", "--", *files]
+    linted = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert linted.returncode == 0, linted.stdout
 
 
 class TestPipelines:
@@ -41,10 +49,12 @@ class TestPipelines:
                 assert boundaries(file) == {None}
                 assert boundaries(bounded) == {"arn:aws:iam::123456789012:policy/limit"}
 
-    def test_linter_finds_nothing(self, templates):
-        command = [tools.tool("cfn-lint"), "--regions", "us-east-1", "--", *EXAMPLES, *templates.values()]
-        linted = subprocess.run(command, capture_output=True, text=True, check=False)
-        assert linted.returncode == 0, linted.stdout
+    def test_linter_finds_nothing_in_the_committed_templates(self):
+        lint(TEMPLATE, *EXAMPLES)
+
+    @pytest.mark.slow
+    def test_linter_finds_nothing_in_any_kind_of_generated_template(self, templates):
+        lint(*templates.values())
 
     def test_destination_that_is_left_to_workers_has_a_policy_in_place_of_its_consumer_and_keeps_the_rest(
         self, templates, tmp_path
