@@ -14,8 +14,8 @@ pub fn finding(evidence: &Evidence) -> Option<Finding> {
         return Some(Finding::new(Kind::Locked, LOCKED.to_owned(), &lock.advice()));
     }
     // If a worker still writes its heartbeat, or a relay has just run, the server's settings evidently do not stop writes.
-    let is_written = evidence.scene.rows.workers.live().next().is_some()
-        || evidence.scene.relayed_at > Some(evidence.now - RELAY_PERIOD);
+    let is_written = evidence.context.rows.workers.live().next().is_some()
+        || evidence.context.relayed_at > Some(evidence.now - RELAY_PERIOD);
     let (summary, advice) = match evidence.refusal.filter(|_| !is_written)? {
         Refusal::ReadOnly => (
             "The database is read-only",

@@ -18,7 +18,7 @@ pub fn blocked_group(each: &Destination, evidence: &Evidence) -> Option<Finding>
         [only] => format!("A dead job blocks the group \"{}\" in {name}", only.group),
         _ => format!("Dead jobs block {} groups in {name}", number(u64::try_from(groups.len()).ok()?)),
     };
-    let dead = Diagnosis::of(&groups[0].holder, &evidence.scene)?;
+    let dead = Diagnosis::of(&groups[0].holder, &evidence.context)?;
     let advice = format!(
         "{} {}",
         dead.summary(&format!("The {} job {:.12}", dead.job.job_type, dead.job.job_id)),

@@ -1,4 +1,4 @@
-//! Reads all the facts that a verdict rests on. They include the numbers that the overview shows, and the [`Scene`] for the
+//! Reads all the facts that a verdict rests on. They include the numbers that the overview shows, and the [`Context`] for the
 //! reasons of the oldest jobs.
 
 use chrono::{DateTime, Utc};
@@ -11,7 +11,7 @@ use crate::api::groups::{self, Blocked};
 use crate::api::lock::{Blocking, Lock};
 use crate::api::pipeline::Pipeline;
 use crate::api::quarantine;
-use crate::api::reason::{Diagnosis, Scene};
+use crate::api::reason::{Context, Diagnosis};
 use crate::api::retention::{self, Snapshot};
 use crate::api::server::{self, Refusal};
 use crate::database::bounded_pool::BoundedPool;
@@ -22,7 +22,7 @@ use crate::monitor::survey::Class;
 pub struct Evidence<'a> {
     pub pipeline: &'a Pipeline,
     pub now: DateTime<Utc>,
-    pub scene: Scene,
+    pub context: Context,
     pub lock: Option<Lock>,
     pub refusal: Option<Refusal>,
     pub types: Vec<Known>,
@@ -49,7 +49,7 @@ impl<'a> Evidence<'a> {
         Ok(Self {
             pipeline,
             now: rows.read_at,
-            scene: Box::pin(Scene::read(db, rows, &job_ids)).await?,
+            context: Box::pin(Context::read(db, rows, &job_ids)).await?,
             lock: Box::pin(Lock::lasting(&BoundedPool::whole(db), Blocking::Writes)).await?,
             refusal: server::refusal(db).await?,
             types: job_types::all(db).await?,
@@ -66,7 +66,7 @@ impl<'a> Evidence<'a> {
     pub fn samples(&self, destination: &str) -> impl Iterator<Item = (&Class, Diagnosis<'_>)> {
         let classes =
             self.pipeline.survey.classes().iter().filter(move |class| class.destination == destination);
-        classes.filter_map(|class| Some((class, Diagnosis::of(&class.oldest_id, &self.scene)?)))
+        classes.filter_map(|class| Some((class, Diagnosis::of(&class.oldest_id, &self.context)?)))
     }
 }
 

@@ -21,15 +21,15 @@ const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 /// Returns the findings about the reconciler, the janitor, an old snapshot and the quarantine. `others` are the findings so
 /// far: a missing worker explains a silent reconciler, and late jobs make an old snapshot urgent.
 pub fn findings(evidence: &Evidence, others: &[Finding]) -> Vec<Finding> {
-    let (now, scene) = (evidence.now, &evidence.scene);
+    let (now, context) = (evidence.now, &evidence.context);
     let has = |kinds: &[Kind]| others.iter().any(|finding| kinds.contains(&finding.kind));
     // Without a stack, the workers do the work of the reconciler and the janitor. If no worker runs, that is reported already.
     let is_explained = has(&[Kind::NoWorker])
-        && !scene.may_have_stack()
-        && !scene.rows.workers.live().any(Worker::takes_jobs);
+        && !context.may_have_stack()
+        && !context.rows.workers.live().any(Worker::takes_jobs);
     let are_jobs_late = has(&[Kind::Growing, Kind::Behind]);
     let findings = [
-        scene.rows.minutes.last().and_then(|last| reconciler(now - last.start)).filter(|_| !is_explained),
+        context.rows.minutes.last().and_then(|last| reconciler(now - last.start)).filter(|_| !is_explained),
         evidence.janitor_caught_up_at.and_then(|at| retention(now - at)).filter(|_| !is_explained),
         evidence.oldest_snapshot.as_ref().and_then(|snapshot| old_snapshot(snapshot, now, are_jobs_late)),
         quarantine(evidence.quarantined),

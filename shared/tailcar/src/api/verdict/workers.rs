@@ -18,7 +18,7 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
     let is_crashed = |worker: &&Worker| {
         worker.state == WorkerState::Silent && evidence.now - worker.started_at < CRASHES_SPAN
     };
-    let crashed: Vec<_> = evidence.scene.rows.workers.workers.iter().filter(is_crashed).collect();
+    let crashed: Vec<_> = evidence.context.rows.workers.workers.iter().filter(is_crashed).collect();
     // The last worker must have started after another had died. Workers that ran side by side have met a single fault, such as
     // the loss of their machine.
     let last = crashed
@@ -38,7 +38,7 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
 
 /// One finding for each worker in which jobs wait behind a job that may have killed a worker.
 pub fn suspects(evidence: &Evidence) -> Vec<Finding> {
-    let rows = &evidence.scene.rows;
+    let rows = &evidence.context.rows;
     let finding = |worker: &Worker, job_id: &str, until: DateTime<Utc>| {
         let summary = format!("Jobs on {} wait behind a job that may have crashed a worker", worker.name());
         let advice = format!(

@@ -1,4 +1,4 @@
-//! The `Scene` holds everything that the reasons of some jobs rest on: their own facts, and the state of destinations, workers
+//! The `Context` holds everything that the reasons of some jobs rest on: their own facts, and the state of destinations, workers
 //! and relay.
 //!
 //! It is read once for all those jobs. Each statement is bounded, whatever the backlog or the history.
@@ -22,7 +22,7 @@ use crate::database::runner;
 use crate::fault::FaultPoint;
 use crate::monitor::failing::{self, FailedStart};
 
-pub struct Scene {
+pub struct Context {
     pub now: DateTime<Utc>,
     pub rows: Rows,
     /// When the relay of a stack last ran.
@@ -51,8 +51,8 @@ pub struct Slots<'a> {
     pub overdue: Option<&'a str>,
 }
 
-impl Scene {
-    /// Reads the scene for `job_ids`, and for the jobs that hold their groups.
+impl Context {
+    /// Reads the context for `job_ids`, and for the jobs that hold their groups.
     pub async fn read(db: &PgPool, rows: Rows, job_ids: &[&str]) -> Result<Self, Error> {
         let (now, destinations) = (rows.read_at, rows.destinations());
         let mut jobs = Facts::read(db, job_ids).await?;
