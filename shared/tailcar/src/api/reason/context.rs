@@ -9,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::{PgExecutor, PgPool};
 
 use super::successes::Success;
-use super::{Facts, Usual, usual};
+use super::{Baseline, Facts, baseline};
 use crate::Error;
 use crate::api::destination::{Destination, Rows};
 use crate::api::format::distance;
@@ -61,7 +61,7 @@ impl Context {
         jobs.extend(holders);
 
         let paused = destinations.iter().filter(|each| each.paused_by.is_some());
-        let slow = rows.claimed.iter().filter(|job| job.run_seconds(now) >= Some(usual::LONG_SECONDS_MIN));
+        let slow = rows.claimed.iter().filter(|job| job.run_seconds(now) >= Some(baseline::LONG_SECONDS_MIN));
         let slow = distinct(slow.map(|job| job.job_type.as_str()));
         let types = distinct(jobs.iter().map(|job| (job.destination.as_str(), job.job_type.as_str())));
         let since_relay = runner::since_relay(db).await?;
@@ -76,7 +76,7 @@ impl Context {
             .await?,
             removed_destinations: removed_destinations(db).await?,
             successes: Success::read(db, &types).await?,
-            last_week: type_counts::totals(db, Some(&slow), now - usual::SPAN).await?,
+            last_week: type_counts::totals(db, Some(&slow), now - baseline::SPAN).await?,
             jobs: jobs.into_iter().map(|job| (job.job_id.clone(), job)).collect(),
             destinations,
             rows,
@@ -134,7 +134,7 @@ impl Context {
         let succeeded_last =
             || Some(self.successes_in(name).max_by_key(|each| each.finished_at)?.job_type.as_str());
         let is_overdue =
-            |job: &&&Claimed| self.usual(&job.destination, &job.job_type, job.started_at).is_exceeded;
+            |job: &&&Claimed| self.baseline(&job.destination, &job.job_type, job.started_at).is_exceeded;
         Slots {
             overdue: occupants.iter().find(is_overdue).map(|job| job.job_id.as_str()),
             are_full: !workers.is_empty()
@@ -148,16 +148,16 @@ impl Context {
         }
     }
 
-    pub(super) fn usual(
+    pub(super) fn baseline(
         &self,
         destination: &str,
         job_type: &str,
         started_at: Option<DateTime<Utc>>,
-    ) -> Usual {
+    ) -> Baseline {
         let times = self.last_week.get(job_type).map(|counts| counts.running).unwrap_or_default();
         let run_seconds = started_at.and_then(|at| (self.now - at).num_seconds().try_into().ok());
         let is_in_worker = self.rows.workers.live().any(|worker| worker.runs(destination));
-        Usual::new(times, run_seconds.unwrap_or(0), is_in_worker)
+        Baseline::new(times, run_seconds.unwrap_or(0), is_in_worker)
     }
 
     /// Whether an attempt has succeeded in a destination within [`RECENT`].

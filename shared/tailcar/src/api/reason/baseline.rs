@@ -18,14 +18,14 @@ const SURE_JOBS_MIN: u64 = 10;
 
 /// One running job, compared with the last week of its type.
 #[derive(Clone, Copy)]
-pub struct Usual {
+pub struct Baseline {
     /// The run times of the type. They are read only once a job has run for [`LONG_SECONDS_MIN`].
     pub times: Waited,
     /// Whether the job has run for more than ten times their mean, and more than twice as long as the longest.
     pub is_exceeded: bool,
 }
 
-impl Usual {
+impl Baseline {
     /// Compares a job's `run_seconds` with the `times` of its type. Unless the job `is_in_worker`, it gets more time: Lambda
     /// claims a whole batch at once, so the job may only be waiting for the others.
     pub(super) fn new(times: Waited, run_seconds: u64, is_in_worker: bool) -> Self {
