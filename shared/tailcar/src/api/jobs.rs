@@ -22,7 +22,7 @@ use crate::job::JobState;
 
 /// The resolution of PostgreSQL's times. `before` is exclusive, so a search that must include the jobs of a certain time
 /// continues from that time plus this much.
-const TICK: TimeDelta = TimeDelta::microseconds(1);
+const TIME_RESOLUTION: TimeDelta = TimeDelta::microseconds(1);
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ListedJob {
@@ -128,7 +128,7 @@ impl JobList {
         let can_go_on = has_read_all_indexes && unlisted.iter().all(|job| job.indexed_at.is_some());
         let newest = unlisted.iter().filter_map(|job| job.indexed_at).max().filter(|_| can_go_on);
         self.searched_back_to = newest
-            .and_then(|time| self.searched_back_to.max(Some(time + TICK)))
+            .and_then(|time| self.searched_back_to.max(Some(time + TIME_RESOLUTION)))
             .filter(|time| filter.before.is_none_or(|before| *time < before));
     }
 
@@ -137,22 +137,22 @@ impl JobList {
     }
 
     async fn scan(db: &PgPool, scan: Scan<'_>, filter: &Filter) -> Result<Self, Error> {
-        let Scan { index, places, prefix, ids, state, part, most } = scan;
+        let Scan { index, destinations, prefix, ids, state, contains, rows_max } = scan;
         let rows = sqlx::query_file!(
             "src/api/jobs.sql",
             index.as_str(),
-            &places as &[&str],
+            &destinations as &[&str],
             prefix,
             if prefix.is_empty() { String::new() } else { format!("{prefix}{}", char::MAX) },
             ids as &[&str],
             state.map(JobState::as_str),
             filter.destination,
-            i64::from(most),
+            i64::from(rows_max),
             // Ask for two rows beyond the limit. The first extra row shows that there are more jobs. The second leaves room for
             // the last row that the scan read, which is returned even if it does not match.
             i64::from(filter.limit()) + 2,
             filter.job_type,
-            &part.map(spellings).unwrap_or_default(),
+            &contains.map(spellings).unwrap_or_default(),
             filter.group,
             filter.before,
         )
@@ -163,7 +163,8 @@ impl JobList {
         let reached = rows.iter().filter(|row| row.is_last).filter_map(|row| row.indexed_at).max();
         // Only a scan with `before` has read all jobs that share the oldest time that it reached. After any other scan, the
         // next request must search that time again.
-        let searched_back_to = reached.map(|time| if filter.before.is_some() { time } else { time + TICK });
+        let searched_back_to =
+            reached.map(|time| if filter.before.is_some() { time } else { time + TIME_RESOLUTION });
         let jobs = rows.into_iter().filter(|row| row.matches).filter_map(|row| {
             Some(ListedJob {
                 job_id: row.job_id,
@@ -199,11 +200,11 @@ impl JobList {
     }
 }
 
-/// Returns the forms in which `part` can appear. A payload is searched as JSON text, whose strings have their quotes,
+/// Returns the forms in which `text` can appear. A payload is searched as JSON text, whose strings have their quotes,
 /// backslashes and line breaks escaped.
-fn spellings(part: &str) -> Vec<String> {
-    let quoted = serde_json::Value::from(part).to_string();
-    let mut spellings = vec![part.to_owned(), quoted[1..quoted.len() - 1].to_owned()];
+fn spellings(text: &str) -> Vec<String> {
+    let quoted = serde_json::Value::from(text).to_string();
+    let mut spellings = vec![text.to_owned(), quoted[1..quoted.len() - 1].to_owned()];
     spellings.dedup();
     spellings
 }

@@ -52,9 +52,9 @@ pub struct Lock {
 impl Lock {
     /// Returns a lock that is still there after [`PATIENCE`], if there is one.
     pub async fn lasting(db: &BoundedPool, blocking: Blocking) -> Result<Option<Self>, Error> {
-        let Some(first) = Self::look(db, blocking).await? else { return Ok(None) };
+        let Some(first) = Self::check(db, blocking).await? else { return Ok(None) };
         sleep(PATIENCE).await;
-        Ok(Self::look(db, blocking).await?.filter(|lock| lock.transaction == first.transaction))
+        Ok(Self::check(db, blocking).await?.filter(|lock| lock.transaction == first.transaction))
     }
 
     /// Returns sentences that say who holds the lock, and what to do.
@@ -80,7 +80,7 @@ impl Lock {
         format!("{cause} Let it finish, or end it with `select pg_terminate_backend({pid})`.")
     }
 
-    async fn look(db: &BoundedPool, blocking: Blocking) -> Result<Option<Self>, Error> {
+    async fn check(db: &BoundedPool, blocking: Blocking) -> Result<Option<Self>, Error> {
         match timeout(POOL_PATIENCE, pool::acquire(db.db())).await {
             Ok(connection) => {
                 db.run_on(connection?, Duration::MAX, async |db| Ok(Self::find(db, blocking).await?)).await

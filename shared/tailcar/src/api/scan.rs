@@ -71,15 +71,15 @@ impl Index {
 pub struct Scan<'a> {
     pub index: Index,
     /// The destinations, for each of which the index is read once. An index that is not by destination has one empty name.
-    pub places: Vec<&'a str>,
+    pub destinations: Vec<&'a str>,
     pub prefix: String,
     pub ids: &'a [&'a str],
     /// The state that a job must have.
     pub state: Option<JobState>,
     /// A text that a job must have.
-    pub part: Option<&'a str>,
-    /// The most rows to read for each of `places`.
-    pub most: u32,
+    pub contains: Option<&'a str>,
+    /// The most rows to read for each of `destinations`.
+    pub rows_max: u32,
 }
 
 impl<'a> Scan<'a> {
@@ -125,29 +125,37 @@ impl<'a> Scan<'a> {
     fn of_state(state: JobState, filter: &'a Filter, counts: &'a Counts) -> Self {
         let mut scan = Self::new(Index::of(state), Some(state));
         if !is_history(state) {
-            scan.places = filter
+            scan.destinations = filter
                 .destination
                 .as_deref()
                 .map_or_else(|| Vec::from_iter(counts.destinations()), |name| vec![name]);
         }
         if scan.index == Index::Retirable && (filter.is_selective() || filter.job_type.is_some()) {
-            scan.most = SEARCHED_MAX;
+            scan.rows_max = SEARCHED_MAX;
         }
         if !filter.is_selective() {
             return scan;
         }
-        scan.part = filter.contains.as_deref().map(str::trim);
+        scan.contains = filter.contains.as_deref().map(str::trim);
         if scan.index == Index::Retirable {
             return scan;
         }
         // Destinations with long lists share the bound, so that a search is as quick with twenty of them as with one.
-        let long = scan.places.iter().filter(|name| counts.of(state, Some(name)).1).count();
-        let most = SCAN_MAX.div_ceil(long.max(1).try_into().unwrap_or(SCAN_MAX));
+        let long = scan.destinations.iter().filter(|name| counts.of(state, Some(name)).1).count();
+        let rows_max = SCAN_MAX.div_ceil(long.max(1).try_into().unwrap_or(SCAN_MAX));
         // Few jobs match a search, so one scan serves all the states of its index.
-        Self { state: filter.state, most, ..scan }
+        Self { state: filter.state, rows_max, ..scan }
     }
 
     fn new(index: Index, state: Option<JobState>) -> Self {
-        Self { index, places: vec![""], prefix: String::new(), ids: &[], state, part: None, most: SCAN_MAX }
+        Self {
+            index,
+            destinations: vec![""],
+            prefix: String::new(),
+            ids: &[],
+            state,
+            contains: None,
+            rows_max: SCAN_MAX,
+        }
     }
 }
