@@ -13,7 +13,7 @@ use crate::api::{Problem, page, pipeline};
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::wire::{Action, Entry, Outcome, Report};
 
-/// The page for the operator's `report` on a pause or resumption.
+/// Renders the page that an operator sees after pausing or resuming the destination `name`.
 pub fn of_destination(name: &str, report: &Report) -> Result<Markup, Problem> {
     if !report.with(Outcome::Missing).is_empty() {
         return Err(Problem::not_found(format!("No pipeline has run the destination {name}.")));
@@ -40,7 +40,8 @@ fn effect(action: Action) -> &'static str {
     }
 }
 
-/// The page for the operator's `report` on jobs.
+/// Renders the page for an action on jobs. For a dry run it is a preview with a form to confirm it, and otherwise it shows the
+/// result.
 pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
     let (action, done, affected) = (report.action.as_str(), report.action.done(), report.done());
     let jobs = plural(affected.len(), "job");
@@ -93,8 +94,8 @@ fn result(tone: &str, title: &str, note: &Markup) -> Markup {
     }
 }
 
-/// Renders a table of the jobs. If they cannot be read, it shows their bare ids: the action is committed, and an error page
-/// would suggest that it was not.
+/// Renders a table of the jobs that an action has affected or skipped. If the jobs cannot be read, it shows only their ids. The
+/// action has been committed by then, and an error page would suggest that it had failed.
 async fn listing(db: &PgPool, ids: Vec<&str>) -> Markup {
     match (JobList::of_ids(db, &ids).await, pipeline::now(db).await) {
         (Ok(list), Ok(now)) if !list.jobs.is_empty() => job_table(&list.jobs, now),

@@ -27,7 +27,7 @@ pub struct Chart {
     bars: Vec<(DateTime<Utc>, Bar)>,
     count: i32,
     step: TimeDelta,
-    /// The name and the tone of each of a bar's times.
+    /// The label and the CSS colour class for each entry of [`Bar::times`], in the same order.
     times: &'static [(&'static str, &'static str)],
 }
 
@@ -111,12 +111,12 @@ impl Chart {
         self.bars.iter().map(|(_, bar)| bar)
     }
 
-    /// How a bar's tooltip begins.
+    /// Formats a bar's start time for the beginning of its tooltip.
     fn time_of(&self, start: DateTime<Utc>) -> impl std::fmt::Display {
         start.format(if self.step == WEEK_STEP { "%a %R UTC: " } else { "%R UTC: " })
     }
 
-    /// The text of the axis at `start`, if it has one there.
+    /// Returns the label of the time axis for the bar that begins at `start`. Most bars have none.
     fn label_at(&self, start: DateTime<Utc>) -> Option<String> {
         let (every, format) = if self.step == WEEK_STEP {
             (WEEK_LABEL_STEP, "%b %-d")
@@ -130,7 +130,7 @@ impl Chart {
         format!("{:.3}%", bars.into() * 100.0 / f64::from(self.count))
     }
 
-    /// Only the bars, small enough for a row of a table.
+    /// Renders the bars without axes or labels, small enough for a row of a table.
     pub fn sparkline(&self) -> Markup {
         let scale = self.bars().map(|bar| bar.succeeded + bar.failed).max().unwrap_or(0).max(1);
         html! {
@@ -141,7 +141,7 @@ impl Chart {
         }
     }
 
-    /// The failed attempts of one bar on top of its successes.
+    /// Renders one bar, with the failed attempts stacked on top of the successes.
     fn stacked(&self, plot: &Plot, index: i32, bar: &Bar, scale: u64) -> Markup {
         let (x, width, bottom) = (self.across(index), self.across(0.8), plot.bottom());
         let [succeeded, failed] = [bar.succeeded, bar.failed].map(|count| plot.pixels(count, scale));
@@ -194,8 +194,8 @@ impl Chart {
         }
     }
 
-    /// Plots the time at `position` in each bar's `times`. It shows means and not maxima, so that one slow job does not flatten
-    /// all other bars.
+    /// Plots one kind of duration, such as the wait or the run time. `position` is its index in each bar's `times`. The plot
+    /// shows means and not maxima, because one slow job would otherwise stretch the scale and flatten all other bars.
     fn means(&self, position: usize) -> Markup {
         let (name, tone) = self.times[position];
         let means = || {

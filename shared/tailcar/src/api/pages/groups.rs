@@ -1,4 +1,4 @@
-//! The page of the groups whose jobs wait for their turn, and of the destinations' limits.
+//! The page that lists the groups whose jobs are held back by a limit, and the limits of each destination.
 
 use axum::extract::State;
 use chrono::{DateTime, Utc};

@@ -21,7 +21,7 @@ use crate::monitor::gauges;
 use crate::repair::operator::inspect::{beginning, indented, with_payload_as_text};
 use crate::repair::operator::privileged::Permission;
 
-/// The most actions that `inspect` returns for a job.
+/// The most entries of the audit log that `repair::operator::inspect` returns for one job.
 const ACTIONS_MAX: usize = 20;
 
 pub async fn show(
@@ -195,8 +195,8 @@ fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
     steps
 }
 
-/// Returns the step for the job's present state. It is shown last whatever its time, since the relay may mark a message as sent
-/// after its job has ended.
+/// Returns the timeline's entry for the job's present state. It is always shown last, and not sorted by time. The relay may
+/// record that it has sent a message only after the job has ended, and "Sent to the queue" would then follow "Succeeded".
 fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a> {
     let row = &rows["job"];
     let at = time(&row["lease_until"]).or(time(&row["dismissed_at"])).unwrap_or(job.at);

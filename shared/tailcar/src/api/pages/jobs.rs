@@ -81,8 +81,9 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
     }
 }
 
-/// Renders the buttons that act on the list. They usually pass the filter on. But the operator's filter cannot express a
-/// search, a time or running jobs, so for such a list they name each job.
+/// Renders the buttons that act on the listed jobs. Usually their form sends the list's filter, so that the action covers all
+/// matching jobs. But an action's filter cannot select by text, by time or by the state `running`. For such a list, the form
+/// sends the id of each listed job instead.
 fn actions(filter: &Filter, list: &JobList) -> Markup {
     if filter.state.is_none() && filter.group.is_some() && !list.jobs.is_empty() {
         return html! { small.acting { "Choose a state to act on its jobs." } };
@@ -105,7 +106,8 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
     html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
 }
 
-/// Renders the button that deletes the listed jobs which have finished. It serves to erase a person's jobs after a search.
+/// Renders the button that deletes the listed jobs which have finished. With it, an operator can search for a person's data and
+/// then erase the jobs that contain it.
 fn deletion(list: &JobList) -> Markup {
     let finished = list.jobs.iter().filter(|job| job.is_finished());
     let fields: Vec<_> = finished.map(|job| ("job_id", job.job_id.as_str())).collect();

@@ -1,5 +1,5 @@
-//! The overview, which is the console's first page: the verdict, the destinations, the retrying and the dead jobs by cause, and
-//! the charts.
+//! The overview, which is the console's first page. It shows the pipeline's problems, the destinations, the retrying and the dead
+//! jobs by cause, and the charts.
 
 use axum::extract::{Query, State};
 use maud::{Markup, html};
@@ -21,7 +21,8 @@ use crate::api::verdict::{Finding, RECENT};
 use crate::job::JobState;
 use crate::monitor::throughput;
 
-/// The most causes in a table. There can be very many, since errors that quote their input give each job a cause of its own.
+/// The most rows in the tables that group retrying or dead jobs by their error. There can be very many groups, since an error
+/// that quotes the job's input is different for each job.
 const CAUSES_MAX: usize = 20;
 
 pub async fn show(State(db): State<PgPool>, Query(choice): Query<Choice>) -> Result<Markup, Problem> {
@@ -83,7 +84,8 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
     }
 }
 
-/// Returns an id by which a refresh recognises the problem, even when the numbers in its text change.
+/// Returns the HTML id of a problem. The script that refreshes the page recognises the problem by it, even when the numbers in
+/// the problem's text change.
 fn problem_id(problem: &Finding) -> String {
     let of_type = problem.job_type.as_ref().map(|job_type| format!("-{job_type}")).unwrap_or_default();
     format!("{}-{}{of_type}", problem.kind.name(), problem.destination.as_deref().unwrap_or_default())

@@ -63,7 +63,7 @@ pub fn badge(job: &ListedJob) -> Markup {
     html! { span.badge.(tone) { (text) } }
 }
 
-/// The colour of a problem, or of health if there is none.
+/// Returns the CSS class that colours a problem by its severity. Without a problem, it returns the class for a healthy state.
 pub fn tone(finding: Option<&Finding>) -> &'static str {
     match finding.map(|finding| finding.severity) {
         Some(Severity::Error) => "bad",
@@ -117,7 +117,7 @@ pub fn actions_for(state: JobState) -> &'static [&'static str] {
     }
 }
 
-/// Buttons that preview `actions` on the jobs that `fields` select.
+/// Renders a button for each of `actions`. A click shows a preview of that action on the jobs which the hidden `fields` select.
 pub fn action_buttons(actions: &[&str], fields: &[(&str, &str)]) -> Markup {
     html! {
         form.row method="post" action=(address("/pipeline/actions")) {
@@ -127,7 +127,7 @@ pub fn action_buttons(actions: &[&str], fields: &[(&str, &str)]) -> Markup {
     }
 }
 
-/// The form that carries `action` out.
+/// Renders the form in which an operator confirms `action` and gives a reason for the audit log.
 pub fn confirmation(action: &str, button: &str, fields: &Markup) -> Markup {
     html! {
         form.card method="post" action=(address("/pipeline/actions")) {

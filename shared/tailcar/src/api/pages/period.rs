@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::api::Problem;
 use crate::api::page::address;
 
-/// Each period in minutes, with its query and its name.
+/// The periods that a user can choose. Each has its length in minutes, the query string that selects it, and its label.
 const PERIODS: [(i32, &str, &str); 5] = [
     (15, "minutes=15", "15 minutes"),
     (60, "hours=1", "1 hour"),

@@ -89,7 +89,8 @@ fn of_all(
     period: Period,
     now: DateTime<Utc>,
 ) -> Markup {
-    // The names also come from the counts and the jobs, since a writer in SQL can name a type that no pipeline declares.
+    // `types` has only the job types that a pipeline has declared. A job that is enqueued through SQL can have any other type, so
+    // the names of the counted and the unfinished jobs are added.
     let unfinished = survey.classes().iter().map(|class| &class.job_type);
     let names: BTreeSet<_> =
         types.iter().map(|known| &known.job_type).chain(totals.keys()).chain(unfinished).collect();
@@ -156,7 +157,7 @@ fn last_tick(schedule: &Scheduled, job: Option<&ListedJob>, now: DateTime<Utc>) 
         None if schedule.next_to_enqueue().is_some_and(|next| next <= tick) => {
             html! { span.badge.warn { "not enqueued yet" } }
         }
-        // The schedule is newer than this tick, or its job was removed.
+        // There is no job to show: the schedule was added after the time `tick`, or the job for that time has been deleted.
         None => return html! { "–" },
     };
     html! { (relative(tick, now)) " " (outcome) br; small { (absolute(tick)) } }
