@@ -4,30 +4,31 @@ use chrono::TimeDelta;
 
 use crate::monitor::throughput::Waited;
 
-/// How far back a type's run times say what is usual for it.
+/// The run times of a job type are taken from this span before the present, which covers a whole week.
 pub const SPAN: TimeDelta = TimeDelta::days(8);
 /// The least run time at which a job can count as long-running, however quick its type is.
 pub const LONG_SECONDS_MIN: u64 = 60;
-/// That least run time if the type has had too few jobs to tell what is usual, or if it runs in Lambda. A Lambda function ends
-/// before this.
+/// This replaces [`LONG_SECONDS_MIN`] if the type has had too few jobs to tell its usual run time, or if the job runs in Lambda.
+/// No Lambda invocation lasts longer than this.
 const LONG_SECONDS_IF_UNSURE: u64 = 15 * 60;
 /// The run time at which a job counts as long-running if its type has not succeeded in the last week.
 const LONG_SECONDS_IF_UNKNOWN: u64 = 2 * 3_600;
 /// How many successes of a type are enough to tell what is usual for it.
 const SURE_JOBS_MIN: u64 = 10;
 
-/// One running job, compared with the last week of its type.
+/// The run times that a job's type had in the last week, and whether one running job of that type has far exceeded them.
 #[derive(Clone, Copy)]
 pub struct Baseline {
     /// The run times of the type. They are read only once a job has run for [`LONG_SECONDS_MIN`].
     pub times: Waited,
-    /// Whether the job has run for more than ten times their mean, and more than twice as long as the longest.
+    /// Whether the job has run for more than ten times the mean of `times`, and for more than twice their maximum.
     pub is_exceeded: bool,
 }
 
 impl Baseline {
-    /// Compares a job's `run_seconds` with the `times` of its type. Unless the job `is_in_worker`, it gets more time: Lambda
-    /// claims a whole batch at once, so the job may only be waiting for the others.
+    /// Compares a job's `run_seconds` with the run `times` of its type. A job in Lambda (`is_in_worker` is false) is allowed more
+    /// time. Lambda claims a whole batch of jobs at once, so the job may seem to run while it only waits for the rest of its
+    /// batch.
     pub(super) fn new(times: Waited, run_seconds: u64, is_in_worker: bool) -> Self {
         let least = if is_in_worker && times.jobs() >= SURE_JOBS_MIN {
             LONG_SECONDS_MIN

@@ -1,7 +1,8 @@
-//! The `Context` holds everything that the reasons of some jobs rest on: their own facts, and the state of destinations, workers
-//! and relay.
+//! Reads everything that is needed to say why some jobs have not finished: the jobs' own rows, and the state of the destinations,
+//! the workers and the relay.
 //!
-//! It is read once for all those jobs. Each statement is bounded, whatever the backlog or the history.
+//! One `Context` serves all those jobs. Each statement reads a limited number of rows, however large the backlog or the history
+//! is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +26,7 @@ use crate::monitor::failing::{self, FailedStart};
 pub struct Context {
     pub now: DateTime<Utc>,
     pub rows: Rows,
-    /// When the relay of a stack last ran.
+    /// When the relay of a deployment on AWS last ran. It is `None` if no such relay has ever run.
     pub relayed_at: Option<DateTime<Utc>>,
     pub(super) failed_starts: Vec<FailedStart>,
     /// The reason that an operator gave for each destination's pause.
@@ -39,20 +40,21 @@ pub struct Context {
 
 /// How busy the consumers of a destination are.
 pub struct Slots<'a> {
-    /// Whether none of the destination's workers has room. Lambda functions and workers without a row do not report that.
+    /// Whether none of the destination's workers has room for another job. It is false if no worker is known, as with Lambda
+    /// functions, which do not report their capacity.
     pub are_full: bool,
-    /// The type that occupies the most of the slots which this destination's jobs could use. If nothing runs just now, it is
-    /// the type that succeeded last.
+    /// The most common type among the running jobs that take up this destination's capacity. If no job runs just now, it is the
+    /// type that succeeded last.
     pub mostly: Option<&'a str>,
-    /// Whether every job in those slots is of a type whose run times of the last week are known, so that the slots can be
-    /// expected to become free. It is also true if no job runs.
+    /// Whether every running job that takes up this destination's capacity is of a type with known run times in the last week.
+    /// Those jobs can then be expected to end. It is also true if no job runs.
     pub run_as_usual: bool,
-    /// The id of one of those jobs that has run far longer than usual.
+    /// The id of a running job that takes up this destination's capacity, and has run far longer than is usual for its type.
     pub overdue: Option<&'a str>,
 }
 
 impl Context {
-    /// Reads the context for `job_ids`, and for the jobs that hold their groups.
+    /// Reads the context for `job_ids`. It includes the jobs that they wait behind in their groups.
     pub async fn read(db: &PgPool, rows: Rows, job_ids: &[&str]) -> Result<Self, Error> {
         let (now, destinations) = (rows.read_at, rows.destinations());
         let mut jobs = Facts::read(db, job_ids).await?;
@@ -91,8 +93,8 @@ impl Context {
         self.destinations.iter().find(|each| each.destination == name)
     }
 
-    /// Whether a stack may be using this outbox. It is false if only workers or local runs have used it. If there is no lane,
-    /// nothing has run yet, and a stack is still possible.
+    /// Whether a deployment on AWS (a *stack*) may be using this outbox. That is so if its relay has ever run. It is also
+    /// possible while the table `lane` is empty: any relay or worker fills that table, so nothing has run yet.
     pub fn may_have_stack(&self) -> bool {
         self.rows.lanes.is_empty() || self.relayed_at.is_some()
     }
@@ -105,7 +107,8 @@ impl Context {
         }
     }
 
-    /// The workers that would take a destination's jobs. While a stack's relay runs, those that are not part of it stand by.
+    /// Returns the workers that would take a destination's jobs. While a relay runs on AWS, only the workers that read its SQS
+    /// queues (`is_beside_stack`) take jobs, and all other workers stay idle.
     pub(super) fn workers_taking(&self, name: &str) -> Vec<&Worker> {
         let has_relay = self.relayed_at > Some(self.now - RECENT);
         let takes = |worker: &&Worker| {
@@ -123,7 +126,8 @@ impl Context {
         let workers = self.workers_taking(name);
         let own: Vec<_> = self.running().filter(|job| job.destination == name).collect();
         let concurrency: u64 = workers.iter().filter_map(|worker| worker.destinations.get(name)).sum();
-        // A worker can be full before its concurrency is reached, since destinations share its processes and connections.
+        // This is only one of two ways to be full. A worker's destinations share its processes and connections, so it can also
+        // run out of those below its concurrency. It then says so in its heartbeat, which `is_full` checks below.
         let are_all_taken = u64::try_from(own.len()).is_ok_and(|running| running >= concurrency);
         let is_shared = |job: &&Claimed| workers.iter().any(|worker| worker.runs(&job.destination));
         let occupants = if own.is_empty() { self.running().filter(is_shared).collect() } else { own };
@@ -176,7 +180,8 @@ impl Context {
         self.running().any(|job| job.destination == name) || self.has_ended_lately(name)
     }
 
-    /// Returns when an attempt last began in a destination. Only attempts that are claimed or have succeeded are known.
+    /// Returns when an attempt last began in a destination. Failed attempts are not considered: start times are known only for
+    /// jobs that are claimed or have succeeded.
     pub(super) fn last_start(&self, name: &str) -> Option<DateTime<Utc>> {
         let claimed =
             self.rows.claimed.iter().filter(|job| job.destination == name).map(|job| job.started_at);
@@ -199,11 +204,12 @@ fn distinct<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
     items.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Reads the destinations that earlier code has declared, and the running code does not. The result is empty while no code
-/// runs.
+/// Reads the destinations that an earlier version of the user's pipeline declared, and that the running version does not. A
+/// running pipeline keeps renewing `held_until` on what it declares. The result is empty while no pipeline runs.
 ///
-/// The table of limits has a row for each destination, even for one that no job type names. The job types are checked too,
-/// since after a rollback they can be restored before the limits are.
+/// The candidates come from `tailcar_limit`, which has a row for each destination, even for one without job types. A destination
+/// that a running job type names is never returned: after a deploy is rolled back, the job types can be renewed before the limits
+/// are.
 async fn removed_destinations(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
     let removed = sqlx::query_scalar!(
         r#"
