@@ -1,4 +1,5 @@
-//! Reports a database that takes no writes. Workers then fall silent and work piles up, so this finding replaces all others.
+//! Reports a database that accepts no writes. Heartbeats then stop and jobs pile up, but those are only symptoms, so this finding
+//! replaces all others.
 
 use chrono::TimeDelta;
 

@@ -1,5 +1,5 @@
-//! Reads all the facts that a verdict rests on. They include the numbers that the overview shows, and the [`Context`] for the
-//! reasons of the oldest jobs.
+//! Reads all the facts from which the pipeline's problems are found. They include the numbers that the overview shows, and the
+//! [`Context`] that explains why the oldest jobs have not finished.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -26,8 +26,9 @@ pub struct Evidence<'a> {
     pub lock: Option<Lock>,
     pub refusal: Option<Refusal>,
     pub types: Vec<Known>,
-    /// The job types whose attempts mostly fail, and with `None` for the type, the destinations whose attempts do. The counts
-    /// over the alarm's own span come first, so that a finding quotes the same numbers as the alarm.
+    /// The job types for which most recent attempts have failed. An entry without a type is about a whole destination. The first
+    /// entries cover the same span of time as the alarm on failing attempts, so that a finding quotes the same numbers as that
+    /// alarm. Entries for a longer span may follow.
     pub failing: Vec<(Option<String>, FailingAttempts)>,
     pub blocked_groups: Vec<Blocked>,
     /// How many quarantined messages were seen recently.
@@ -39,7 +40,8 @@ pub struct Evidence<'a> {
 impl<'a> Evidence<'a> {
     pub async fn read(db: &PgPool, pipeline: &'a Pipeline, rows: Rows) -> Result<Self, Error> {
         let mut failing = failing::attempts_by_type(db, failing::SPAN).await?;
-        // A destination with few jobs may have too few attempts within the alarm's span, so a longer span is counted too.
+        // A destination with little traffic may make too few attempts within `failing::SPAN` to count as failing. So if any
+        // destination has more failures than successes, the longer span `RECENT` is counted too.
         if pipeline.destinations.iter().any(|each| each.recently_failed > each.recently_succeeded) {
             failing.extend(failing::attempts_by_type(db, RECENT.to_std().unwrap_or_default()).await?);
         }

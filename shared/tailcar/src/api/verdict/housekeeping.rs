@@ -7,23 +7,27 @@ use crate::api::format::{duration, number, plural};
 use crate::api::retention::Snapshot;
 use crate::api::workers::Worker;
 
-/// How long the janitor may go without catching up. In a stack with an older template it runs only once an hour.
+/// How long the janitor may go without having deleted all expired rows before that is reported. This allows for older deployments
+/// on AWS, where the janitor runs only once an hour.
 const JANITOR_LATE: TimeDelta = TimeDelta::hours(3);
-/// The age at which a snapshot is a problem. A backup or a report is over sooner, so a younger one is reported only while jobs
-/// are late.
+/// The age at which a database snapshot, which keeps vacuum from freeing rows, is reported. A backup or a long query usually ends
+/// sooner. So a younger snapshot is reported only while jobs are late, which it may be causing.
 const SNAPSHOT_MAX: TimeDelta = TimeDelta::hours(1);
-/// An outbox counts as quiet while fewer jobs than this have finished since the snapshot. So few dead rows slow nothing down.
+/// An outbox counts as quiet while fewer jobs than this have finished since the oldest snapshot was taken. Vacuum then has too
+/// few row versions to remove for them to slow anything down.
 const QUIET_JOBS: i64 = 10_000;
-/// The age at which a snapshot is a problem in a quiet outbox. The age is known from the reconciler's counts, which cover only
-/// a day.
+/// The age at which a snapshot is reported even in a quiet outbox. It must be less than a day: a snapshot's age is estimated from
+/// the rows that the reconciler writes each minute, and those are kept for only a day.
 const SNAPSHOT_MAX_IF_QUIET: TimeDelta = TimeDelta::hours(23);
 
-/// Returns the findings about the reconciler, the janitor, an old snapshot and the quarantine. `others` are the findings so
-/// far: a missing worker explains a silent reconciler, and late jobs make an old snapshot urgent.
+/// Returns the findings about the reconciler, the janitor, an old snapshot and the quarantine. `others` are the findings so far.
+/// If they say that no worker runs, a silent reconciler or janitor may need no finding of its own. If they say that jobs are
+/// late, an old snapshot is reported sooner.
 pub fn findings(evidence: &Evidence, others: &[Finding]) -> Vec<Finding> {
     let (now, context) = (evidence.now, &evidence.context);
     let has = |kinds: &[Kind]| others.iter().any(|finding| kinds.contains(&finding.kind));
-    // Without a stack, the workers do the work of the reconciler and the janitor. If no worker runs, that is reported already.
+    // Without a deployment on AWS, the reconciler and the janitor run inside the workers. If the lack of a worker is reported
+    // already, findings about those two would only repeat it.
     let is_explained = has(&[Kind::NoWorker])
         && !context.may_have_stack()
         && !context.rows.workers.live().any(Worker::takes_jobs);

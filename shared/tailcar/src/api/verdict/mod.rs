@@ -3,12 +3,13 @@
 //!
 //! [`evidence`] reads all the facts first, and the other modules only judge them:
 //!
-//! - Problems of jobs come from their [reasons](super::reason). [`lateness`] judges the oldest jobs of each type, and [`jobs`]
-//!   words the result.
+//! - Problems of jobs come from the [reasons](super::reason) why they have not finished. [`lateness`] decides whether the oldest
+//!   jobs of each type are late, and [`jobs`] writes the findings for them.
 //! - [`destination`] reports what stops a whole destination.
 //! - [`database`], [`dead`], [`workers`], [`ticks`] and [`housekeeping`] check what is not about an unfinished job.
 //!
-//! Where one fault would cause several findings, only that of the cause is shown.
+//! Where one fault would lead to several findings, only the finding about the cause is shown, and those about its symptoms are
+//! not.
 
 mod database;
 mod dead;
@@ -35,8 +36,8 @@ use crate::job::JobState;
 /// How far back successes and failures count as recent. The relay runs each minute, so work that nobody has touched for this
 /// long is stuck.
 pub const RECENT: TimeDelta = TimeDelta::minutes(5);
-/// How long a due job may wait before it is late. This is the default threshold of the alarm `OldestJob`, and `tailcar_survey`
-/// counts old jobs by it too.
+/// How long a due job may wait before it is late. Keep this equal to the default threshold of the alarm `OldestJob`, and to the
+/// age at which the SQL function `tailcar_survey` counts a job as old.
 const LATE: TimeDelta = TimeDelta::minutes(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
@@ -46,8 +47,8 @@ pub enum Severity {
     Warning,
 }
 
-/// The kind of a finding. The order matters, because kinds are compared: among the problems of jobs, a cause comes before what
-/// may be its symptom.
+/// The kind of a problem. Keep the order of the variants, because the code compares them: a kind that can be a cause, such as
+/// `Failing`, must come before a kind that can be its symptom, such as `Behind`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -150,8 +151,8 @@ pub async fn findings(db: &PgPool, pipeline: &Pipeline, rows: Rows) -> Result<Ve
     }
     let mut findings: Vec<_> =
         pipeline.destinations.iter().flat_map(|each| of_destination(each, &evidence)).collect();
-    // A finding that names the job which kills workers says more than one that only counts their deaths, so it replaces that
-    // one.
+    // `workers::crashing` only reports that workers keep dying. It is left out if a finding already names the job that may be
+    // killing them.
     if findings.iter().all(|finding| finding.kind != Kind::Crashing) {
         findings.extend(workers::crashing(&evidence));
     }
@@ -166,8 +167,9 @@ fn of_destination(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
     let mut findings = destination::obstacles(each, evidence);
     let mut of_work = jobs::findings(each, evidence);
     of_work.extend(destination::unsent_events(each, evidence));
-    // An obstacle explains why the destination's work waits, so it hides the findings about that work. A job that kills workers
-    // is still reported, since it may be why there is no worker.
+    // An obstacle, such as a pause or a missing worker, stops the whole destination. That explains why its jobs and events are
+    // late, so the findings about them are dropped. A job that kills workers is still reported, since it may be why there is no
+    // worker.
     of_work.retain(|finding| findings.is_empty() || finding.kind == Kind::Crashing);
     findings.extend(of_work);
     findings.extend(dead::blocked_group(each, evidence).into_iter().chain(dead::dead_jobs(each, evidence)));

@@ -1,4 +1,5 @@
-//! Reports the ticks of a schedule that got no job, because nothing ran in time to enqueue one.
+//! Reports the times of a cron schedule (its *ticks*) that got no job, because no worker or reconciler ran in time to enqueue
+//! one.
 
 use chrono::TimeDelta;
 
@@ -6,8 +7,8 @@ use super::{Evidence, Finding, Kind};
 use crate::api::filter::type_link;
 use crate::api::schedules::Scheduled;
 
-/// The shortest and the longest time for which a skipped tick is reported. Nobody can acknowledge it, so within these bounds it
-/// is shown until the next tick.
+/// The shortest and the longest time for which a skipped tick is reported. An operator has no way to dismiss the report, so it
+/// ends by itself at the schedule's next tick, but within these bounds.
 const SHOWN: (TimeDelta, TimeDelta) = (TimeDelta::minutes(15), TimeDelta::days(1));
 
 pub fn skipped(evidence: &Evidence) -> Vec<Finding> {

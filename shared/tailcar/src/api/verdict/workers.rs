@@ -10,8 +10,8 @@ use crate::api::workers::{Worker, WorkerState};
 /// Workers count as crashing if this many have started and fallen silent within [`CRASHES_SPAN`].
 const CRASHES_MIN: usize = 3;
 const CRASHES_SPAN: TimeDelta = TimeDelta::hours(1);
-/// The least time without a death after which the problem counts as over. It also lasts for twice the last worker's life, after
-/// which the next death would be overdue.
+/// The report of crashing workers ends once none has died for this long. If the last worker lived for more than half of this
+/// time, the report stays for twice that worker's lifetime, since its successor may take as long to die.
 const QUIET_MIN: TimeDelta = TimeDelta::minutes(15);
 
 pub fn crashing(evidence: &Evidence) -> Option<Finding> {
@@ -19,8 +19,8 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
         worker.state == WorkerState::Silent && evidence.now - worker.started_at < CRASHES_SPAN
     };
     let crashed: Vec<_> = evidence.context.rows.workers.workers.iter().filter(is_crashed).collect();
-    // The last worker must have started after another had died. Workers that ran side by side have met a single fault, such as
-    // the loss of their machine.
+    // This is a crash loop only if the last dead worker started after another had died. Workers that ran at the same time may all
+    // have died of a single fault, such as the loss of their machine.
     let last = crashed
         .first()
         .filter(|last| crashed.iter().skip(1).any(|other| other.seen_at <= last.started_at))?;
@@ -36,7 +36,8 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
     })
 }
 
-/// One finding for each worker in which jobs wait behind a job that may have killed a worker.
+/// Returns a finding for each worker that holds jobs back while it runs a *suspect*, which is a job that was running in two
+/// crashes in a row.
 pub fn suspects(evidence: &Evidence) -> Vec<Finding> {
     let rows = &evidence.context.rows;
     let finding = |worker: &Worker, job_id: &str, until: DateTime<Utc>| {
