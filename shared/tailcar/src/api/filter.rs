@@ -131,7 +131,8 @@ fn unless_blank<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D
 
 fn time<'de, D: Deserializer<'de>>(field: D) -> Result<Option<DateTime<Utc>>, D::Error> {
     let parse = |text: String| {
-        // The checks of the length and the sign exclude years that PostgreSQL cannot store.
+        // A date must have ten characters and no sign, as in `2026-03-02`. chrono also accepts years such as `-9999`, which
+        // PostgreSQL cannot store.
         let date =
             text.parse::<NaiveDate>().ok().filter(|_| text.len() == 10 && !text.starts_with(['-', '+']));
         let time = DateTime::parse_from_rfc3339(&text).ok().map(|time| time.to_utc());

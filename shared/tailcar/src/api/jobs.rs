@@ -90,7 +90,8 @@ impl JobList {
         let plan = Scan::plan(filter, counts);
         let mut unread = plan.len();
         let scans: Vec<_> = plan.into_iter().map(|scan| Self::scan(db, scan, filter)).collect();
-        // A search usually needs all its scans, so two scans run at once. A plain list usually needs only the first scan.
+        // A search matches few jobs and usually needs all its scans, so two of them run at once. Any other list is usually full
+        // after the first scan, so a second one would be wasted.
         let mut scans = stream::iter(scans).buffered(if filter.is_selective() { 2 } else { 1 });
         let (mut list, mut seen) = (Self::default(), HashSet::new());
         while let Some(found) = scans.try_next().await? {
@@ -100,16 +101,17 @@ impl JobList {
             list.searched_back_to = list.searched_back_to.max(found.searched_back_to);
             // A job that changes its state between two scans is found by both, and must be listed only once.
             list.jobs.extend(found.jobs.into_iter().filter(|job| seen.insert(job.job_id.clone())));
-            // If a single index of finished jobs is left, it is read even though the list is full, because `cut` can offer a
-            // time from which to continue only after all indexes have been read.
+            // The scans normally stop once the list is full. But if they have reached the finished jobs and only one scan is
+            // left, that one runs too: `cut` can tell the client where the next page starts only if every scan has run.
             let is_nearly_done = unread == 1 && list.jobs.last().is_some_and(|job| job.indexed_at.is_some());
             if filter.before.is_none() && !is_nearly_done && list.jobs.len() > filter.limit().into() {
                 break;
             }
         }
         if filter.before.is_some() {
-            // A scan reaches further back in an index with few jobs than in one with many. Jobs from before the time that all
-            // scans have reached are left to the next request, so that the order holds.
+            // Each scan reads a limited number of rows, so the scans reach back to different times. `searched_back_to` is the
+            // time that all of them have reached. Older jobs are left to the next page, since jobs that a scan has not read yet
+            // may belong before them.
             list.jobs.retain(|job| job.indexed_at >= list.searched_back_to);
             list.jobs.sort_by_key(|job| Reverse(job.indexed_at));
         }
@@ -117,8 +119,8 @@ impl JobList {
         Ok(list)
     }
 
-    /// Applies the filter's limit. The list offers a time from which to continue only if that would skip no job, and would make
-    /// progress.
+    /// Cuts the list down to the filter's limit, and sets `searched_back_to`, which the client passes as `before` to get the next
+    /// page. That field becomes `None` if the next page would skip a job, or would start where this page did.
     fn cut(&mut self, filter: &Filter, has_read_all_indexes: bool) {
         let unlisted = self.jobs.split_off(self.jobs.len().min(filter.limit().into()));
         if unlisted.is_empty() {
@@ -161,8 +163,8 @@ impl JobList {
         .await?;
         let partial = rows.iter().any(|row| row.is_last);
         let reached = rows.iter().filter(|row| row.is_last).filter_map(|row| row.indexed_at).max();
-        // Only a scan with `before` has read all jobs that share the oldest time that it reached. After any other scan, the
-        // next request must search that time again.
+        // Several jobs can have finished at the time `reached`. With `before`, the statement reads all of them. Without it, the
+        // statement may stop among them, so the next page has to include that time again.
         let searched_back_to =
             reached.map(|time| if filter.before.is_some() { time } else { time + TIME_RESOLUTION });
         let jobs = rows.into_iter().filter(|row| row.matches).filter_map(|row| {

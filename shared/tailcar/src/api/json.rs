@@ -47,8 +47,8 @@ async fn job_json(
 ) -> Result<impl IntoResponse, Problem> {
     let rows = inspected(&db, &job_id).await?;
     let reason = serde_json::json!(Explanation::read(&db, &job_id).await?);
-    // The reason is spliced into the rows as text, since a payload can have numbers and depths that a `Value` rounds or
-    // refuses.
+    // `rows` is the text of a JSON object, and the field `reason` is appended to that text. Parsing it into a `Value` would round
+    // the large numbers in a job's payload, and fail if the payload is deeply nested.
     let fields = rows.strip_suffix('}').unwrap_or(&rows);
     Ok(([(header::CONTENT_TYPE, "application/json")], format!(r#"{fields}, "reason" : {reason}}}"#)))
 }
@@ -62,8 +62,8 @@ async fn actions_json(State(db): State<PgPool>) -> Result<Json<Vec<Action>>, Pro
 /// Jobs by state, destination, type, key, id or text
 #[utoipa::path(get, path = "/v1/pipeline/jobs", params(Filter), responses((status = 200, body = JobList), (status = 400)))]
 async fn jobs_json(State(db): State<PgPool>, filter: Filter) -> Result<Json<JobList>, Problem> {
-    // A search skips the counts. Only a list by state needs their destinations, and the command makes a search for each job
-    // that it is given.
+    // `JobList::read` uses the counts only to learn which destinations exist, and a `search` by key or id does not need to know
+    // that. Skipping them matters, because the command `tailcar` sends one search for each job on its command line.
     let counts = if filter.search.is_some() { Counts::default() } else { Counts::read(&db).await? };
     Ok(Json(JobList::read(&db, &filter, &counts).await?))
 }

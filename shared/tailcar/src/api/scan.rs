@@ -9,13 +9,13 @@ use super::state::{BY_URGENCY, Counts, is_history};
 use crate::job::JobState;
 
 pub const SCAN_MAX: u32 = 5_000;
-/// The most succeeded jobs that a search reads. Somebody who asks whether a mail went out needs more of the history than a list
-/// shows.
+/// The most succeeded jobs that a search reads. This is more than [`SCAN_MAX`], because somebody who searches for one job, say to
+/// see whether a mail went out, has to look further back than somebody who lists the newest jobs.
 pub const SEARCHED_MAX: u32 = 20_000;
-/// The shortest text that is searched for as the beginning of an id. A shorter one, such as an order's number, would match ids
-/// by chance: four characters match 15 in a million.
+/// The shortest text that is searched for as the beginning of an id. A shorter one, such as an order number, would match
+/// unrelated ids by chance: any four hex digits begin about 15 of a million ids.
 const ID_PREFIX_MIN: usize = 8;
-/// The characters of a key that the column `job_key` keeps.
+/// How many characters of a job's key the column `job_key` keeps.
 const KEY_MAX: usize = 256;
 
 /// The index that a scan reads. Each has its own branch in `jobs.sql`.
@@ -23,12 +23,13 @@ const KEY_MAX: usize = 256;
 pub enum Index {
     Dead,
     Due,
-    /// The jobs of the filter's group that wait for their turn, however many of other groups are older.
+    /// The jobs of the filter's group that a limit holds back. This index finds them even behind a large backlog of other groups,
+    /// where a scan of `Due` would stop too early.
     Parked,
     Scheduled,
     /// The finished jobs that the janitor will remove, among which the succeeded ones are found.
     Retirable,
-    /// Jobs that are cancelled, stale or dismissed.
+    /// Jobs that were cancelled, dead jobs that an operator has dismissed, and stale jobs, which newer work has replaced.
     Settled,
     Key,
     Id,
@@ -46,8 +47,8 @@ impl Index {
         }
     }
 
-    /// Whether this index holds jobs that wait or run. Those are read from the oldest, and a search among them cannot be
-    /// continued.
+    /// Whether this index holds jobs that wait or run. A scan reads them oldest first. If it stops at its limit, the client
+    /// cannot ask for the rest, because the parameter `before` pages only through finished jobs.
     pub fn has_unfinished_jobs(self) -> bool {
         matches!(self, Self::Due | Self::Parked | Self::Scheduled)
     }
@@ -70,13 +71,14 @@ impl Index {
 /// One read of an index.
 pub struct Scan<'a> {
     pub index: Index,
-    /// The destinations, for each of which the index is read once. An index that is not by destination has one empty name.
+    /// The index is read once for each of these destinations. For an index that is not sorted by destination, this holds one
+    /// empty name, so that the index is read once.
     pub destinations: Vec<&'a str>,
     pub prefix: String,
     pub ids: &'a [&'a str],
     /// The state that a job must have.
     pub state: Option<JobState>,
-    /// A text that a job must have.
+    /// A text that must occur in a job's key, group, last error or payload.
     pub contains: Option<&'a str>,
     /// The most rows to read for each of `destinations`.
     pub rows_max: u32,
@@ -111,7 +113,8 @@ impl<'a> Scan<'a> {
             }
         }
         if filter.is_selective() && filter.state == Some(JobState::Dead) {
-            // Stale and dismissed jobs need nobody, so only a search shows them.
+            // Jobs that were dismissed, or replaced by newer work, are dead too. They need no attention, so a plain list of dead
+            // jobs omits them. A search must find them, and they are in the same index as the cancelled jobs.
             scans.push(Self::of_state(JobState::Cancelled, filter, counts));
         }
         scans.dedup_by_key(|scan| (scan.index, scan.state));
@@ -140,10 +143,12 @@ impl<'a> Scan<'a> {
         if scan.index == Index::Retirable {
             return scan;
         }
-        // Destinations with long lists share the bound, so that a search is as quick with twenty of them as with one.
+        // `SCAN_MAX` is divided among the destinations that have very many jobs in this state. A search then reads about as many
+        // rows with twenty such destinations as with one.
         let long = scan.destinations.iter().filter(|name| counts.of(state, Some(name)).1).count();
         let rows_max = SCAN_MAX.div_ceil(long.max(1).try_into().unwrap_or(SCAN_MAX));
-        // Few jobs match a search, so one scan serves all the states of its index.
+        // One index can hold several states, such as queued, running and retrying. Few jobs match a search, so it needs no
+        // separate scan for each state: this scan keeps every state that the filter allows, and `plan` drops its duplicates.
         Self { state: filter.state, rows_max, ..scan }
     }
 
