@@ -1,4 +1,4 @@
-//! The routes with which operators act on jobs and destinations. In a stack, the function `operator` serves them.
+//! The routes with which operators act on jobs and destinations. On AWS, the Lambda function `operator` serves them.
 //!
 //! An action on jobs has two steps. The first is a preview, which changes nothing and lists exactly the jobs that would be
 //! affected. The second names that preview, and leaves out the jobs that have changed since. Both are recorded in the audit
@@ -29,10 +29,11 @@ use crate::repair::operator::privileged::Permission;
 use crate::repair::operator::wire::{Action, Entry, Report, Request, RequestFilter};
 use crate::repair::operator::{self, Error, ReportWithNotes};
 
-/// How many of its jobs a preview in JSON describes: about one screen of a terminal.
+/// A preview in JSON lists the ids of all affected jobs, but gives details for only this many. They fill about one screen of a
+/// terminal.
 const DESCRIBED_MAX: usize = 20;
 
-/// Who makes a request, for the audit log. In a stack, this is the ARN that signed the request.
+/// Who makes a request, for the audit log. On AWS, this is the ARN of the user or role that signed the request.
 #[derive(Clone, Debug)]
 pub struct Caller(pub String);
 
@@ -70,14 +71,16 @@ async fn act_json(
     let report = &mut answer.report;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(Entry::name).collect();
-        // The preview is complete without the descriptions, so a failure to read them must not prevent a repair.
+        // A failure to read the jobs' details is ignored. The preview has their ids anyway, and an error here would keep the
+        // operator from carrying the action out.
         let list = JobList::of_ids(&db, &first).await.ok();
         report.jobs = list.map(|list| list.jobs.iter().map(|job| json!(job)).collect());
     }
     Ok(Json(answer).into_response())
 }
 
-/// Adds the verified caller to a request. An action on jobs becomes a preview, unless it names the preview to carry out.
+/// Adds the verified caller to a request. An action on jobs takes two requests: one without `preview` is made a dry run, and only
+/// one that gives the id of that dry run as `preview` changes the jobs.
 fn signed(request: Request, Caller(who): Caller) -> Result<Request, Problem> {
     if let Some(name) = request.who.as_ref().map(|_| "who").or(request.dry_run.map(|_| "dry_run")) {
         return Err(Problem::bad_request(format!(
@@ -128,7 +131,7 @@ impl Fields {
             .filter(|ids| !ids.is_empty()))
     }
 
-    /// Builds the request to the operator, which checks it.
+    /// Turns the form's fields into a request for `repair::operator`, which validates it.
     fn request(&self) -> Result<Request, Problem> {
         let action =
             Action::deserialize(json!(self.get("action"))).ok().filter(|action| *action != Action::Inspect);
@@ -149,7 +152,8 @@ impl Fields {
                 destination: self.text("destination"),
                 job_type: self.text("job_type"),
                 group: self.text("group"),
-                // The filter of an action on dead jobs has no state.
+                // A redrive or a dismissal applies only to dead jobs, and its filter must not name a state. So the `state=dead`
+                // that the list's form sends is dropped.
                 state: self.text("state").filter(|state| !(action.is_about_dead_jobs() && state == "dead")),
                 ..RequestFilter::default()
             });

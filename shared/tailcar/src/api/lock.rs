@@ -19,12 +19,13 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
 use crate::fault::FaultPoint;
 
-/// The title of that error, by which the command recognises it.
+/// The title of the error that a request gets while a table of the outbox is locked. The command `tailcar` recognises the error
+/// by this title.
 pub const LOCKED: &str = "The outbox is locked";
-/// How long a lock may last before it is reported. That of an ordinary migration is gone by then.
+/// How long a lock may last before it is reported. An ordinary migration releases its locks sooner.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long to wait for a connection of the pool before using a separate one. The service's own requests may have taken the
-/// whole pool while they wait for the lock.
+/// How long the check for locks waits for a connection of the pool before it uses a separate one. If a table is locked, every
+/// connection of the pool may be taken by a query that waits for that table.
 const POOL_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Which locks to look for: those that block reads, or also those that block only writes.
@@ -39,7 +40,8 @@ pub struct Lock {
     table: String,
     /// Identifies the transaction that has asked for the lock.
     transaction: String,
-    /// The process that has asked for the lock and is still waiting for it. All others then wait behind that process.
+    /// The database process that has asked for the lock, if it has not got the lock yet. Later queries on the table queue up
+    /// behind its request, so it blocks them already.
     waiter: Option<i32>,
     /// The process that holds a lock on the table. It is `None` for a prepared transaction.
     holder: Option<i32>,
@@ -95,7 +97,8 @@ impl Lock {
     }
 }
 
-/// Refuses a request that would wait behind a lock. Other trouble is left for the page itself to report.
+/// Responds with status 503 if a table of the outbox is locked, since the handler would hang until the lock is released. If the
+/// check itself fails, the request goes on, and its handler reports the database's error.
 pub async fn refuse_if_locked(
     State(db): State<BoundedPool>,
     request: Request,

@@ -10,8 +10,8 @@
 //! # }
 //! ```
 //!
-//! In a stack, Lambda lets only signed requests in, and the database user may only read. Text from outside is escaped, and the
-//! browser runs no script other than Tailcar's own files.
+//! In a stack on AWS, Lambda lets only signed requests in, and the console's database user may only read. Wherever the console
+//! runs, it escapes text from outside, and the browser runs no script other than Tailcar's own files.
 //!
 //! # The parts
 //!
@@ -67,7 +67,7 @@ pub use self::act::{Caller, actions};
 #[doc(hidden)]
 pub use self::lock::LOCKED;
 pub use self::page::{document, link_home, page, table};
-// Exported for the market's pages.
+// Exported for the pages of the market pipeline, which is the crate `intraday` in this workspace.
 #[doc(hidden)]
 pub use self::pages::live;
 pub use self::problem::Problem;
@@ -97,19 +97,20 @@ pub(crate) fn documented(routes: OpenApiRouter<PgPool>) -> Router<PgPool> {
     let (router, document) = OpenApiRouter::with_openapi(Document::openapi()).merge(routes).split_for_parts();
     router.route("/v1/openapi.json", get(async move || Json(document))).fallback(async |uri: Uri| {
         match uri.path() {
-            // This redirect is in the fallback, since a route would clash with one that the caller has at this path.
+            // This redirect is not a route, because axum would panic if the caller's `routes` had one for `/pipeline/` too.
             "/pipeline/" => Ok(to_pipeline()),
             path => Err(Problem::not_found(format!("There is nothing at {path}."))),
         }
     })
 }
 
-/// Adds the layers that every route needs: the check for a locked table, error pages, the frame's data and security headers.
+/// Adds the layers that every route needs. They check for a locked table, render errors, tell each page its path and the name for
+/// its header, and set the security headers.
 pub(crate) fn framed(router: Router<PgPool>, db: PgPool) -> Router {
     presented(unless_locked(router, &db), db)
 }
 
-/// Adds the check for a locked table, which is the first statement of a request.
+/// Adds a layer that checks for a locked table before the handler runs, so that a request fails instead of waiting for the lock.
 pub(crate) fn unless_locked(router: Router<PgPool>, db: &PgPool) -> Router<PgPool> {
     router.layer(from_fn_with_state(BoundedPool::whole(db), lock::refuse_if_locked))
 }
@@ -123,22 +124,22 @@ pub(crate) fn presented(router: Router<PgPool>, db: PgPool) -> Router {
         .with_state(db)
 }
 
-/// Returns the name that the pages show. Outside Lambda there is no stack, so the database's name stands in.
+/// Returns the name that each page shows in its header: the name of the AWS stack in Lambda, and that of the database elsewhere.
 fn stack_name(db: &PgPool) -> String {
     let options = db.connect_options();
     let in_lambda = environment("AWS_LAMBDA_RUNTIME_API").and(environment("STACK_NAME"));
     in_lambda.unwrap_or_else(|| options.get_database().unwrap_or(options.get_username()).to_owned())
 }
 
-/// The console with its actions, for somebody who has the database's login: that user is recorded as the
-/// caller. It checks no credentials, so do not let others reach it.
+/// Builds the console with its actions, for somebody who has the database's login. The audit log records that database user as
+/// the caller. The router checks no credentials, so do not let others reach it.
 pub fn direct(db: PgPool) -> Router {
     let caller = Caller::of_pool(&db);
     let console = router(routes().merge(actions()).merge(home()), db);
     console.layer(from_fn(shared_key::mark_caller)).layer(Extension(caller))
 }
 
-/// The start page of a pipeline that has no pages of its own.
+/// Returns a route that redirects `/` to the console. It is for programs that have no start page of their own.
 pub(crate) fn home() -> OpenApiRouter<PgPool> {
     OpenApiRouter::new().route("/", get(async || to_pipeline()))
 }

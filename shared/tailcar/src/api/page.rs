@@ -1,7 +1,7 @@
-//! The frame of every page, with its navigation and its tables, and the security headers.
+//! The layout that all pages share, with the navigation and the tables, and the security headers.
 //!
-//! A page needs the stack's name and the prefix under which it is mounted. A layer keeps them in a task-local value, so that
-//! they need not be passed to every function that writes a link.
+//! A page needs the name of the AWS stack or the database for its header, and the path prefix under which the console is mounted.
+//! A layer keeps both in a task-local value, so that they need not be passed to every function that writes a link.
 
 use std::sync::{LazyLock, OnceLock};
 
@@ -39,14 +39,15 @@ const SECTIONS: [(&str, &str); 7] = [
 
 static HOME_TITLE: OnceLock<&str> = OnceLock::new();
 
-/// What the frame needs to know about the current request.
+/// What a page's header and links need to know about the current request.
 #[derive(Clone, Default)]
 struct Location {
     stack: String,
-    /// The path under which a service has nested the pages.
+    /// The path under which the user's service has mounted the console with `Router::nest`. It is empty at the root.
     prefix: String,
     path: String,
-    /// Whether the request posts a form. Forms post to the audit log's path, but their pages are not part of that section.
+    /// Whether the request posts a form. Forms post to `/pipeline/actions`, which is also the path of the audit log, and the
+    /// navigation must not highlight "Audit log" on the page that responds to a form.
     is_post: bool,
 }
 
@@ -59,7 +60,7 @@ pub fn link_home(title: &'static str) {
     HOME_TITLE.get_or_init(|| title);
 }
 
-/// A whole page, with the stack's name and the navigation.
+/// Renders a whole page. Its header has the navigation, and the name of the AWS stack or the database.
 pub fn page(title: &str, body: &Markup) -> Markup {
     let Location { stack, path, is_post, .. } = LOCATION.try_with(Location::clone).unwrap_or_default();
     let sections = HOME_TITLE.get().map(|title| (*title, "/")).into_iter().chain(SECTIONS);
@@ -114,7 +115,7 @@ pub fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item =
     keyed_table(headings, rows.into_iter().map(|row| (None, row)))
 }
 
-/// A table whose rows have ids, by which a refresh recognises them.
+/// Renders a table whose rows have HTML ids. The script that refreshes a page uses them to match each new row with the old one.
 pub(super) fn keyed_table<const N: usize>(
     headings: [&str; N],
     rows: impl Iterator<Item = (Option<String>, [Markup; N])>,
@@ -131,7 +132,8 @@ pub(super) fn keyed_table<const N: usize>(
     }
 }
 
-/// Tells [`page`] which stack and path it is called for.
+/// Stores the request's path, the console's path prefix and the name for the header in a task-local value, from which [`page`]
+/// and [`address`] read them.
 pub(super) async fn locate(State(stack): State<String>, request: Request, next: Next) -> Response {
     let path = request.uri().path().to_owned();
     let is_post = request.method() == Method::POST;

@@ -17,7 +17,7 @@ use crate::job::error::is_denied;
 use crate::job::error::is_locked;
 use crate::process::telemetry::Chain;
 
-/// The longest text of one of axum's own errors.
+/// The most bytes that are read from the body of an error which axum itself has produced, such as a rejected query string.
 const DETAIL_MAX: usize = 4_096;
 
 /// Why a request has failed. Handlers return it as their error.
@@ -86,7 +86,8 @@ impl From<sqlx::Error> for Problem {
 }
 
 impl IntoResponse for Problem {
-    /// Returns a response without a body. The layer `show` writes that, since only it knows whether the request wants JSON.
+    /// Returns a response without a body. The middleware `show` adds the body later, since it sees the request's path and so
+    /// knows whether to write JSON or HTML.
     fn into_response(self) -> Response {
         (self.status, Extension(self), ()).into_response()
     }

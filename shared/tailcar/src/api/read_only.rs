@@ -1,7 +1,7 @@
 //! Makes a console read-only: it refuses every request but a read, and removes the actions from its pages.
 //!
-//! The actions are cut out of the finished HTML, because a stack's pages come from a function that does not know who reads
-//! them.
+//! The actions are cut out of the finished HTML. On AWS the pages are rendered by a Lambda function, which does not know that the
+//! console that passes them on is read-only.
 
 use axum::body::to_bytes;
 use axum::extract::Request;
@@ -16,7 +16,8 @@ const REFUSAL: &str = "This console is read-only.";
 const ACTING: [&str; 3] = [r#" method="post""#, r#"/pipeline/pause""#, r#"/pipeline/resume""#];
 /// The pages that consist only of a form for an action.
 const FORM_PAGES: [&str; 2] = ["/pipeline/pause", "/pipeline/resume"];
-/// The opening tag of a caption that explains how to act, and has no form beside it.
+/// The opening tag of a hint that has no form beside it, such as "Choose a state to act on its jobs." A read-only console removes
+/// the hint too.
 const HINT: &str = r#"<small class="acting">"#;
 const NAVIGATION: &str = r#"<nav aria-label="Sections">"#;
 const BADGE: &str = r#"<span class="badge">read-only</span>"#;

@@ -1,7 +1,8 @@
 //! Marks an action in the audit log if it came from a console that a team shares.
 //!
-//! Such a console acts with the credentials of whoever started it. The mark is added to that name and does not replace it, so
-//! nobody can use the mark to hide.
+//! A shared console acts with the credentials of whoever started it, so the audit log names that person for everybody's actions.
+//! The mark "(shared key)" says that somebody else may have acted. Any caller can ask for the mark, so it is appended to the name
+//! and never replaces it.
 
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -9,7 +10,8 @@ use axum::response::Response;
 
 use super::Caller;
 
-/// The query with which a shared console posts. A stack of an earlier release ignores it.
+/// The query string that a console adds to its POST requests if a team shares it. The audit log then has "(shared key)" after the
+/// caller's name. A server with an earlier release of Tailcar ignores the query.
 pub const SHARED_KEY_QUERY: &str = "via=shared-key";
 
 pub(crate) async fn mark_caller(mut request: Request, next: Next) -> Response {

@@ -38,15 +38,15 @@ pub async fn json(
     let mut report = act(db, permission, &Request { who: Some(who), ..request }).await?;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(String::as_str).collect();
-        // The preview is complete without the descriptions, so a failure to read them is ignored.
+        // A failure to read the jobs' details is ignored, since the report of a dry run has their ids anyway.
         let list = JobList::of_ids(db, &first).await.unwrap_or_default();
         report.jobs = list.jobs.iter().map(|job| json!(job)).collect();
     }
     Ok(report)
 }
 
-/// Handles the form of a deletion or a copy. A copy has a step before its preview, in which the payload can be corrected
-/// unless it is too large for a form.
+/// Handles the form that deletes or copies jobs. Before the preview of a copy, the operator gets an editor in which to correct
+/// the payload. The editor is skipped if the payload is too large for a form.
 pub async fn page(
     db: &PgPool,
     permission: Permission,
