@@ -1,4 +1,4 @@
-//! The audit log: what people did with jobs and destinations.
+//! Reads the audit log, which records the actions of operators on jobs and destinations.
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;

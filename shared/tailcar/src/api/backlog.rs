@@ -15,14 +15,16 @@ use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 use crate::monitor::backlog::SIZE_MAX;
 
-/// The shortest step. It is a little under a minute, because a stack's reconciler does not run exactly a minute apart, and
-/// every second measurement would otherwise be skipped.
+/// The least time between two measurements that are compared for a trend. On AWS the reconciler measures about once a minute.
+/// With a full minute here, a measurement that came a moment early would be skipped.
 const STEP_MIN: TimeDelta = TimeDelta::seconds(50);
-/// The longest step. After a longer gap, the earlier measurement belongs to another backlog.
+/// The most time between two measurements that are compared for a trend. After a longer gap, the earlier measurement is taken to
+/// be of another backlog that has ended. A measurement of a greater age also counts as outdated.
 const STEP_MAX: TimeDelta = TimeDelta::minutes(3);
-/// How many steps in one direction make a trend. Fewer are only a burst.
+/// For how many minutes in a row a backlog must grow, or shrink, to have a trend. A shorter change is only a burst.
 const TREND_STEPS: usize = 3;
-/// How many steps of growth make a trend under a rate limit. It takes more, since such a backlog is meant to wait.
+/// For how many minutes in a row a backlog must grow to have a trend if its destination has a rate limit. This takes longer,
+/// because a rate limit is meant to let a burst of jobs queue up.
 const TREND_STEPS_UNDER_RATE: usize = 15;
 const GROWING_JOBS_MIN: u64 = 100;
 /// A backlog that needs longer than this to end does not count as draining.
@@ -144,8 +146,8 @@ impl Backlog {
             .then_some(seconds)
     }
 
-    /// Returns the size as text, such as `12,000`. An outdated size is not shown as a lower bound, because jobs may have been
-    /// cancelled since.
+    /// Returns the size as text, such as `12,000`. A plus sign is added only if counting stopped at the cap. An outdated
+    /// measurement gets none for its age, because the backlog may also have shrunk since.
     pub fn size(&self) -> String {
         at_least(self.jobs, self.is_capped)
     }
@@ -179,7 +181,7 @@ impl Backlog {
     }
 }
 
-/// Returns the newest measurement, and one for each step before it.
+/// Thins `measurements` out to about one a minute, newest first. The result ends at the first gap of more than [`STEP_MAX`].
 fn minute_marks(measurements: &[Measurement]) -> Vec<&Measurement> {
     let earlier = |later: &&Measurement| {
         let gap = |other: &&Measurement| later.measured_at - other.measured_at;

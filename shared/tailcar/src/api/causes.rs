@@ -41,9 +41,11 @@ impl Cause {
     }
 }
 
-/// Reads the causes of the newest [`COUNT_MAX`] dead jobs of each destination. Those with the most jobs come first.
+/// Groups the newest [`COUNT_MAX`] dead jobs of each destination by their cause of death. The causes with the most jobs come
+/// first.
 ///
-/// The statement is written like those of the [gauges](crate::monitor::gauges), whose comment explains its limits.
+/// In an outage, the planner's statistics still promise almost no dead jobs, and it would read or sort all of them. To keep it on
+/// the index, the statement uses `order by 1 limit 1` in place of `min()`, and hides its limit in a subquery.
 pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
     let rows = sqlx::query!(
         r#"

@@ -1,4 +1,5 @@
-//! The counts and the state of each destination, which the overview shows and the verdict judges.
+//! Reads the counts and the state of each destination. The overview page shows them, and the module `verdict` looks for problems
+//! in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use crate::Error;
 use crate::monitor::gauges::{self, LaneHealth, NewEvents, Unfinished};
 use crate::monitor::throughput::{self, Minute};
 
-/// The `trouble` of a destination that has work but no lane, which means that no relay or worker has ever run it.
+/// The value of [`Destination::trouble`] for a destination that has work but no row in the table `lane`. Relays and workers
+/// create that row, so none of them has ever run the destination.
 pub const UNKNOWN_DESTINATION: &str = "no pipeline has run this destination";
 
 /// The state of a destination: its queue, and the jobs of its consumer. Counts stop at 2,000.
@@ -68,13 +70,14 @@ impl Destination {
         self.running - self.lease_ended
     }
 
-    /// Returns the reconciler's measurement, if the backlog is too large for `unfinished` to count.
+    /// Returns the backlog as the reconciler has measured it, but only if the count `unfinished` has stopped at its cap and so
+    /// does not show the real size.
     pub fn large_backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref().filter(|backlog| is_capped(self.unfinished) && is_capped(backlog.jobs))
     }
 }
 
-/// The rows from which the destinations are summed up.
+/// The results of the queries from which [`destinations`](Self::destinations) computes each [`Destination`].
 pub struct Rows {
     pub read_at: DateTime<Utc>,
     /// The causes of dead jobs. [`read`](Self::read) leaves them empty, since only the overview needs them.
@@ -82,7 +85,8 @@ pub struct Rows {
     pub lanes: Vec<LaneHealth>,
     pub claimed: Vec<Claimed>,
     pub workers: Workers,
-    /// The reconciler's counts of the recent minutes. If there are none, this has the last minute before them.
+    /// The successes and failures that the reconciler has counted in each minute of the last [`RECENT`]. If it has counted
+    /// nothing in that time, this holds the last minute that it did count, which shows how long it has been silent.
     pub minutes: Vec<Minute>,
     unfinished: Vec<Unfinished>,
     new_events: Vec<NewEvents>,
@@ -156,8 +160,8 @@ impl Rows {
             dead: self.causes.iter().filter(|cause| cause.destination == name).map(|cause| cause.jobs).sum(),
             trouble: match lane {
                 Some(lane) => trouble(lane),
-                // A relay declares all its lanes at once. So if other lanes exist, a missing one means that the destination is
-                // unknown.
+                // A lane is a destination's row in the database, and a relay creates the lanes of all its destinations at once.
+                // So if other lanes exist, the relay has run and does not know this destination.
                 None => ((events.is_some() || parked > 0) && !self.lanes.is_empty())
                     .then(|| UNKNOWN_DESTINATION.to_owned()),
             },
@@ -173,8 +177,8 @@ impl Rows {
         Destination { capped: capped(&destination), ..destination }
     }
 
-    /// Returns the measured backlog. An outdated measurement is worth showing only if both it and the present count are beyond
-    /// the cap.
+    /// Returns the reconciler's last measurement of a destination's backlog. An outdated one is returned only if both it and the
+    /// fresh count `unfinished` have reached the cap on counting. Otherwise the fresh count says more.
     fn backlog(&self, name: &str, unfinished: u64) -> Option<Backlog> {
         let backlog = self.backlogs.get(name)?.as_of(self.read_at);
         (!backlog.is_outdated || is_capped(unfinished) && is_capped(backlog.jobs)).then_some(backlog)
@@ -182,8 +186,8 @@ impl Rows {
 }
 
 fn capped(each: &Destination) -> Vec<&'static str> {
-    // Each name is paired with the count that decides whether it is capped, since the parts of a capped count are incomplete
-    // too.
+    // Each field's name is paired with the count that decides whether the field is capped. `running`, `retrying` and `parked` are
+    // parts of `unfinished`, so they may be too low whenever counting `unfinished` has stopped at its cap.
     let examined = [
         ("unsent", each.unsent),
         ("unfinished", each.unfinished),

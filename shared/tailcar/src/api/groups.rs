@@ -1,4 +1,4 @@
-//! Reads the groups whose jobs wait for their turn, and the limits that make them wait.
+//! Reads the groups whose jobs are held back by a limit on concurrency, order or rate, and reads those limits.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -29,7 +29,7 @@ pub struct Group {
     pub waiting: i64,
     /// The id of the first waiting job.
     pub next: String,
-    /// When that job was enqueued.
+    /// When the job `next` was enqueued.
     pub since: DateTime<Utc>,
     pub turn: Json<Turn>,
 }
@@ -73,7 +73,8 @@ pub async fn blocked(db: &PgPool) -> Result<Vec<Blocked>, Error> {
     Ok(blocked.fetch_all(db).fault_point("pipeline::blocked_groups").await?)
 }
 
-/// Reads the blocked groups, the paused ones and the longest, in this order.
+/// Reads the groups for the console's page: first those that a dead job blocks, then the paused ones, and then those with the
+/// most waiting jobs.
 pub async fn listed(db: &PgPool) -> Result<Vec<Group>, Error> {
     let (destinations, names): (Vec<_>, Vec<_>) =
         blocked(db).await?.into_iter().map(|each| (each.destination, each.group)).unzip();

@@ -50,8 +50,8 @@ impl Quarantine {
     }
 }
 
-/// Counts the quarantined messages that may still be in their queues. Those are the ones seen in the last 12 hours, since SQS
-/// hides no message for longer.
+/// Counts the quarantined messages that may still be in their dead-letter queues. A message that stays in its queue is received
+/// again at least every 12 hours, the longest visibility timeout of SQS. So one that was not seen for longer is gone.
 pub async fn recently_seen(db: impl PgExecutor<'_>) -> Result<u64, Error> {
     let messages = sqlx::query_scalar!(
         r#"

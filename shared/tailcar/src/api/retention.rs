@@ -1,5 +1,5 @@
-//! Reads the two things that make the tables grow beyond their retention: a janitor that falls behind, and an old snapshot that
-//! holds vacuum back.
+//! Reads the two things that make the tables grow beyond their retention. Either the janitor, which deletes old jobs, falls
+//! behind, or an old snapshot keeps vacuum from freeing the deleted rows.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
@@ -12,16 +12,17 @@ use crate::fault::FaultPoint;
 pub struct Snapshot {
     /// Who holds the snapshot, such as "the inactive replication slot replica1".
     pub holder: String,
-    /// A time by which the snapshot had already been taken.
+    /// The snapshot is at least as old as this time. Its exact start is not known.
     pub since: DateTime<Utc>,
     /// How many jobs have succeeded since then, together with the integration events that were sent.
     pub jobs: i64,
 }
 
-/// Returns when the janitor last left nothing to do.
+/// Returns when the janitor last caught up, which means that it had deleted all rows that were past their retention.
 ///
-/// If the janitor has never recorded that, the time of the reconciler's oldest count stands in. That is never taken to be
-/// before migration 0036, since earlier janitors recorded nothing.
+/// If the janitor has never recorded such a time, the result is the time of the oldest row in `tailcar_throughput`, which shows
+/// since when the pipeline has been running. But it is no earlier than the installation of migration 0036, because before that
+/// the janitor could not record anything.
 pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     let at = sqlx::query_scalar!(
         r#"
@@ -36,7 +37,8 @@ pub async fn caught_up_at(db: &PgPool) -> Result<Option<DateTime<Utc>>, Error> {
     Ok(at.fetch_one(db).fault_point("pipeline::caught_up_at").await?)
 }
 
-/// Returns the oldest snapshot, or `None` if it is newer than the reconciler's last count.
+/// Returns the oldest snapshot on the server. Its age is estimated from the rows that the reconciler writes each minute, so the
+/// result is `None` if the snapshot is newer than all those rows.
 pub async fn oldest_snapshot(db: &PgPool) -> Result<Option<Snapshot>, Error> {
     let snapshot = sqlx::query_as!(
         Snapshot,

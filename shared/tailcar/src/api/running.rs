@@ -18,7 +18,8 @@ pub struct Claimed {
 }
 
 impl Claimed {
-    /// Reads the claimed jobs that the gauges have counted in `unfinished`, and those that `workers` have held for longest.
+    /// Reads the claimed jobs. No index covers them, so the statement searches each destination's oldest jobs until it has found
+    /// as many as `unfinished` has counted. It also reads the jobs that the live `workers` list in their heartbeats.
     pub async fn read(
         db: impl PgExecutor<'_>,
         unfinished: &[Unfinished],
@@ -42,8 +43,8 @@ impl Claimed {
         Ok(claimed.fetch_all(db).fault_point("pipeline::running").await?)
     }
 
-    /// Returns for how long the job has run. It is `None` if the lease has ended, or if the consumer is of a release that does
-    /// not record the start.
+    /// Returns for how long the job has run. It is `None` if the lease has ended, or if an old release of Tailcar has claimed the
+    /// job and recorded no start time.
     pub fn run_seconds(&self, now: DateTime<Utc>) -> Option<u64> {
         (now - self.started_at.filter(|_| self.lease_until > now)?).num_seconds().try_into().ok()
     }

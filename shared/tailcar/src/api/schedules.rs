@@ -23,7 +23,7 @@ impl<'a> Scheduled<'a> {
             .flat_map(|of| (1..).zip(&of.schedules).map(move |(number, text)| Self { of, text, number }))
     }
 
-    /// Returns the cron expression as the pipeline has written it.
+    /// Returns the cron expression without the prefix for the default time zone, UTC.
     pub fn expression(&self) -> &'a str {
         self.text.trim_start_matches("CRON_TZ=UTC ")
     }
@@ -36,18 +36,20 @@ impl<'a> Scheduled<'a> {
         ticks_around(self.text, time).0
     }
 
-    /// The first tick that has no job yet.
+    /// Returns the schedule's first time for which no job has been enqueued yet.
     pub fn next_to_enqueue(&self) -> Option<DateTime<Utc>> {
         self.next_after(self.of.enqueued_until?)
     }
 
-    /// Returns the last tick of this schedule that was too late to get a job.
+    /// Returns the last time of this schedule that got no job, because no worker or reconciler ran soon enough to enqueue one.
+    /// The database keeps one such time for each job type, so this checks that it belongs to this schedule.
     pub fn skipped_tick(&self) -> Option<DateTime<Utc>> {
         self.of.skipped_tick.filter(|tick| self.last_until(*tick) == Some(*tick))
     }
 }
 
-/// For each of `schedules`, the id of the job of its last tick, if there is one.
+/// Returns, for each of `schedules`, the id of the job that was enqueued for its last scheduled time up to `now`. An entry is
+/// `None` if no such job exists.
 pub async fn last_jobs(
     db: &PgPool,
     schedules: &[Scheduled<'_>],
@@ -69,14 +71,14 @@ pub async fn last_jobs(
     Ok(job_ids.fetch_all(db).fault_point("pipeline::last_ticks").await?)
 }
 
-/// The last tick up to `time`, and the next after it.
+/// Returns the last time at which the cron `schedule` fires up to `time`, and the first time after it.
 #[cfg(feature = "worker")]
 fn ticks_around(schedule: &str, time: DateTime<Utc>) -> (Option<DateTime<Utc>>, Option<DateTime<Utc>>) {
     let Ok(schedule) = schedule.parse::<crate::periodic::Schedule>() else { return (None, None) };
     (schedule.last_until(time), schedule.next_after(time))
 }
 
-/// Returns no ticks, since a build without the feature `worker` cannot parse a schedule.
+/// Returns no times, since a build without the feature `worker` cannot parse a cron schedule.
 #[cfg(not(feature = "worker"))]
 fn ticks_around(_: &str, _: DateTime<Utc>) -> (Option<DateTime<Utc>>, Option<DateTime<Utc>>) {
     (None, None)

@@ -1,5 +1,5 @@
-//! Finds out why a server that answers may still take no writes. Workers then seem to have died, because they cannot write
-//! their heartbeats.
+//! Finds out why a PostgreSQL server that responds to queries may still accept no writes. Workers then seem to have died, because
+//! they cannot write their heartbeats.
 
 use sqlx::PgExecutor;
 
@@ -12,8 +12,8 @@ pub enum Refusal {
     MissingStandby,
 }
 
-/// Returns why the server takes no writes, if it seems so. Only settings that hold for every user count, since the console's
-/// own login may be read-only.
+/// Returns why the server accepts no writes, or `None` if its settings show no cause. A read-only setting counts only if it
+/// applies to every user, since the console's own login may be read-only on purpose.
 pub async fn refusal(db: impl PgExecutor<'_>) -> Result<Option<Refusal>, Error> {
     let server = sqlx::query!(
         r#"

@@ -52,7 +52,7 @@ pub async fn totals(
     Ok(totals.into_iter().map(|total| (total.job_type, total.counts)).collect())
 }
 
-/// Each count of `job_types` from `start` on, by type and then oldest first.
+/// Returns the counts of `job_types` for each minute or hour from `start` on, sorted by type and then by time.
 pub async fn over_time(db: &PgPool, job_types: &[&str], start: DateTime<Utc>) -> Result<Vec<Counted>, Error> {
     if job_types.is_empty() {
         return Ok(Vec::new());
@@ -96,8 +96,8 @@ async fn read(
     Ok(counted.collect())
 }
 
-/// Returns the time for which there are counts: from the oldest count to the reconciler's last run. It is `None` if nothing was
-/// counted yet.
+/// Returns the span of time that the counts by job type cover, from the oldest count to the reconciler's last run. It is `None`
+/// if nothing was counted yet.
 pub async fn coverage(db: impl PgExecutor<'_>) -> Result<Option<Range<DateTime<Utc>>>, Error> {
     let row = sqlx::query!(
         r#"

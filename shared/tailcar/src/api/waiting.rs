@@ -16,16 +16,16 @@ pub struct Retrying {
     pub destination: String,
     pub job_type: String,
     pub jobs: i64,
-    /// Whether their handlers have asked for the wait.
+    /// Whether these jobs wait because their handler has asked to be called again later, and not because they failed.
     pub is_snoozed: bool,
-    /// When the next of these jobs is due. It is `None` if they all wait for their turn.
+    /// When the next of these jobs is due. It is `None` if a limit of their group or destination holds all of them back.
     pub next_attempt_at: Option<DateTime<Utc>>,
-    /// One of their errors.
+    /// The last error of one of these jobs, as an example.
     pub error: Option<String>,
 }
 
-/// Groups the retrying jobs of `destinations` by cause, with the most jobs first. Only the jobs that the gauges count are
-/// examined.
+/// Groups the retrying jobs of `destinations` by cause, with the most jobs first. In a large backlog only the oldest jobs are
+/// examined, so that the statement stays quick.
 pub async fn retrying(db: &PgPool, destinations: &[&str]) -> Result<Vec<Retrying>, Error> {
     if destinations.is_empty() {
         return Ok(Vec::new());

@@ -12,7 +12,8 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 
-/// Each deploy leaves rows behind, so only this many of the workers that have gone are listed.
+/// The most stopped or dead workers that are listed. Each deploy leaves the rows of the old workers behind, so there can be very
+/// many.
 pub const GONE_MAX: i64 = 50;
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -73,7 +74,7 @@ pub enum WorkerState {
 }
 
 impl WorkerState {
-    /// The word in `tailcar_worker.state` and in JSON.
+    /// Returns the state's name, as the column `tailcar_worker.state` and the JSON spell it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "starting",
@@ -85,8 +86,8 @@ impl WorkerState {
         }
     }
 
-    /// Returns the state of a worker that still writes its heartbeat. A worker before 0.1.4 reports none, and counts as
-    /// running.
+    /// Returns the state of a worker that still writes its heartbeat. A worker of a release before 0.1.4 reports no state, and
+    /// counts as running.
     fn of_live(reported: Option<&str>) -> Self {
         let states = [Self::Starting, Self::Stopping, Self::InTrouble];
         states.into_iter().find(|state| Some(state.as_str()) == reported).unwrap_or(Self::Running)
@@ -108,7 +109,7 @@ impl Worker {
         self.state == WorkerState::Running
     }
 
-    /// Whether the worker has lately had no free slot for `destination`.
+    /// Whether the worker's last heartbeat said that it has lately had no room for another job of `destination`.
     pub fn is_full(&self, destination: &str) -> bool {
         self.full_destinations.iter().any(|name| name == destination)
     }
@@ -119,8 +120,8 @@ impl Worker {
 }
 
 impl Workers {
-    /// Reads the live workers, and the last of those that have gone. However many have gone, the last worker of each
-    /// destination is included.
+    /// Reads the live workers, and the [`GONE_MAX`] stopped or dead ones that were seen last. The most recent worker of each
+    /// destination is always included, even beyond that limit.
     pub async fn read(db: impl PgExecutor<'_>) -> Result<Self, Error> {
         let rows = sqlx::query!(
             r#"
