@@ -39,7 +39,7 @@ def load_for_command(app: str) -> Loaded:
 
     url, asks_django = set_up_django()
 
-    from ._django.login import asker
+    from ._django.login import login_fetcher
     from ._django.project import outbox_alias, require_same_database
     from .django import Django, _import_project
 
@@ -48,4 +48,6 @@ def load_for_command(app: str) -> Loaded:
     require_same_database(pipeline := load(app))
     if isinstance(pipeline._driver, Django):
         pipeline._driver._keeps_login = asks_django
-    return Loaded(pipeline, preferring_url(os.environ | {"DATABASE_URL": url}), asker(outbox_alias()) if asks_django else None)
+    return Loaded(
+        pipeline, preferring_url(os.environ | {"DATABASE_URL": url}), login_fetcher(outbox_alias()) if asks_django else None
+    )

@@ -38,8 +38,8 @@ def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline
     for record in _in_order(event):
         message_id, body, began = record["messageId"], record.get("body"), time.monotonic()
         # After a transient database error, such as an outage, leave the remaining messages in the queue without trying each.
-        is_away = report.error is not None and is_obstacle(report.error)
-        if is_away or not isinstance(body, str):
+        is_unavailable = report.error is not None and is_obstacle(report.error)
+        if is_unavailable or not isinstance(body, str):
             report.kept.append(message_id)
             continue
         try:

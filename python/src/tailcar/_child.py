@@ -51,9 +51,9 @@ def main(app: str) -> None:
         attempts = Attempts(pipeline, login, lease, shutdown)
         attempts.check()
     except BaseException as error:
-        is_passing = isinstance(error, Exception) and is_obstacle(error)
-        parent.send({"refused": {"error": explain(error), "is_passing": is_passing}})
-        if is_passing:
+        is_transient = isinstance(error, Exception) and is_obstacle(error)
+        parent.send({"refused": {"error": explain(error), "is_passing": is_transient}})
+        if is_transient:
             return
         raise
     megabytes = _memory.unshared_peak_megabytes if fork_server and start["limits_memory"] else _memory.peak_megabytes

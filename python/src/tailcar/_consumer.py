@@ -33,14 +33,14 @@ ENDS: Mapping[str, End] = {
 
 
 @dataclass(frozen=True)
-class Delivered:
+class DeliveryResult:
     keeps_message: bool
     end: End
     error: BaseException | None = None
 
 
 class Consumer(Runner):
-    def deliver(self, destination: str, message: str, deadline: Deadline, *, may_start: bool = True) -> Delivered:
+    def deliver(self, destination: str, message: str, deadline: Deadline, *, may_start: bool = True) -> DeliveryResult:
         """Runs the job of `message`, and returns how that ended and whether the message must stay in the queue.
 
         Raises if the job could not be claimed or its outcome could not be recorded. The caller must then keep the message too.
@@ -52,20 +52,20 @@ class Consumer(Runner):
         if claim.dead_reason:
             _log.found_dead(claim, self._pipeline._handlers.get(claim.job_type))
         if claim.action != "RUN":
-            return Delivered(claim.action == "KEEP", "unclaimed")
+            return DeliveryResult(claim.action == "KEEP", "unclaimed")
         handler = self._pipeline._handlers[claim.job_type]
-        with self._around(handler, claim, StopSignal()) as seen:
+        with self._around(handler, claim, StopSignal()) as result:
             try:
                 self._complete(handler, claim, deadline)
             except CallbackFailed as failed:
-                seen.error = failed.__cause__ or failed
-                _log.callback_failed(claim, seen.error)
+                result.error = failed.__cause__ or failed
+                _log.callback_failed(claim, result.error)
             except BaseException as error:
                 if isinstance(error, KeyboardInterrupt) and not isinstance(error, Stopped):
                     raise
-                seen.error = error
+                result.error = error
                 return self._fail(claim, error, deadline)
-            return Delivered(False, "done", seen.error)
+            return DeliveryResult(False, "done", result.error)
 
     def _complete(self, handler: Handler, claim: Claim, deadline: Deadline) -> None:
         with self.loop.cancelling_on_failure():
@@ -87,10 +87,10 @@ class Consumer(Runner):
         # session, so this second try gets a new one.
         return self.database.call(sql, arguments, patience=deadline.remaining())
 
-    def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> Delivered:
+    def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> DeliveryResult:
         if sqlstate(error) == CLAIM_LOST:
             _log.lost(claim)
-            return Delivered(True, "lost")
+            return DeliveryResult(True, "lost")
         failure = Failure.of(error, self.database.is_lost)
         # Log the failure before storing it, or it would leave no trace if the database is unavailable.
         _log.failed(claim, failure, error)
@@ -102,4 +102,4 @@ class Consumer(Runner):
         if state == "dead":
             _log.dead(claim, error, self._pipeline._handlers[claim.job_type])
         end: End = "lost" if state is None else "dead" if state == "dead" else ENDS[failure.kind]
-        return Delivered(action == "KEEP", end, error)
+        return DeliveryResult(action == "KEEP", end, error)

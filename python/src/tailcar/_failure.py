@@ -17,12 +17,12 @@ from ._frames import last_frames
 from ._libpq import libpq
 
 # These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
-PASSING_CLASSES = ("08", "53")
+TRANSIENT_CLASSES = ("08", "53")
 # These SQLSTATE classes mean a wrong configuration, so they are not transient even if a pooler reports them. 3D is an unknown
 # database, and 42 includes missing permissions.
-MISTAKEN_CLASSES = ("3D", "42")
+MISCONFIGURATION_CLASSES = ("3D", "42")
 # These single SQLSTATEs are transient too.
-PASSING = {
+TRANSIENT_CODES = {
     "25006",  # read only: after a failover we are still on the old writer
     "40001",  # serialization failure
     "40P01",  # deadlock
@@ -102,8 +102,8 @@ def is_obstacle(error: BaseException) -> bool:
     Such an error says nothing about whether the job itself can succeed.
     """
     if code := sqlstate(error):
-        is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISTAKEN_CLASSES)
-        return code in PASSING or code.startswith(PASSING_CLASSES) or is_turned_away
+        is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISCONFIGURATION_CLASSES)
+        return code in TRANSIENT_CODES or code.startswith(TRANSIENT_CLASSES) or is_turned_away
     return any(isinstance(cause, libpq().OperationalError | libpq().InterfaceError) for cause in causes(error))
 
 

@@ -13,34 +13,34 @@ Hook = Callable[[Job[dict[str, Any]]], AbstractContextManager[object]]
 
 
 @dataclass
-class Seen:
+class AttemptResult:
     error: BaseException | None = None
     """The attempt's error, which is raised inside the hook when the hook exits."""
 
 
 @contextmanager
-def around(hook: Hook | None, claim: Claim) -> Iterator[Seen]:
-    """Enters the hook, and exits it with the error that the caller has put into `Seen`.
+def around(hook: Hook | None, claim: Claim) -> Iterator[AttemptResult]:
+    """Enters the hook, and exits it with the error that the caller has put into `AttemptResult`.
 
     The caller must record the job's outcome within the block. A hook that hangs or crashes at its exit is then too late to change
     it.
     """
-    seen, entered = Seen(), ExitStack()
+    result, entered = AttemptResult(), ExitStack()
     if hook:
-        with _logging_errors(claim, seen):
+        with _logging_errors(claim, result):
             entered.enter_context(hook(claim.untyped_job()))
     try:
-        yield seen
+        yield result
     finally:
-        with _logging_errors(claim, seen), entered:
-            if seen.error is not None:
-                raise seen.error
+        with _logging_errors(claim, result), entered:
+            if result.error is not None:
+                raise result.error
 
 
 @contextmanager
-def _logging_errors(claim: Claim, seen: Seen) -> Iterator[None]:
+def _logging_errors(claim: Claim, result: AttemptResult) -> Iterator[None]:
     try:
         yield
     except BaseException as error:
-        if error is not seen.error:
+        if error is not result.error:
             _log.hook_failed(claim, error)

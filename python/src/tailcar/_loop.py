@@ -1,7 +1,7 @@
 """The event loop on which async handlers run, one job at a time.
 
 All jobs use the same loop, since the clients and pools that handlers share are bound to the loop in which they were first used. So
-a failed job's tasks have to be cancelled one by one, and `Creators` tells them from the background tasks of libraries.
+a failed job's tasks have to be cancelled one by one, and `TaskCreators` tells them from the background tasks of libraries.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ class Loop:
     caller = None
 
     def __init__(self, own_packages: Collection[str]) -> None:
-        self._creators = Creators(own_packages)
+        self._creators = TaskCreators(own_packages)
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def run(self, awaitable: Awaitable[object]) -> None:
@@ -101,7 +101,7 @@ class Loop:
                 self._loop.run_until_complete(asyncio.wait([ended], timeout=CANCEL_SECONDS))
 
 
-class Creators:
+class TaskCreators:
     """Knows which package has created each task of a loop."""
 
     def __init__(self, own_packages: Collection[str]) -> None:

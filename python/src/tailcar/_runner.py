@@ -10,7 +10,7 @@ from ._claim import Claim
 from ._database import Database
 from ._driver import Connection
 from ._handler import Handler, Isolation
-from ._hook import Seen, around
+from ._hook import AttemptResult, around
 from ._loop import Awaiter, Loop
 from ._pipeline import Pipeline
 from ._stop import StopSignal, signalled_by
@@ -46,14 +46,14 @@ class Runner:
         self.database.close()
 
     @contextmanager
-    def _around(self, handler: Handler, claim: Claim, stop: StopSignal) -> Iterator[Seen]:
+    def _around(self, handler: Handler, claim: Claim, stop: StopSignal) -> Iterator[AttemptResult]:
         """Surrounds an attempt with its log context, its stop signal and the user's hook.
 
         The job's database sessions are closed only after the hook has exited, since the hook may use them too.
         """
         sessions = self.database.around_job(has_transaction=handler.has_transaction)
-        with _log.about(claim), sessions, signalled_by(stop), around(self._pipeline._hook, claim) as seen:
-            yield seen
+        with _log.about(claim), sessions, signalled_by(stop), around(self._pipeline._hook, claim) as result:
+            yield result
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
         """Runs the handler.

@@ -64,7 +64,7 @@ class _Waker:
         # the warning about why that call then fails.
         self._logged_at = {False: 0.0, True: 0.0}
         # This pair holds when a call was last slow, and how many seconds of `PATIENCE_S` were left after it.
-        self._strain = (0.0, 0.0)
+        self._last_slow_call = (0.0, 0.0)
         self._lacks_boto3 = False
 
     def begin(self) -> Future[None] | None:
@@ -86,14 +86,14 @@ class _Waker:
         All slow calls share one budget. With a limit for each call, a slow SQS could cost a transaction a second for each of its
         jobs.
         """
-        slow_at, left = self._strain
+        slow_at, left = self._last_slow_call
         if not _is_within(slow_at, RECOVERY_S):
             return PATIENCE_S
         return left if left >= SLOW_S else 0
 
     def stop_waiting(self, sending: Future[None]) -> None:
         if not sending.done():
-            self._strain = (time.time(), 0)
+            self._last_slow_call = (time.time(), 0)
             self._fail("no answer in time; if that goes on, check the route to SQS and the credentials", is_late=True)
 
     def finish(self) -> None:
@@ -127,7 +127,7 @@ class _Waker:
             # In Lambda, ignore the duration of a call that the writer stopped waiting for: the sandbox may have been frozen
             # meanwhile.
             if took >= SLOW_S and (took <= patience or not _is_lambda()):
-                self._strain = (time.time(), patience - took)
+                self._last_slow_call = (time.time(), patience - took)
             sending.set_result(None)
 
     def _fail(self, error: str, *, is_late: bool = False) -> None:

@@ -21,7 +21,7 @@ from .._libpq import link
 from .._loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
-from .tenant import Tenant, forget_search_path, record_settings
+from .tenant import TenantReset, forget_search_path, record_settings
 
 # Lending a connection depends on these undocumented attributes, so `check_fence` refuses a Django that lacks any of them.
 PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
@@ -34,9 +34,9 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         if is_obsolete(database):
-            # `Sessions.adopt` records no settings for a session that ends with its job, but `Tenant.enter` needs them.
+            # `Sessions.adopt` records no settings for a session that ends with its job, but `TenantReset.enter` needs them.
             record_settings(database)
-        self.tenant = Tenant(database)
+        self.tenant = TenantReset(database)
         self._is_withheld = False
         self._fence = Fence(self.link)
         self._is_spent = False

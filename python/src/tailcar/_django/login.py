@@ -37,7 +37,7 @@ def url_of(database: Any, application_name: str = "") -> str:
     return "postgres://?" + urlencode({name: value for name, value in login.items() if value}, quote_via=quote)
 
 
-def asker(alias: str) -> Fetch:
+def login_fetcher(alias: str) -> Fetch:
     """Returns a function that finds out where and as whom Django would log in now.
 
     That function opens a connection of its own, and sends none of Django's signals.

@@ -15,7 +15,7 @@ from django.db import connections, router
 from .._command import HAS_PROTOCOL, find_command
 from .login import url_of
 
-IS_ANOTHERS = "select exists (select from pg_namespace where nspname = 'tailcar_outbox' and not pg_has_role(nspowner, 'usage'))"
+HAS_OTHER_OWNER = "select exists (select from pg_namespace where nspname = 'tailcar_outbox' and not pg_has_role(nspowner, 'usage'))"
 HAS_RECORD = "select to_regclass('tailcar_outbox._sqlx_migrations') is not null"
 APPLIED = "select version::text, encode(checksum, 'hex') from tailcar_outbox._sqlx_migrations where success"
 # A migration's number and checksum, in the script that `tailcar migrate --print` writes.
@@ -27,9 +27,9 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
     if database.vendor != "postgresql" or not router.allow_migrate(using, "tailcar"):
         return
     with database.cursor() as cursor:
-        cursor.execute(f"select ({HAS_PROTOCOL}), ({IS_ANOTHERS}), pg_backend_pid()")
-        exists, is_anothers, process = cursor.fetchone()
-    if exists and is_anothers:
+        cursor.execute(f"select ({HAS_PROTOCOL}), ({HAS_OTHER_OWNER}), pg_backend_pid()")
+        exists, has_other_owner, process = cursor.fetchone()
+    if exists and has_other_owner:
         report = "The outbox belongs to another database user, and is left to that one's `tailcar migrate` or deploy."
     elif command := find_command():
         # A pooler announces a process id of its own, so differing ids reveal one. The command may not get through a pooler, so

@@ -16,7 +16,7 @@ SET = "select pg_catalog.set_config('role', %(role)s, %(local)s), pg_catalog.set
 _initial: WeakKeyDictionary[Any, dict[str, object]] = WeakKeyDictionary()
 
 
-class Tenant:
+class TenantReset:
     def __init__(self, database: Any) -> None:
         """Remembers the current tenant of django-tenants.
 

@@ -71,17 +71,17 @@ def _unconnected(factory: Callable[..., Any]) -> object:
         with ExitStack() as stack:
             made = factory()
             return made if isinstance(plain(made), Session) else stack.enter_context(made)
-    except _Begins as begins:
-        return begins.args[0]
+    except _TransactionBegan as began:
+        return began.args[0]
     finally:
         _is_sampling.reset(token)
 
 
-class _Begins(BaseException):
+class _TransactionBegan(BaseException):
     """Interrupts a factory whose sample session begins a transaction. The exception's argument is that session."""
 
 
 @event.listens_for(Session, "after_transaction_create")
 def _stop_sample(session: Session, _: object) -> None:
     if _is_sampling.get():
-        raise _Begins(session)
+        raise _TransactionBegan(session)

@@ -19,7 +19,7 @@ from .._driver import CallbackFailed, Connection
 from .._errors import Later, causes, sqlstate
 from .._failure import Failure, explain, is_obstacle
 from .._handler import Handler, Isolation
-from .._hook import Seen
+from .._hook import AttemptResult
 from .._login import Fetch
 from .._loop import Awaiter
 from .._pipeline import Pipeline
@@ -99,8 +99,8 @@ class Attempts(Runner):
         # Do not signal a shutdown to a job with only one attempt. If it stopped it would be dead, so it gets the whole grace
         # period.
         at_shutdown = self._shutdown.setting(control.stop) if claim.max_attempts > 1 else nullcontext()
-        with at_shutdown, self._around(handler, claim, control.stop) as seen:
-            self._attempt(handler, claim, seen, control)
+        with at_shutdown, self._around(handler, claim, control.stop) as result:
+            self._attempt(handler, claim, result, control)
         if handler.has_transaction:
             self._transaction_ended_at = time.monotonic()
         return True
@@ -119,16 +119,16 @@ class Attempts(Runner):
             with connection.transaction(None):
                 [connection.default_isolation] = connection.execute("show transaction_isolation")
 
-    def _attempt(self, handler: Handler, claim: Claim, seen: Seen, control: Control) -> None:
+    def _attempt(self, handler: Handler, claim: Claim, result: AttemptResult, control: Control) -> None:
         began = time.monotonic()
         try:
             with self.loop.cancelling_on_failure():
                 self._run(handler, claim, control.clock, control.loop)
         except CallbackFailed as failed:
-            seen.error = failed.__cause__ or failed
-            _log.callback_failed(claim, seen.error)
+            result.error = failed.__cause__ or failed
+            _log.callback_failed(claim, result.error)
         except BaseException as error:
-            seen.error, failure = error, self._failure(handler, error, began, control)
+            result.error, failure = error, self._failure(handler, error, began, control)
             if is_obstacle(error):
                 # Reconnect for the next job, since after a failover a session may still lead to a server that is now read-only.
                 self.database.close_all()

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from weakref import WeakSet
 
 from .._forks import ending_forks
-from .._loop import CANCEL_SECONDS, CANCEL_TRIES, Creators
+from .._loop import CANCEL_SECONDS, CANCEL_TRIES, TaskCreators
 
 T = TypeVar("T")
 
@@ -28,7 +28,7 @@ _owner: ContextVar["JobLoop | None"] = ContextVar("tailcar_owner", default=None)
 
 class SharedLoop:
     def __init__(self, own_packages: Collection[str], jobs: int) -> None:
-        self.creators = Creators(own_packages)
+        self.creators = TaskCreators(own_packages)
         self.late_calls = ThreadPoolExecutor(1, "tailcar-late")
         """Runs the calls of tasks that have outlived their job. The job's own thread may be running another job by then."""
         self._jobs = jobs

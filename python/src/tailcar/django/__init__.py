@@ -20,7 +20,7 @@ from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
 from .._django.outages import mark_if_broken, watch_errors
 from .._django.sessions import Sessions, before_each_session, close_with_pool, is_obsolete
 from .._django.strays import watch_connections
-from .._django.tenant import Tenant
+from .._django.tenant import TenantReset
 from .._driver import Connection, Driver
 from .._errors import Error
 from .._failure import explain
@@ -45,7 +45,7 @@ class Django(Driver[BaseDatabaseWrapper]):
     In a consumer, that database uses the consumer's login, whatever `DATABASES` says. Under `manage.py` it keeps Django's login.
     """
 
-    _tenant: Tenant
+    _tenant: TenantReset
     """The tenant with which each job begins. `_log_in` sets it, which every host calls before its first job."""
 
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
@@ -82,7 +82,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         # Import the project only after the login is set, since an import may run a query.
         _import_project()
         self._sessions.listen()
-        self._tenant = Tenant(database)
+        self._tenant = TenantReset(database)
 
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
         self._log_in(parameters)

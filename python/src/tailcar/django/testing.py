@@ -75,15 +75,15 @@ def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
 
 def _attempt(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | None:
     handler = pipeline._handlers[claim.job_type]
-    with _kept_open(), about(claim), around(pipeline._hook, claim) as seen:
+    with _kept_open(), about(claim), around(pipeline._hook, claim) as result:
         try:
             with transaction.atomic(using) if handler.has_transaction else _like_autocommit(using):
                 _call(handler, claim, using)
                 _rows(using, FINISH_ALONE, claim.job_id, claim.token)
         except (Exception, SystemExit, CancelledError) as error:
-            seen.error, failure = error, Failure.of(error, lambda: False)
+            result.error, failure = error, Failure.of(error, lambda: False)
             _rows(using, FAIL, claim.job_id, claim.token, failure.kind, failure.with_frames(error), failure.wait, failure.reason)
-        return seen.error
+        return result.error
 
 
 def _call(handler: Handler, claim: Claim, using: str) -> None:
