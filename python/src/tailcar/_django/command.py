@@ -1,6 +1,6 @@
 """`manage.py tailcar`: translates its arguments, and runs the command `tailcar` with Django's login to the database.
 
-From a shell, the command replaces this process (`exec`), so that no idle Django stays in memory.
+When this is run from a shell, the `tailcar` executable replaces this process (`exec`), so that no idle Django stays in memory.
 """
 
 import os
@@ -20,14 +20,15 @@ from . import handover, reloader
 from .login import url_of
 from .project import outbox_alias
 
-# Failures exit with 2, as the command's do. Exit code 1 means that the command has found dead jobs or a similar problem.
+# Failures exit with 2, as those of the `tailcar` executable do. It reserves 1 for having found dead jobs or a similar problem.
 FAILED = 2
 RETRY_SECONDS = 1.0
 DEFAULT_PIPELINE = "tailcar._django.default_pipeline"
 WITHOUT_DATABASE = {"init", "smoke", "database-url", "completions", "help"}
 FLAGS_WITHOUT_DATABASE = {"--stack", "--print", "--help", "-h", "--version", "-V"}
 FLAGS_WITHOUT_VALUE = {"--json", "--table", "--database", "--preload", "--read-only"}
-# A worker with this `application_name` does not mark its outbox as in production. The crate's `runner.rs` has the same text.
+# A worker normally marks its outbox as in production, after which the test fixture refuses that database. A worker that connects
+# with this `application_name` does not. The Rust crate's `database/runner.rs` has the same text.
 DEVELOPMENT_WORKER = "tailcar development worker"
 
 
@@ -43,7 +44,7 @@ class Command(BaseCommand):
         parser.add_argument("args", nargs=REMAINDER, metavar="COMMAND …")
 
     def run_from_argv(self, argv: list[str]) -> None:
-        # A child process runs `manage.py` again only to set Django up, and must not start the command a second time.
+        # Each process of a worker runs `manage.py` again, only to set Django up. Stop here then, or it would start another worker.
         if handover.is_replaying():
             return
         # Remove Django's own options, which may stand anywhere among the arguments. Django has applied those that matter by now.
@@ -69,7 +70,8 @@ class Command(BaseCommand):
         elif name == "run":
             self._run_pipeline(program, arguments, self._url())
         else:
-            # Add `--database`, or the command might choose a deployed stack in place of Django's database.
+            # Add `--database`, or the `tailcar` executable might act on a stack that is deployed in AWS instead of on Django's
+            # database.
             self._run([program, *["--database"] * ("--database" not in arguments), *arguments], self._variables(self._url()))
 
     def _work(self, program: str, arguments: list[str]) -> None:
@@ -105,7 +107,8 @@ class Command(BaseCommand):
         if self._from_shell:
             connections.close_all()
             os.execve(command[0], command, os.environ | variables)
-        # Under `call_command` the caller must go on afterwards, so run the command as a child instead of replacing this process.
+        # Under `call_command` the caller must go on afterwards, so run `tailcar` as a child process instead of replacing this
+        # process.
         with subprocess.Popen(command, env=os.environ | variables, stdout=subprocess.PIPE, errors="replace") as process:
             for line in process.stdout or ():
                 self.stdout.write(line)

@@ -1,4 +1,4 @@
-"""Uses Django's connection as the consumer's own, and lends it to a handler inside `transaction.atomic`.
+"""Runs Tailcar's own statements on Django's connection, and runs handlers on that connection inside `transaction.atomic`.
 
 So the handler's ORM calls join the job's transaction without any change to the handler's code.
 """
@@ -23,9 +23,11 @@ from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
 from .tenant import TenantReset, forget_search_path, record_settings
 
-# Lending a connection depends on these undocumented attributes, so `check_fence` refuses a Django that lacks any of them.
+# Running a handler in its job's transaction relies on these undocumented attributes of Django's connection. `check_fence` refuses a
+# version of Django that lacks any of them.
 PRIVATE = ("_thread_ident", "_thread_sharing_count", "atomic_blocks", "run_on_commit", "close_at", "connect", "inc_thread_sharing")
-# These attributes of Django's connection describe its current session outside `atomic`. `withheld` saves and restores them.
+# These attributes of Django's connection object describe its current database session outside `atomic`. The method `withheld` saves
+# and restores them when it hides that session from Django for one job.
 SESSION = ("connection", "close_at", "autocommit", "needs_rollback", "errors_occurred")
 
 
@@ -34,7 +36,8 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         if is_obsolete(database):
-            # `Sessions.adopt` records no settings for a session that ends with its job, but `TenantReset.enter` needs them.
+            # `TenantReset.enter` needs the session's initial role and search path. `Sessions.adopt` usually records them, but skips
+            # a session that will be closed after one job, as this one will.
             record_settings(database)
         self.tenant = TenantReset(database)
         self._is_withheld = False
@@ -102,9 +105,12 @@ class DjangoConnection(Connection):
 
     @contextmanager
     def withheld(self) -> Iterator[None]:
-        """Hides this session from Django during a job without a transaction, if the session is older than `CONN_MAX_AGE`.
+        """Hides Tailcar's database session from Django while a handler without a transaction runs.
 
-        Django then opens a new session at the job's first query, as it would for a web request, and this one stays unused.
+        It does so only if the session is older than `CONN_MAX_AGE`, so that Django would close it.
+
+        Django then opens a new session at the job's first query, as it would for a web request, and Tailcar's session stays open
+        for recording the job's outcome.
         """
         if not self.is_obsolete():
             yield
@@ -131,8 +137,8 @@ class DjangoConnection(Connection):
 
     def close(self) -> None:
         if self._is_withheld or self.database.connection not in (None, self.link.raw):
-            # Django no longer refers to this session, so close it here. It is either hidden by `withheld`, or a handler has called
-            # `connect`, which does not close the session that it replaces.
+            # Django's connection object no longer refers to Tailcar's psycopg connection, and so would not close it. Either
+            # `withheld` has hidden it from Django, or a handler has called `connect`, which replaces it without closing it.
             super().close()
         close(self.database, for_good=self._is_spent)
 
@@ -148,10 +154,10 @@ class DjangoConnection(Connection):
 
     @contextmanager
     def _lent(self) -> Iterator[None]:
-        """Lends `database` to a handler for the length of the block.
+        """Lets a handler use Django's connection `database` during the block, and keeps it from doing so afterwards.
 
-        Afterwards the fence refuses the handler's cursors. Django itself refuses `database` to other threads, unless the handler
-        has shared it with `inc_thread_sharing`; in that case it is not used again.
+        After the block, the cursors that the handler has created raise an error. Django itself keeps other threads from using
+        `database`, unless the handler has shared it with `inc_thread_sharing`. In that case no later job gets it.
         """
         database: Any = self.database
         owner, sharers = database._thread_ident, database._thread_sharing_count

@@ -25,9 +25,9 @@ class Framework:
     """One of the two task frameworks, with methods that build its `TaskResult` in each state."""
 
     def __init__(self, module: str) -> None:
-        """Imports the framework, and tries everything that an attempt needs.
+        """Imports the task framework `module`, and builds a trial result in each state.
 
-        So an unsupported version fails now, and not in a task.
+        An unsupported version thus fails at startup, and not while a task runs.
         """
         self.name, package = module, import_module(module)
         try:
@@ -48,7 +48,7 @@ class Framework:
         """Returns the result of a task that has not run yet. The framework converts the arguments to JSON's types, or raises."""
         values: dict[str, Any] = {"task": task, "args": args, "kwargs": kwargs, "backend": task.backend if task else ""}
         values |= {"started_at": None, "finished_at": None, "last_attempted_at": None, "errors": [], "worker_ids": []}
-        # Only django-tasks 0.11 has this field.
+        # Only django-tasks 0.11 has the field `metadata`.
         values |= {each.name: {} for each in fields(self.base.TaskResult) if each.name == "metadata"}
         result: TaskResult[Any] = self.base.TaskResult(id="", status=self.base.TaskResultStatus.READY, enqueued_at=None, **values)
         return result
@@ -102,7 +102,7 @@ class AnyVersionMixin:
         """django-tasks 0.11 demands this method. Metadata is part of a result, and results are not stored."""
 
     async def asave_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
-        """Does nothing, like `save_metadata`."""
+        """Does nothing, since Tailcar stores no results. django-tasks 0.11 demands this method."""
 
 
 def frameworks_of(task: Task[..., Any]) -> list[Framework]:

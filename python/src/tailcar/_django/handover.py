@@ -1,7 +1,7 @@
 """Passes Django's setup from `manage.py tailcar` to the Python processes that the command `tailcar` starts.
 
-`variables` puts the setup, called the *handover*, into the command's environment. Each new process inherits the handover and calls
-`set_up_django`. That usually *replays* manage.py: it runs the script again, up to the point where the command would start.
+`variables` describes the setup as JSON, called the *handover*, in an environment variable. Each new process inherits the variable
+and calls `set_up_django`. That usually *replays* manage.py: it runs the script again, but stops before `tailcar` would be started.
 """
 
 import json
@@ -26,10 +26,11 @@ def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bo
     script = {"module": main.__spec__ and main.__spec__.name, "file": getattr(main, "__file__", None), "argv": sys.argv}
     replays = replays and bool(script["file"])
     handover = {
-        # The command itself reads `python` and `settings`. The other keys are for the processes that it starts.
+        # The `tailcar` executable reads `python` and `settings`. The other keys are for the Python processes that it starts.
         "python": sys.executable,
-        # Without a digest, the command never asks Django for a newer login. Only a replay of the script is sure to reach the same
-        # database, since a caller of `call_command`, such as a test, may have chosen another database.
+        # This hash of the database settings also tells `tailcar` that it may get newer credentials by running manage.py again.
+        # Leave it out if the script cannot be run again: a caller of `call_command`, such as a test, may have chosen a database
+        # that a new process would not find in the settings.
         "settings": digest_of_settings(database) if replays else None,
         "path": list(map(str, sys.path)),
         "script": script if replays else None,
@@ -40,7 +41,9 @@ def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bo
 
 
 def set_up_django() -> tuple[str, bool]:
-    """Sets Django up from the handover. Returns the command's database URL, and whether Django can be asked for a newer login.
+    """Sets Django up as `manage.py tailcar` has described in the environment variable `HANDOVER`.
+
+    Returns the database URL that `manage.py tailcar` has passed on, and whether Django can be asked for newer credentials.
 
     Afterwards DATABASE_URL has the value that the service had given it, since the service's settings may read that variable.
     """
@@ -56,9 +59,10 @@ def set_up_django() -> tuple[str, bool]:
 
 
 def current_login() -> dict[str, str]:
-    """Returns Django's current login, or the error with which Django fails to connect.
+    """Returns the URL with which Django connects now and a hash of its settings, or the error with which it fails to connect.
 
-    When the command's own login has stopped working, it starts a new process that calls this function.
+    When the database refuses the credentials that the `tailcar` executable has, the executable starts a new process that calls this
+    function.
     """
     set_up_django()
 
@@ -77,7 +81,7 @@ def is_replaying() -> bool:
 
 
 def _replay(script: dict[str, Any]) -> None:
-    """Runs manage.py again, up to the point where it would start the command.
+    """Runs manage.py again with its original arguments. `manage.py tailcar` notices that, and returns without doing anything.
 
     The script may do setup that tasks need, such as patching libraries or installing the importer of django-configurations.
     """

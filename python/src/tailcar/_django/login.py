@@ -14,9 +14,9 @@ from django.db import connections
 
 from .._login import DEFAULTS, Fetch
 
-# The parameters of libpq that are passed on in the URL beside the address and the user, since the command understands them too.
+# These libpq parameters are copied from Django's connection into the URL for the `tailcar` executable, which supports them too.
 PASSED = ("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "options")
-# The default file of root certificates, which libpq and the command trust unless `sslrootcert` is given.
+# The default file of root certificates, which libpq and the `tailcar` executable trust unless `sslrootcert` is given.
 DEFAULT_ROOTS = "~/.postgresql/root.crt"
 
 
@@ -28,8 +28,8 @@ def url_of(database: Any, application_name: str = "") -> str:
     given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
     login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
     if login["sslrootcert"] == "system" and not os.path.exists(os.path.expanduser(DEFAULT_ROOTS)):
-        # Without a root file the command trusts the public authorities anyway, so `system` can be left out. A command before 0.1.4
-        # would mistake that word for a file's name.
+        # Leave `sslrootcert=system` out of the URL. Without a file of root certificates, the `tailcar` executable trusts the public
+        # authorities anyway, and its releases before 0.1.4 would mistake `system` for a file's name.
         del login["sslrootcert"]
     if role != "none":
         escaped = role.replace("\\", "\\\\").replace(" ", "\\ ")
@@ -62,7 +62,8 @@ def direct_options(database: Any) -> dict[str, Any]:
 def digest_of_settings(database: Any) -> str:
     """Returns a hash of the login in Django's settings.
 
-    A process reads the settings only once. So the command compares these hashes to notice that its running processes are outdated.
+    A process reads the settings only once. `tailcar worker` compares the hash from a new process with the earlier one, and replaces
+    its running processes if they differ.
     """
     settings = [database.settings_dict[name] for name in ("NAME", "USER", "PASSWORD", "HOST", "PORT")]
     return hashlib.sha256(repr(settings).encode()).hexdigest()

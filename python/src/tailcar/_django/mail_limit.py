@@ -19,8 +19,9 @@ from .._driver import Psycopg
 from .._log import current_job
 
 HOUR_SECONDS = 3600
-# Takes the key for this job type and hour by enqueuing a placeholder job, which holds the key until retention removes it. The
-# placeholder is cancelled before it commits, and so never runs.
+# Decides which process may send this hour's mail for a job type. Each tries to enqueue a placeholder job whose idempotency key is
+# the type and the hour, and only the first creates it. The placeholder is cancelled before it commits, so it never runs, but its
+# key stays taken until old jobs are deleted.
 TAKE_KEY = """select taken.job_id, outcome = 'CREATED', date_part('epoch', hour + interval '1 hour' - now())
                 from tailcar_outbox.job, date_trunc('hour', now(), 'UTC') as hour,
                      tailcar_outbox.tailcar_try_enqueue_job(
@@ -30,7 +31,8 @@ TAKE_KEY = """select taken.job_id, outcome = 'CREATED', date_part('epoch', hour 
 CANCEL = "select tailcar_outbox.tailcar_cancel_job(%s)"
 # Wait only briefly for locks. The job that is logging may itself hold a lock on the outbox, and would wait for itself.
 LIMIT_WAIT = "set local lock_timeout = '2s'"
-# A log record may pass through several mail handlers, so the decision is stored on the record under this attribute.
+# A log record may pass through several mail handlers, so whether to mail it is decided once, and stored on the record under this
+# attribute.
 IS_MAILED = "_tailcar_is_mailed"
 
 
@@ -38,12 +40,13 @@ class MailLimit(logging.Filter):
     def __init__(self) -> None:
         super().__init__()
         self.login: Callable[[], Mapping[str, str]] | None = None
-        """Returns the parameters for connecting to the outbox.
+        """A function that returns the parameters for connecting to the outbox, in which the hourly limit on mails is kept.
 
-        It is `None` in tests, so that one test's mail does not suppress another's.
+        It is `None` in tests, which turns the limit off, so that one test's mail does not suppress another's.
         """
         self._quiet_until: dict[str, float] = {}
-        # Only one thread decides at a time. Jobs that fail together would otherwise each open a connection.
+        # Only one thread at a time asks the database whether it may send a mail. Jobs that fail together would otherwise each open
+        # a connection.
         self._deciding = threading.RLock()
 
     def install(self) -> None:
@@ -60,16 +63,18 @@ class MailLimit(logging.Filter):
         return getattr(record, IS_MAILED, True)
 
     def _is_first(self, claim: Claim, login: Callable[[], Mapping[str, str]]) -> bool:
-        # This uses the wall clock, since a monotonic one may stand still in a frozen sandbox.
+        # This uses the wall clock, since a monotonic one may stand still while Lambda has frozen the process.
         if time.time() < self._quiet_until.get(claim.job_type, 0):
             return False
-        # If the outbox cannot be reached, send the mail anyway. Each process then keeps to the limit by itself.
+        # If the outbox cannot be reached, send the mail anyway. This process then sends no other for this job type for an hour.
         is_first, seconds_left = self._take_key(claim, login) or (True, HOUR_SECONDS)
         self._quiet_until[claim.job_type] = time.time() + seconds_left
         return is_first
 
     def _take_key(self, claim: Claim, login: Callable[[], Mapping[str, str]]) -> tuple[bool, float] | None:
-        """Returns whether this process got the hour's key, and the seconds left in the hour. Returns `None` after an error.
+        """Returns whether this process is the first to ask for this hour's mail about the job's type, and the hour's seconds left.
+
+        Returns `None` after an error.
 
         It opens a connection of its own, since the job's transaction may have failed or may still roll back.
         """

@@ -1,6 +1,7 @@
 """Makes `manage.py migrate` run `tailcar migrate` with Django's login.
 
-Unlike the printed SQL run as one statement, the command can upgrade an outbox while other processes are writing to it.
+That command can upgrade an outbox while other processes are writing to it. Running the script of `tailcar migrate --print` as one
+statement through Django's connection could not.
 """
 
 import os
@@ -32,8 +33,9 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
     if exists and has_other_owner:
         report = "The outbox belongs to another database user, and is left to that one's `tailcar migrate` or deploy."
     elif command := find_command():
-        # A pooler announces a process id of its own, so differing ids reveal one. The command may not get through a pooler, so
-        # there it is skipped if it has nothing to do. On a direct connection it always runs, since it also repairs permissions.
+        # If the server's process id differs from the one announced when connecting, a pooler is in between. `tailcar migrate` may
+        # not work through a pooler, so there it is skipped if no migration is missing. On a direct connection it always runs, since
+        # it also repairs permissions.
         if process != database.connection.info.backend_pid and _is_current(database, command):
             report = "The outbox is up to date."
         else:
@@ -45,9 +47,9 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
 
 
 def _is_current(database: Any, command: str) -> bool:
-    """Whether the outbox has all of the command's migrations.
+    """Whether the outbox has all the migrations that `command`, the `tailcar` executable, would apply.
 
-    It asks through Django's connection, which works with poolers that the command's own connection does not.
+    It queries through Django's connection, since the executable's own connection does not work with every pooler.
     """
     with database.cursor() as cursor:
         cursor.execute(HAS_RECORD)

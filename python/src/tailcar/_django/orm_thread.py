@@ -28,7 +28,8 @@ UNFIT = "the async ORM would write outside its job's transaction"
 class OrmThread(ThreadPoolExecutor):
     """The thread in which `sync_to_async` runs during one attempt.
 
-    A task that outlives the attempt gets an error from it, and never some other connection.
+    It uses the job's connection. An asyncio task that outlives the attempt gets an error when it queries, instead of silently using
+    another connection.
 
     Django's usual `async_to_sync` is not used, since it would give each job a new event loop, and so break the clients that
     handlers share.
@@ -45,8 +46,8 @@ class OrmThread(ThreadPoolExecutor):
         return super().submit(function, *arguments, **options)
 
     def run(self, handler: Awaitable[object], loop: Loop) -> None:
-        # Make the ORM thread the connection's owner instead of sharing it, so that Django still refuses it to every other thread.
-        # `DjangoConnection._lent` restores the owner afterwards.
+        # Django lets only the thread in `_thread_ident` use a connection. Name this executor's thread there instead of sharing the
+        # connection, so that all other threads are still refused. `DjangoConnection._lent` restores the value afterwards.
         vars(self._database)["_thread_ident"] = self.submit(threading.get_ident).result()
         # After a failure, wait only briefly for a query that is still running. After a success, wait until it has ended.
         patience: float | None = GRACE_SECONDS
@@ -89,8 +90,8 @@ def run_with_orm_in_caller(handler: Awaitable[object], loop: Awaiter, caller: Ex
     try:
         loop.run(routed())
     finally:
-        # asgiref has noted the shared loop in this thread. Clear that, or `async_to_sync` in the thread's next job would run on the
-        # shared loop, and could block it.
+        # asgiref has stored the event loop, which all jobs of this process share, in a thread-local variable. Clear that, or
+        # `async_to_sync` in this thread's next job would run its coroutine on that loop, and could block the other jobs.
         vars(SyncToAsync.threadlocal).clear()
 
 
@@ -113,7 +114,8 @@ def check_asgiref() -> None:
 
 def _route_to(executor: Executor) -> None:
     """Makes `sync_to_async` use `executor` in the current task, and in the tasks that it starts."""
-    # Set the context and never reset it, so that it lasts as long as any task that has inherited it.
+    # asgiref picks the executor by this context variable. Never reset it, since tasks that the handler has started may outlive it,
+    # and must keep using `executor`.
     context = ThreadSensitiveContext()
     SyncToAsync.thread_sensitive_context.set(context)
     SyncToAsync.context_to_thread_executor[context] = executor

@@ -36,7 +36,7 @@ def pipeline_of_tasks() -> Pipeline[Any]:
 def require_same_database(pipeline: Pipeline[Any]) -> None:
     """Raises unless the pipeline uses the database whose login `manage.py` has passed on.
 
-    It would otherwise connect to the wrong one.
+    With another database alias, the pipeline would connect with those credentials to the wrong database.
     """
     if isinstance(pipeline._driver, Django) and (using := pipeline._driver._using) != outbox_alias():
         raise Error(f"manage.py has the login of {outbox_alias()!r}, but the pipeline uses {using!r}: run it with `tailcar` itself")

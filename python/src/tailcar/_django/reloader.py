@@ -50,7 +50,7 @@ def end_with_reloader() -> None:
 
     On Linux the kernel sends the signal, so this still works after `exec` has replaced this process with the worker.
     """
-    # `_lifeline` is imported only here, since it needs modules that Windows lacks.
+    # Import `_lifeline` here and not at the top, since it needs `fcntl`, which Windows lacks.
     from .. import _lifeline
 
     _lifeline.hold(os.dup(0))

@@ -22,15 +22,18 @@ from .._libpq import close_and_wait, commits_at_once
 from .outages import watch_errors
 from .tenant import record_settings
 
-# How long to wait for the async ORM's thread to close its connections. It may still be busy for a handler that was stopped, and
-# then closes them later.
+# Django's async ORM runs its queries in a separate thread. This is how long to wait for that thread to close its connections. If it
+# is still running a query of a handler that was stopped, it closes them after that query.
 THREAD_SECONDS = 0.5
 
 
 class Sessions:
     def __init__(self, using: str) -> None:
         self.has_pool = False
-        """Whether the service's settings give the outbox's database a pool. A consumer keeps one session in its place."""
+        """Whether `DATABASES` configures a connection pool for the outbox's database.
+
+        Tailcar turns that pool off in a process that runs jobs, and keeps one connection open instead.
+        """
         self._using = using
         self._set_up: Callable[[Any], None] = lambda _: None
         self._thread: int | None = None
@@ -42,7 +45,8 @@ class Sessions:
     def listen(self) -> None:
         """Registers `adopt` as the last receiver of `connection_created`.
 
-        A role or a search path that the service's own receivers set is then recorded as the session's initial one.
+        `adopt` records the role and the search path to which each job is reset. Running last, it sees the values that the service's
+        own receivers have set.
         """
         connection_created.disconnect(self.adopt)
         connection_created.connect(self.adopt)
@@ -50,10 +54,12 @@ class Sessions:
     def close(self, *, only_obsolete: bool) -> None:
         """Closes the sessions of this thread and of the async ORM's thread.
 
-        As in a request, the service's own threads close their own.
+        Threads that the service has started must close their connections themselves, as in a web request.
         """
         self._close_in_this_thread(only_obsolete)
-        # Only the thread that started the consumer does this. In a threaded process, the async ORM runs in each job's own thread.
+        # asgiref's one thread for the async ORM needs cleaning up only if jobs run one at a time, in the thread that called
+        # `start`. Where several jobs run in threads, each job's async queries run in its own thread, which the line above has
+        # covered.
         if self._of_other_threads and threading.get_ident() == self._thread:
             wait([SyncToAsync.single_thread_executor.submit(self._close_in_this_thread, only_obsolete)], THREAD_SECONDS)
 
@@ -62,13 +68,14 @@ class Sessions:
         if threading.get_ident() != self._thread:
             self._of_other_threads.add(connection)
         elif connection.alias == self._using and self.has_pool:
-            # Django demands a CONN_MAX_AGE of 0 with a pool, which keeps the sessions open itself. This session replaces the pool,
-            # so it must not expire after each job.
+            # The settings ask for a pool, for which Django demands a CONN_MAX_AGE of 0. Tailcar has turned the pool off, so that
+            # value would close the connection after each job. Keep it open instead, as the pool would have.
             connection.close_at = None
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             self._set_up(connection.connection)
-            # Record the settings only if the session will serve another job, for which they have to be restored.
+            # Record the initial role and search path, which are restored between jobs. A session that is closed after this job
+            # needs no restoring, so save the query.
             if not is_obsolete(connection):
                 record_settings(connection)
 

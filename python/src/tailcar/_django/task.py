@@ -28,8 +28,8 @@ from .reports import mail_admins, without_error_log
 
 log = logging.getLogger("tailcar")
 
-# A result's id is the start of its job's id, since Django wants fewer than the 64 characters that a job's id has. The command and
-# the console accept the start of an id.
+# The id of a Django `TaskResult` is the first `ID_LENGTH` characters of its job's id, since Django wants fewer than the 64 that a
+# job's id has. The `tailcar` command and the web console accept such a prefix as a job's id.
 ID_LENGTH = 32
 
 
@@ -40,7 +40,10 @@ class Arguments:
 
 
 class _Progress:
-    """Records the attempts in which the task's function has returned. In a threaded process, several attempts run at once."""
+    """Records for each running attempt whether the task's function has returned.
+
+    An error after that point, such as a timeout in a receiver of `task_finished`, must not make the task run again.
+    """
 
     def __init__(self) -> None:
         self._returned: WeakValueDictionary[int, Job[Any]] = WeakValueDictionary()
@@ -86,7 +89,8 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         await attempt.finish(attempt.call)
 
     function = run_async if inspect.iscoroutinefunction(task.func) else run
-    # `Handler.package` reads this attribute to tell the service's own asyncio tasks from those of libraries.
+    # Give the wrapper the module of the task's function. When a job fails, Tailcar cancels the asyncio tasks that the handler's
+    # package has created, and it finds that package by this attribute.
     function.__module__ = task.func.__module__
     return _TaskHandler(job_type, function, atomic, timeout=timeout, is_movable=True, progress=progress)
 
@@ -108,8 +112,8 @@ class _Attempt:
     def call(self) -> Any:
         framework, result = next(iter(self._results.items()))
         context = [framework.base.TaskContext(task_result=result)] if self._task.takes_context else []
-        # Pass copies of the arguments. The function might add values to them that are not JSON, which the final result would
-        # refuse.
+        # Pass copies of the arguments, since the function may change them. The `TaskResult` for `task_finished` is built from the
+        # originals, and would raise if the function had put a value into them that is not JSON.
         copied = replace(result)
         with ending_forks():
             returned = self._task.func(*context, *copied.args, **copied.kwargs)
@@ -121,7 +125,7 @@ class _Attempt:
         try:
             returned = await await_ending_forks(call())
         except GeneratorExit:
-            # A coroutine that is being closed must not await anything, so no signal is sent.
+            # A coroutine that is being closed must not await anything, so `task_finished` is not sent.
             raise
         except BaseException as error:
             await sync_to_async(self.failed)(error)
@@ -150,7 +154,7 @@ class _Attempt:
                 framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
 
     def _in_savepoint(self, send: Callable[[], None], only_logged: type[BaseException]) -> None:
-        """Sends a signal, and only logs errors of the class `only_logged`.
+        """Calls `send`, which sends a Django signal. An exception of the class `only_logged` is logged instead of raised.
 
         For an atomic task this happens in a savepoint, since a receiver's failed statement would otherwise break the task's
         transaction.

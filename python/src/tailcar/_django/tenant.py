@@ -18,27 +18,31 @@ _initial: WeakKeyDictionary[Any, dict[str, object]] = WeakKeyDictionary()
 
 class TenantReset:
     def __init__(self, database: Any) -> None:
-        """Remembers the current tenant of django-tenants.
+        """Remembers which tenant the package django-tenants has selected on `database`, so that it can be restored after a job.
 
-        Call it between two jobs, since a job may choose its tenant before it connects.
+        Create this object while no job is running, or it might remember a tenant that the job has selected.
         """
         self._of_backend = getattr(database, "tenant", None)
 
     def enter(self, database: Any) -> None:
         """Applies the initial role and search path to the current transaction.
 
-        Behind a pooler, the transaction may get a server connection on which a handler without a transaction has changed them.
+        A transaction pooler may run this transaction on any of its server connections, including one on which an earlier handler
+        has changed those settings for the whole session.
         """
         self._set(database, local=True)
 
     def restore_server(self, database: Any) -> None:
-        """Resets the session's role and search path after code that ran outside a job's transaction, or else closes the session."""
+        """Resets the session's role and search path, which code outside a job's transaction may have changed.
+
+        If they cannot be reset, it closes the session.
+        """
         if database.connection in _initial:
             with suppress(libpq().Error):
                 self._set(database, local=False)
                 return
-        # Close a session that cannot be reset. Its initial settings are unknown if an import has opened it, or its start failed
-        # halfway.
+        # The reset has failed, or the initial values were never recorded, as for a session that was opened while the service was
+        # imported. Close the session, so that the next job does not inherit this job's tenant.
         if database.connection is not None:
             database.close()
 

@@ -1,6 +1,6 @@
 """The driver for handlers that write their rows with Django's ORM. The package `_django` implements it.
 
-This package is also a Django app. In INSTALLED_APPS, it makes `manage.py migrate` install the outbox.
+The package `tailcar.django` is also a Django app. In INSTALLED_APPS, it makes `manage.py migrate` install the outbox.
 """
 
 import inspect
@@ -35,18 +35,20 @@ log = logging.getLogger("tailcar")
 
 # Maps libpq's connection parameters to the keys that Django has for them in `DATABASES`, outside OPTIONS.
 SETTINGS = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
-# These OPTIONS are dropped, since they would keep the service's login in effect or override the consumer's.
+# These keys are removed from the database's OPTIONS when Tailcar replaces Django's credentials with those from its own environment
+# variables. Otherwise they could still decide where, or as whom, Django connects.
 REPLACED = {"pool", "assume_role", "service", "passfile", "hostaddr", *SETTINGS}
 
 
 class Django(Driver[BaseDatabaseWrapper]):
     """Runs each handler in `transaction.atomic(using)`, and gives it that connection.
 
-    In a consumer, that database uses the consumer's login, whatever `DATABASES` says. Under `manage.py` it keeps Django's login.
+    In Lambda and `tailcar worker`, that database uses the credentials from Tailcar's `DATABASE_*` environment variables, whatever
+    `DATABASES` says. Under `manage.py tailcar` it keeps those of `DATABASES`.
     """
 
     _tenant: TenantReset
-    """The tenant with which each job begins. `_log_in` sets it, which every host calls before its first job."""
+    """Resets the role, the search path and the tenant of django-tenants after a job. `_log_in` sets it before the first job."""
 
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
@@ -88,7 +90,8 @@ class Django(Driver[BaseDatabaseWrapper]):
         self._log_in(parameters)
         database = connections[self._using]
         if database.connection:
-            # An import or a test has opened this session, perhaps before `Sessions` listened for new ones.
+            # An import or a test has already opened a connection, perhaps before Tailcar's receiver of `connection_created` was
+            # registered. Call that receiver now, so that the connection gets Tailcar's timeouts.
             self._sessions.adopt(database)
         _open(database)
         return DjangoConnection(database)
@@ -105,8 +108,8 @@ class Django(Driver[BaseDatabaseWrapper]):
                 else:
                     loop.run(self._with_fresh_orm_thread(returned))
         except Exception as error:
-            # Errors of the driver's own methods, such as `copy`, bypass Django's error wrapper, so check for a lost connection here
-            # too.
+            # A job loses no attempt if its error is marked as an outage of the outbox's database. Tailcar marks errors in Django's
+            # error wrapper, but psycopg's own methods, such as `copy`, bypass that. So check here too.
             mark_if_broken(error, connections[self._using])
             raise
         finally:
@@ -118,7 +121,7 @@ class Django(Driver[BaseDatabaseWrapper]):
             self._tenant.restore_server(database)
 
     async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
-        """Prepares the thread in which the ORM's async methods run, which has connections of its own, and then awaits `handler`."""
+        """Awaits `handler`, after resetting the connections of the separate thread in which Django's async ORM runs its queries."""
 
         def refresh() -> None:
             self._begin_external()
@@ -148,7 +151,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         if not self._keeps_login:
             _replace_login(settings, parameters)
         options = self._own_options | {name: value for name, value in parameters.items() if name not in SETTINGS}
-        # Combine the consumer's startup options with the service's, which may set its search path.
+        # Combine Tailcar's startup options, such as timeouts, with those in the service's settings, which may set its search path.
         options["options"] = " ".join(each.get("options", "") for each in (parameters, self._own_options)).strip()
         settings.update(OPTIONS=options, AUTOCOMMIT=True)
         # A session that is kept between jobs may have been cut meanwhile. With health checks, Django replaces it at the first

@@ -37,7 +37,8 @@ log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
 
-# A result's id is the start of its job's id. Ids are hexadecimal, so the job's id lies between that start and the start plus "g".
+# Cancels a job by the id of its `TaskResult`, which is a prefix of the job's id. Ids are hexadecimal, so the job's id sorts between
+# the prefix (`:first`) and the prefix followed by "g" (`:last`).
 CANCEL = """select coalesce((select lower((tailcar_outbox.tailcar_cancel_job(job_id)).outcome)
                                from (select job_id from tailcar_outbox.job where job_id between :first and :last limit 1) as found),
                             'unknown')"""
@@ -49,7 +50,8 @@ _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 class Backend(AnyVersionMixin, BaseTaskBackend):
     """The task backend. It enqueues in the caller's transaction, and stores no results.
 
-    Its OPTIONS are `database`, `hook`, and defaults for `options`.
+    Its OPTIONS in `TASKS` are `database` (an alias), `hook` (the dotted path of a function for `Pipeline.around`), and defaults for
+    the arguments of the decorator `options`.
     """
 
     supports_defer = True
@@ -174,8 +176,8 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
             pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
         if chosen.on_failure:
             pipeline._add_failure_job(path, chosen.on_failure, path)
-    # A pipeline has a destination only if one of its job types names it. `Task.using` can send a task to any configured queue, so
-    # give each queue without a task a placeholder type.
+    # A pipeline consumes only the queues that its job types name. But `Task.using` can send a task to any configured queue, so add
+    # a placeholder job type for each queue for which no task is declared.
     for queue in sorted(found.queues - {handler.job_type.destination for handler in pipeline._handlers.values()}):
         pipeline.external(JobType(f"queue:{queue}", Arguments, destination=queue))(lambda _: None)
 

@@ -49,7 +49,7 @@ def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
 
 
 def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
-    """Runs each queued job that is due once, and then the jobs that those enqueue and their failure jobs.
+    """Makes one attempt at each job that is due, including jobs that are enqueued meanwhile by handlers or by `on_failure`.
 
     Limits and timeouts are ignored.
 
