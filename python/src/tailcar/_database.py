@@ -1,4 +1,4 @@
-"""A consumer's one connection, which is opened when it is needed and replaced when it is broken or old."""
+"""The database connection of a process that runs handlers. It is opened on demand, and replaced when it is broken or old."""
 
 import json
 import random
@@ -23,7 +23,8 @@ LIFETIME_SECONDS = 240
 # The pause between two tries doubles from the first value to the longest. It starts short, since a deadlock clears at once.
 FIRST_PAUSE_SECONDS = 0.05
 LONGEST_PAUSE_SECONDS = 1.0
-# Sets those session limits that have not arrived as startup options. Supabase's pooler, for one, silently drops such options.
+# Sets the session's timeouts, which are given as a JSON object, unless they are in effect already. They are usually sent as startup
+# options when connecting, but some poolers, such as Supabase's, silently drop those options.
 SET_DROPPED = """select set_config(name, value, false) from json_each_text(%s::json) join pg_settings on name = key
                   where source not in ('client', 'session')"""
 # Has the server check each second that its client is still there. Otherwise the statement of a killed process would run to its end,
@@ -39,7 +40,10 @@ class Database:
         self._lends, self._checks_client = lends, checks_client
         self._connection: Connection | None = None
         self._previous: Connection | None = None
-        """The connection that was closed on purpose after the latest job. The next connection reuses its login and cached facts."""
+        """The connection that was closed after the latest job because the ORM's settings keep no connection between requests.
+
+        The next connection reuses its credentials and what it has learned from the server, such as the default isolation level.
+        """
         self._login: Mapping[str, str] = {}
         self._login_read_at = 0.0
         self._has_failed_to_connect = False
@@ -59,7 +63,8 @@ class Database:
 
     def _connect(self) -> Connection:
         previous, self._previous = self._previous, None
-        # Reuse the login after a planned close. Reading it may call Secrets Manager, which must not happen for each job.
+        # `previous` is set if the last connection was healthy, and closed only because its job had ended. Reuse its credentials
+        # then, since reading them may call Secrets Manager, which is too slow and costly to do for each job.
         if previous is None or time.time() - self._login_read_at > LIFETIME_SECONDS:
             previous, self._login, self._login_read_at = None, self._parameters(), time.time()
         connection = self._driver._connect(self._login)
@@ -74,7 +79,10 @@ class Database:
         return connection
 
     def set_up(self, raw: Any) -> None:
-        """Sets a new session's timeouts and has the watchdog watch its socket, whether Tailcar or an ORM has opened the session."""
+        """Sets the timeouts of a new session, whether Tailcar or an ORM has opened it.
+
+        It also registers the socket with `_watchdog`, which in a worker ends the connection if the server stops responding.
+        """
         if raw in self._already_set_up:
             return
         _watchdog.watch(raw.fileno())
@@ -88,7 +96,10 @@ class Database:
         self._already_set_up.add(raw)
 
     def connection_to_lend(self) -> Connection:
-        """Returns a connection for a handler's transaction, and first replaces one that an earlier handler may still use."""
+        """Returns the connection for a handler's transaction.
+
+        It reconnects first if a thread or task that an earlier handler has left running could still use the current connection.
+        """
         if not self.connection().link.can_lend():
             self.close()
         return self.connection()
@@ -133,7 +144,7 @@ class Database:
 
     @contextmanager
     def around_job(self, *, has_transaction: bool) -> Iterator[None]:
-        """Surrounds one job, and afterwards closes the sessions that must not reach the next job."""
+        """Wraps one job, and afterwards closes the database sessions that are broken, expired or left in a transaction."""
         with ExitStack() as at_end:
             if not has_transaction:
                 if self._connection:

@@ -1,7 +1,8 @@
 """The interface between a consumer and the library with which handlers write their rows: psycopg, SQLAlchemy or Django.
 
-A `Driver` belongs to a pipeline, and opens connections. A `Connection` begins a job's transaction, and lends it to the handler in
-the form that the library's users expect. The implementation for plain psycopg is at the end of this module.
+A `Driver` belongs to a pipeline, and opens connections. A `Connection` begins a job's transaction, and passes it to the handler as
+the object that the library's users expect, such as a SQLAlchemy `Session`. The code calls that *lending* the connection. The
+implementation for plain psycopg is at the end of this module.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ class Connection(ABC):
             self.execute(f"set transaction isolation level {isolation}")
 
     def execute(self, sql: str, parameters: Parameters | None = None) -> Sequence[Any]:
-        """Returns the first row, if there is one."""
+        """Runs one of Tailcar's own statements, and returns its first row, or an empty tuple if it has none."""
         with self.link.cursor() as cursor:
             cursor.execute(sql, parameters)
             return (cursor.description and cursor.fetchone()) or ()
@@ -79,15 +80,21 @@ class Connection(ABC):
         return commits_at_once(self.link.raw)
 
     def withheld(self) -> AbstractContextManager[None]:
-        """Surrounds a job without a transaction, so that a driver can keep its ORM from using this session for that job."""
+        """Wraps a job whose handler has no transaction. A subclass may hide this connection from its ORM meanwhile.
+
+        The ORM then opens a new connection for the handler's queries. By default this does nothing.
+        """
         return nullcontext()
 
     def is_obsolete(self) -> bool:
-        """Whether the service's own settings would end this session after a request."""
+        """Whether the ORM's settings, such as Django's `CONN_MAX_AGE`, ask for this connection to be closed after the job."""
         return False
 
     def follow(self, previous: Connection) -> None:
-        """Copies what the previous session of the same login has learned from the server, which saves asking for each job."""
+        """Copies the cached facts about the server from `previous`, the connection that this one replaces.
+
+        A service that reconnects for each job would otherwise query them each time.
+        """
         self.default_isolation = previous.default_isolation
 
     def check_fence(self) -> None:
@@ -105,11 +112,11 @@ class Driver(ABC, Generic[Db]):
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
         """Opens a connection with libpq's `parameters`.
 
-        Empty parameters mean the test database that `_test_parameters` describes, for a driver that has one.
+        In tests `parameters` may be empty. The Django driver then connects to Django's test database.
         """
 
     def _check(self, handler: Handler) -> None:
-        """Raises if this driver cannot lend a transaction to `handler`."""
+        """Raises if this driver cannot run `handler` in a transaction. Plain psycopg, for example, refuses an async handler."""
         return
 
     def _check_packages(self) -> None:
@@ -117,25 +124,29 @@ class Driver(ABC, Generic[Db]):
         return
 
     def _log_in(self, parameters: Mapping[str, str]) -> None:
-        """Passes the consumer's login to an ORM that connects by itself, and imports what jobs need. It opens no connection."""
+        """Configures an ORM that opens its own connections, as Django does, to connect with libpq's `parameters`.
+
+        It also imports the modules that jobs need. It opens no connection.
+        """
         return
 
     def _follow(self, login: Login) -> None:
-        """Makes an ORM that connects by itself fetch `login` anew for each session.
+        """Makes an ORM that opens its own connections get fresh credentials from `login` for each of them.
 
         A job may first connect hours after the start, when a token has expired or the password has changed.
         """
         return
 
     def _start(self, set_up: Callable[[Any], None]) -> None:
-        """Called when a consumer starts.
+        """Is called once, before this process runs its first job.
 
-        The driver must call `set_up` with each connection that its ORM opens with the consumer's login.
+        `set_up` applies Tailcar's timeouts to a psycopg connection. The driver must call it for each connection that its ORM opens
+        to the outbox's database.
         """
         return
 
     def _begin_external(self) -> None:
-        """Called before a job without a transaction, and before its hook."""
+        """Prepares the ORM for a handler that has no transaction. It is called before the user's `Pipeline.around` hook."""
         return
 
     def _run_external(self, handler: Handler, job: Job[Any], loop: Awaiter) -> None:

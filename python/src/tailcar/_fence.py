@@ -1,9 +1,10 @@
-"""Ensures that whatever a handler writes through its lent connection is part of its job's transaction, or is refused.
+"""Ensures that whatever a handler writes through the connection it was given is part of its job's transaction, or is refused.
 
 A handler may leave a thread or a task behind that still has the connection. A late statement would then commit by itself, or become
-part of the next job. So each attempt gets a `Fence`, which every statement must pass, and which closes with the attempt.
+part of the next job. So each attempt gets a *fence*: a lock that every statement must take, and that raises an error once the
+attempt has ended.
 
-The fence is entirely in the client. It sets nothing on the server, and so also works behind a pooler.
+The lock exists only in this Python process. It sets nothing on the server, and so also works behind a pooler.
 """
 
 import os
@@ -21,13 +22,16 @@ REVOKED = "the connection was lent to a handler that has ended: wait for your th
 
 
 class Fence:
-    """A lock that each statement of one attempt holds. It is granted only while the job's transaction is open."""
+    """A lock that each SQL statement of a handler must take. Taking it raises once the job's transaction has ended.
+
+    So a thread or task that outlives its handler cannot write outside that transaction.
+    """
 
     def __init__(self, link: Link) -> None:
         self.is_closed = False
         self._link = link
-        # This is not an `RLock`, which only its owner can release: psycopg holds the lock during a stream, which may end in another
-        # thread.
+        # An `RLock` would not do, since only the thread that took it can release it. psycopg holds this lock for the whole of a
+        # `cursor.stream()`, which may be finished in another thread.
         self._lock = threading.Lock()
         self._holder: int | None = None
         self._exempt: int | None = None
@@ -54,7 +58,7 @@ class Fence:
 
     @contextmanager
     def exempting_this_thread(self) -> Iterator[None]:
-        """Lets the current thread pass the closed fence, for callbacks that are meant to run after the commit."""
+        """Lets the current thread run statements although the handler has ended. Django's `on_commit` callbacks need that."""
         self._exempt = threading.get_ident()
         try:
             yield
@@ -66,7 +70,7 @@ class Fence:
             raise libpq().InterfaceError(REVOKED)
 
     def close(self) -> None:
-        """Closes the fence after the handler has succeeded.
+        """Refuses all further statements of a handler that has succeeded.
 
         A statement that is still running may finish, and commits with the job.
         """
@@ -76,7 +80,10 @@ class Fence:
                 raise Error("the handler returned in the middle of a stream, a copy or a pipeline")
 
     def abort(self) -> None:
-        """Closes the fence after the handler has failed. A connection that is still in use is closed, which rolls back."""
+        """Refuses all further statements of a handler that has failed.
+
+        If one of its statements is still running, this closes the connection, which rolls the transaction back.
+        """
         self.is_closed = True
         if self._is_free() and not self._link.is_busy():
             return

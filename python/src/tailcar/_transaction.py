@@ -15,22 +15,25 @@ from ._errors import Permanent, sqlstate
 from ._handler import Isolation
 from ._libpq import libpq
 
-# The idle timeout lets a handler wait for another service within its transaction, but frees its locks if it is frozen.
-# The cursor `tailcar_guard` prevents an early commit. A commit has to run the query of each open WITH HOLD cursor, and this query
-# always fails. The savepoint lets `_has_ended` find out whether this is still the same transaction.
+# This script runs at the start of a job's transaction. The idle timeout is long enough for a handler to wait for another service,
+# but frees the transaction's locks if the process is frozen. The cursor `tailcar_guard` keeps the handler from committing: a commit
+# has to run the query of each open WITH HOLD cursor, and this query always fails. The savepoint lets `_has_ended` find out whether
+# this is still the same transaction.
 OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {idle_ms};
           select set_config('tailcar.role', current_setting('role'), true),
                  set_config('tailcar.path', current_setting('search_path'), true);
           declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
           savepoint tailcar_handler"""
-# Deferred triggers run first, while the handler's role and search path still apply. Both settings are then restored for the whole
-# session, in case the handler has changed them without LOCAL.
+# This script runs after the handler, and marks the job as done. Deferred triggers run first, while the handler's role and search
+# path still apply. The role and the search path that `OPEN` has saved are then restored for the whole session, in case the handler
+# has changed them without LOCAL.
 FINISH = """set constraints all immediate;
             close tailcar_guard; close all;
             select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
                    pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
             select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
-# Makes `tailcar_finish` wait for a lock on the job's row. A job with only one attempt would die of a lock timeout.
+# Makes `tailcar_finish` keep waiting if another transaction has locked the job's row. Usually it soon gives up and the job is
+# retried, but a job with `max_attempts=1` cannot be retried and would die.
 ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
 SETTING_MAX = 2**31 - 1
 PROBE = "rollback to savepoint tailcar_handler"
@@ -60,7 +63,11 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
 
 
 def _has_ended(connection: Connection) -> bool:
-    """Whether the handler has committed or rolled back. A rollback to the savepoint can tell even after a failed statement."""
+    """Whether the handler has committed or rolled back.
+
+    It tries to roll back to the savepoint that was set before the handler, which exists only in the job's own transaction. Unlike a
+    query, that also works after a failed statement.
+    """
     try:
         connection.execute(PROBE)
     except libpq().Error as error:

@@ -23,7 +23,7 @@ __all__ = ["SQLAlchemy"]
 
 
 class SQLAlchemy(Driver[Session]):
-    """Gives each handler a `Session`, or an `AsyncSession` if it is async, on the consumer's own connection.
+    """Gives each handler a `Session`, or an `AsyncSession` if it is async, that runs in its job's transaction.
 
     `sessions` is your `sessionmaker` or `scoped_session`, or the async version of either. The handler's session has the settings of
     that factory and of its engine. It works inside a savepoint, so the handler can call `commit` and `rollback`, but nothing is

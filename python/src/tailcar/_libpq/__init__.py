@@ -1,7 +1,7 @@
 """Chooses the PostgreSQL driver, psycopg 3 or else psycopg2, and hides the differences between the two.
 
 The rest of the library uses a connection through the protocol `Link`. The modules `psycopg` and `psycopg2` each implement it, with
-their own way of making a handler's statements pass the fence (see `_fence`).
+their own way of refusing a handler's statements once its job's transaction has ended (see `_fence`).
 """
 
 from __future__ import annotations
@@ -21,36 +21,43 @@ if TYPE_CHECKING:
 
 # These are the values of libpq's `PQtransactionStatus`.
 IDLE, ACTIVE, IN_TRANSACTION = 0, 1, 2
-# How long a session that was closed gets to release its locks, before the next job begins.
+# After closing a connection, wait at most this long for the server to end its session and release its locks.
 EXIT_SECONDS = 1.0
 
 
 class Link(Protocol):
-    """A connection of the driver, which Tailcar uses itself and lends to one handler after another."""
+    """Wraps a connection of psycopg 3 or psycopg2, which serves Tailcar's own statements and one handler after another.
+
+    `lend` gives the connection to a handler. Its `Fence` is a lock that refuses the handler's statements once the job's transaction
+    has ended.
+    """
 
     raw: Any
 
     def cursor(self) -> Any:
-        """Returns a cursor for Tailcar's own statements, which do not pass the fence."""
+        """Returns a cursor for Tailcar's own statements, which unlike a handler's may also run outside a job's transaction."""
 
     def begin(self) -> None: ...
 
     def end(self, how: Literal["commit", "rollback"]) -> None: ...
 
     def lend(self, fence: Fence) -> Any:
-        """Returns a connection for a handler. It has the driver's own type, and all its statements pass `fence`."""
+        """Returns the psycopg connection to pass to a handler. Each statement on it first takes the lock `fence`.
+
+        That lock raises once the job's transaction has ended.
+        """
 
     def check_fence(self) -> None:
-        """Raises if, with the installed version of the driver, a handler's statements could bypass the fence."""
+        """Raises if the installed version of psycopg would let a handler run statements outside its job's transaction."""
 
     def reclaim(self) -> None:
-        """Lets this thread use `raw` again after a handler."""
+        """Undoes `lend` for the calling thread, so that it can run statements on `raw` after the handler has ended."""
 
     def can_lend(self) -> bool:
-        """Whether the connection can be lent again, which needs that no earlier handler can still use it."""
+        """Whether the next handler may get this connection. It may not while code of an earlier handler could still use it."""
 
     def is_busy(self) -> bool:
-        """Whether a stream, a copy or a pipeline is half done."""
+        """Whether the connection is in the middle of a streamed query, a COPY or psycopg's pipeline mode."""
 
     def is_broken(self) -> bool:
         """Whether the connection was lost, as opposed to closed on purpose."""
@@ -78,7 +85,10 @@ def connect(parameters: Mapping[str, str]) -> Link:
 
 
 def required_options(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the connection options that must override those in `given`, so that the connection can be wrapped in a `Link`."""
+    """Returns the arguments of `connect` that Tailcar needs, which override those in `given`.
+
+    psycopg2 needs Tailcar's own `connection_factory`, and psycopg 3 needs nothing.
+    """
     return dict(_support().required_options(given))
 
 

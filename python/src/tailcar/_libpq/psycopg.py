@@ -1,4 +1,7 @@
-"""The `Link` for psycopg 3. Each handler gets a `Connection` object of its own, which wraps the same libpq connection."""
+"""Adapts psycopg 3 to the protocol `Link`.
+
+Each handler gets a `Connection` object of its own, which wraps the same libpq connection.
+"""
 
 from typing import Any, Literal
 
@@ -37,14 +40,14 @@ class Link:
         if missing := [name for name in PRIVATE if not hasattr(self.raw, name)]:
             raise unsupported("psycopg", psycopg.__version__, f"its connections lack {', '.join(missing)}")
         try:
-            # No transaction is open, so a working fence must refuse this statement.
+            # A handler's connection must refuse any statement outside a transaction. None is open here, so this has to raise.
             self.lend(Fence(self)).execute("select")
         except psycopg.InterfaceError:
             return
         raise unsupported("psycopg", psycopg.__version__, "a handler could write outside its job's transaction")
 
     def reclaim(self) -> None:
-        """Does nothing, since a handler gets a `LentConnection` and never `raw` itself."""
+        """Does nothing, since `lend` gives the handler a separate connection object and leaves `raw` unchanged."""
 
     def can_lend(self) -> bool:
         return True
@@ -63,7 +66,10 @@ class Link:
 
 
 class LentConnection(psycopg.Connection[Any]):
-    """A handler's copy of the consumer's connection, with the fence in place of psycopg's own lock."""
+    """The connection object that a handler gets. It shares the libpq connection of `owner`, which is Tailcar's own.
+
+    psycopg's internal lock is replaced with `fence`, a lock that raises once the job's transaction has ended.
+    """
 
     def __init__(self, owner: psycopg.Connection[Any], fence: Fence) -> None:
         # Do not call the base class's constructor, which would redirect the server's notices from the owner to this object.
@@ -73,11 +79,12 @@ class LentConnection(psycopg.Connection[Any]):
         self._owner, self._fence = owner, fence
 
     def __del__(self, *_: object) -> None:
-        """Does nothing, since the libpq connection belongs to the owner and is meant to stay open."""
+        """Does nothing, since the libpq connection belongs to `_owner` and is meant to stay open."""
 
     @property
     def _autocommit(self) -> bool:  # type: ignore[override]
-        # Read the owner's current value instead of a copy, since Django turns autocommit on again before its `on_commit` callbacks.
+        # Read the current value from Tailcar's own connection. A copy would be outdated in `on_commit` callbacks, since Django
+        # turns autocommit on again before it runs them.
         return self._owner.autocommit
 
     @property
@@ -97,7 +104,8 @@ class LentConnection(psycopg.Connection[Any]):
         if self._num_transactions:
             # Inside `with db.transaction()`, let psycopg refuse the commit with its own error. The job's transaction then goes on.
             super().commit()
-        # Roll back and raise. The server would refuse to commit the job's transaction too (see `_transaction`), but not a new
-        # transaction that the handler has begun itself.
+        # A handler's rows may commit only together with its job, so roll back and raise. The server refuses an early commit of the
+        # job's transaction too (see `_transaction`). But it would accept one if the handler had rolled back and begun a new
+        # transaction.
         self.rollback()
         raise psycopg.ProgrammingError("a handler must not commit: use `with db.transaction()` for a savepoint")

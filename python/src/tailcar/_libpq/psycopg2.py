@@ -1,7 +1,8 @@
-"""The `Link` for psycopg2. A handler gets the connection itself, since the driver's C functions accept no proxy.
+"""Adapts psycopg2 to the protocol `Link`. A handler gets the connection itself, since psycopg2's C functions accept no proxy.
 
-Each cursor keeps the fence of the handler that made it. The connection cannot do that, since all handlers get the same object. So
-it is not lent again while an earlier handler's thread or task still refers to it, which its reference count shows.
+Each attempt has a `Fence`, a lock that refuses statements once the attempt has ended. A cursor remembers the fence of the attempt
+that created it. The connection cannot, since all handlers get the same object. So no handler gets a connection whose reference
+count shows that an earlier handler's thread or task still holds it.
 """
 
 import sys
@@ -24,9 +25,9 @@ STATEMENTS_IF_NAMED = (*STATEMENTS, "fetchone", "fetchmany", "fetchall", "__next
 
 class LendableConnection(extensions.connection):
     fence: Fence | None = None
-    """The fence of the latest handler to which this connection was lent."""
+    """The lock that the statements of the latest handler must take. It raises once that handler's transaction has ended."""
     owner: int | None = None
-    """The id of the thread that may bypass the fence, because it has taken the connection back from the handler."""
+    """The id of Tailcar's own thread once the handler has ended, or else `None`. That thread's statements skip `fence`."""
     was_lost = False
     cursor_factory: Any
 
@@ -79,8 +80,9 @@ class Link:
 
     def end(self, how: Literal["commit", "rollback"]) -> None:
         getattr(extensions.connection, how)(self.raw)
-        # Return to autocommit only if nothing else refers to the connection. A cursor that was not made by `cursor()` has no fence,
-        # so in autocommit mode its late statements would commit.
+        # Return to autocommit only if the handler has left no reference to the connection. Tailcar cannot intercept a cursor that
+        # was constructed directly instead of by `cursor()`. In autocommit mode, a thread that still has such a cursor could commit
+        # rows after its job has ended.
         if self.can_lend():
             self.raw.autocommit = True
         else:
@@ -93,7 +95,7 @@ class Link:
         return self.raw
 
     def check_fence(self) -> None:
-        """Does nothing, since this fence overrides only documented methods of psycopg2."""
+        """Does nothing. Tailcar guards a psycopg2 connection through documented methods only, so no version needs checking."""
 
     def reclaim(self) -> None:
         self.raw.owner = threading.get_ident()
@@ -116,7 +118,8 @@ class Link:
 def _fenced(factory: type, statements: tuple[str, ...]) -> type:
     def fenced(statement: Callable[..., object]) -> Callable[..., object]:
         def run(cursor: Any, *arguments: object, **options: object) -> object:
-            # A cursor class may implement one of these methods by calling another, so do not take the fence twice.
+            # A cursor class may implement one of these methods by calling another, and taking the lock `cursor.fence` a second time
+            # would deadlock.
             with nullcontext() if cursor.fence.is_held_here() else cursor.fence:
                 return statement(cursor, *arguments, **options)
 

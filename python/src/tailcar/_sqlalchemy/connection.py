@@ -1,4 +1,4 @@
-"""The consumer's connection under SQLAlchemy. It makes a session that joins the job's transaction, and runs the handler with it."""
+"""Tailcar's connection for SQLAlchemy. It makes a session that joins the job's transaction, and runs the handler with it."""
 
 import inspect
 from collections.abc import Callable, Iterator
@@ -49,16 +49,19 @@ class SQLAlchemyConnection(Connection):
         return self._isolation
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        # The order matters. After a failure the fence closes before the session does, so closing the session waits for no thread.
+        # The order matters. After a failure, `fenced` must exit first: it cancels any statement that a thread of the handler is
+        # still running. Closing the session before that would wait for the statement.
         with ExitStack() as open_session, fenced(self.link) as fence, _strays.watching(handler, self):
             transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
                 session = open_session.enter_context(self._session(router, loop))
-                # The scope also covers the commit, whose listeners may use the scoped session.
+                # Keep the service's `scoped_session` pointing at this session during the commit too, since event listeners may use
+                # it then.
                 with self._sessions.scoped_to(session):
                     self._run(handler, job, session, loop)
-                    # If the session asked for a stricter isolation level, the handler may have caught the error. Raise it again.
+                    # A session that asks for a stricter isolation level than the transaction has gets an error, which the handler
+                    # may have caught. Raise it again, so that the job does not commit at the weaker level.
                     transaction.require_isolation(None)
                     self._call(_commit, session, loop)
                     open_session.close()
@@ -105,7 +108,8 @@ class SQLAlchemyConnection(Connection):
             raise TypeError(f"{handler} has returned a coroutine: make it, or its decorator, `async def`")
 
     async def _run_async(self, handler: Handler, job: Job[Any], session: object) -> None:
-        # Lend the session again inside the task, since a scoped session may use the current task as its scope.
+        # Point the service's `scoped_session` at this session again inside the asyncio task, since its scope may be the current
+        # task.
         with self._sessions.scoped_to(session):
             if inspect.isawaitable(returned := handler(job, asynchronous(session))):
                 await returned
@@ -113,7 +117,8 @@ class SQLAlchemyConnection(Connection):
     def _call(self, step: Callable[[Session], None], session: Any, loop: Loop) -> None:
         """Calls `step` with the session.
 
-        For an async session it runs in the event loop, which its engines for other databases need.
+        For an `AsyncSession`, `step` runs in the event loop, because the session may also hold async connections to other
+        databases.
         """
         if self._sample.is_async:
             loop.run(session.run_sync(step))

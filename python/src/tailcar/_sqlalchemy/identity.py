@@ -19,7 +19,8 @@ from .._libpq import Link
 
 log = logging.getLogger("tailcar")
 
-# How long to wait for an engine's server. A consumer may have no route to the host that the service uses.
+# How long to wait for an engine's server to say which database it is. A process that runs jobs may have no network route to a host
+# that the service's web processes use.
 ASK_SECONDS = 5
 
 
@@ -55,8 +56,8 @@ class JobsDatabase:
     def differs_from(self, engine: Engine, *, may_guess: bool) -> bool:
         """Whether `engine` leads to another database than the job's.
 
-        If its server does not respond, this raises. With `may_guess`, it instead assumes that a database of the same name is the
-        same.
+        If the engine's server does not respond, this raises. With `may_guess` it instead returns `False`, provided that the
+        engine's URL names no database, or one with the same name as the job's.
         """
         url = engine.url
         if engine.dialect.name != "postgresql":

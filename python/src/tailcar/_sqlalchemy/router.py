@@ -1,4 +1,8 @@
-"""Intercepts a session's choice of engine during one attempt, and replaces engines for the job's database with stand-ins."""
+"""Intercepts a session's choice of engine during one attempt, so that its statements run in the job's transaction.
+
+Each engine for the job's database is replaced with a `StandIn`: a SQLAlchemy `Connection` that has the engine's settings, but uses
+the job's connection.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -23,10 +27,12 @@ class Router:
     def take_over(self, session: Any) -> None:
         if session.in_transaction() and not isinstance(session.get_bind(), StandIn) and session.get_transaction()._connections:
             raise Error("the factory of sessions has run a statement outside the job: move it into a listener for after_begin")
-        # Set this again, in case the service's factory has ignored the arguments that it was given.
+        # With this mode, the session's `commit` only releases a savepoint in the job's transaction. The service's session factory
+        # was asked for it already, but may have ignored the argument.
         session.join_transaction_mode = "create_savepoint"
         for key, engine in self._sample.binds.items():
-            # Use the default connection where the settings allow it, so that options which the handler gives it apply to all rows.
+            # Engines with the same settings share one `Connection` object, the session's default. Execution options that the
+            # handler sets on `session.connection()` then apply to the tables of all those engines.
             is_alike = Settings.of(engine) == self.default.settings
             session._add_bind(key, self.default if is_alike else self._stand_in(engine))
         own_get_bind, own_connect = session.get_bind, session._connection_for_bind
@@ -45,8 +51,9 @@ class Router:
         if isinstance(bind, StandIn):
             return bind
         engine = bind.engine
-        # Do not guess for a write to some other engine. One that does not respond may be a shard that is down, and its rows must
-        # not go to the job's database.
+        # If an engine's server does not respond, `may_guess` allows assuming from its name that it is the job's database. Allow
+        # that only for reads and for the session's usual engine for writes. Any other engine may be a shard that is down, whose
+        # rows must not be written to the job's database.
         may_guess = not is_write or engine is self._sample.writer
         if engine is not self._sample.bind and self._database.differs_from(engine, may_guess=may_guess):
             return bind

@@ -50,8 +50,8 @@ class Sample:
     def suits_async(self, handler: Handler) -> bool:
         """Whether the handler should be run as a coroutine, with an `AsyncSession`.
 
-        A synchronous decorator around an async function may pass the coroutine on, or run it itself. The first is assumed if the
-        service's sessions are async.
+        A synchronous decorator around an async function may pass the coroutine on, or run it itself. If the service's sessions are
+        async, the decorator is assumed to pass the coroutine on.
         """
         return handler.is_async() or (self.is_async and inspect.iscoroutinefunction(inspect.unwrap(handler.function)))
 
@@ -62,9 +62,9 @@ def plain(session: Any) -> Any:
 
 
 def _unconnected(factory: Callable[..., Any]) -> object:
-    """Returns a session from `factory`.
+    """Returns a session from `factory`, without letting it connect.
 
-    A factory that runs a statement is interrupted there, before it can connect as the service.
+    If the factory itself runs a statement, it is interrupted as the session begins its transaction, and that session is returned.
     """
     token = _is_sampling.set(True)
     try:
@@ -78,7 +78,10 @@ def _unconnected(factory: Callable[..., Any]) -> object:
 
 
 class _TransactionBegan(BaseException):
-    """Interrupts a factory whose sample session begins a transaction. The exception's argument is that session."""
+    """Interrupts a session factory that is called only to inspect its session, before that session can connect.
+
+    The exception's argument is the session.
+    """
 
 
 @event.listens_for(Session, "after_transaction_create")

@@ -14,7 +14,7 @@ class Lent(NamedTuple):
 
 
 class Registry:
-    """Replaces the registry of a scoped session.
+    """Replaces the registry of a `scoped_session`, so that it returns the handler's session while a handler runs.
 
     Tasks and application contexts that a handler starts get the handler's session too.
     """
@@ -43,7 +43,8 @@ class Registry:
     def has(self) -> bool:
         """Whether the current scope has a session, which `scoped_session.remove` then closes.
 
-        An inner scope of the handler has none, or the end of that scope would discard the handler's rows.
+        A scope that the handler has opened itself, such as a nested Flask application context, reports none. Otherwise the end of
+        that scope would close the handler's session, and discard its rows.
         """
         lent = self._lent.get()
         return bool(lent.scope == self._scope() if lent else self._own.has())

@@ -24,9 +24,9 @@ class Sessions:
         """For each job type, the isolation level that its sessions have asked for while they ran."""
 
     def sample(self) -> Sample:
-        """Returns a new sample of the factory, without connecting.
+        """Finds out which engines the service's session factory uses, by making a session that never connects.
 
-        Each job takes one, since a service may configure its factory late.
+        This is repeated for each job, since a service may configure its factory late.
         """
         return Sample.of(self._factory)
 
@@ -41,7 +41,7 @@ class Sessions:
         return Registry.install(self._scoped).lending(session) if self._scoped else nullcontext()
 
     def name_ignored(self, engine: Engine) -> None:
-        """Warns, once for each, of the engine's settings that a handler's session will not have."""
+        """Warns of the engine's settings that a handler's session will not have. Each setting is named only once."""
         if names := [name for name in ignored(engine) if name not in self._named]:
             self._named.update(names)
             log.warning("handlers use the consumer's connection, and so ignore these settings of the engine: %s", ", ".join(names))

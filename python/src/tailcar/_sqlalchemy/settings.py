@@ -27,11 +27,12 @@ DIALECT_ARGUMENTS = {
     "compiler_linting": "compiler_linting",
 }
 TAKEN_EVENTS = ("before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute")
-# These execution options are ignored: they apply to the whole transaction, which has to write in order to complete the job.
+# A handler's session does not copy these execution options from the service's engine. They are for read-only transactions, and the
+# job's transaction has to write in order to mark the job as done.
 IGNORED_OPTIONS = ("postgresql_readonly", "postgresql_deferrable")
 IGNORED_CONNECT_ARGUMENTS = ("client_encoding", "connection_factory", "cursor_factory", "row_factory")
-# These server settings are copied from an engine: common ones that any user may set within a transaction, and the service's custom
-# settings, whose names have a dot.
+# These PostgreSQL settings are copied from an engine's connection options into the job's transaction: common ones that any user may
+# set within a transaction, and the service's custom settings, whose names have a dot.
 TAKEN_VARIABLES = re.compile(
     r"search_path|timezone|datestyle|intervalstyle|row_security|statement_timeout|lock_timeout|work_mem"
     r"|default_text_search_config|default_transaction_isolation|.+\..+"
@@ -82,7 +83,8 @@ def strictest(*levels: Isolation | None) -> Isolation | None:
 def ignored(engine: Engine) -> list[str]:
     """Returns the names of the engine's settings that a handler's session will not have, for a warning.
 
-    The pool, the login and autocommit are not listed, since a handler obviously uses the consumer's connection.
+    The pool, the login and autocommit are not listed, since a handler is expected to use Tailcar's connection in place of the
+    engine's.
     """
     bare = _bare_engine()
     targets = (engine, bare, ConnectionEvents), (engine.pool, bare.pool, PoolEvents), (engine.dialect, bare.dialect, DialectEvents)
@@ -104,7 +106,8 @@ def ignored(engine: Engine) -> list[str]:
 def _own_listeners(target: Any, bare: Any, event: str) -> Iterator[Callable[..., Any]]:
     """Yields the listeners of `target` for `event`.
 
-    Those that are registered on its class are left out, since they apply to the job's connection anyway.
+    Listeners that `bare`, a default object of the same kind, has too are left out. They are registered on the class, and so apply
+    to the job's connection anyway.
     """
     return (listener for listener in getattr(target.dispatch, event) if listener not in list(getattr(bare.dispatch, event)))
 

@@ -1,4 +1,7 @@
-"""A `Connection` that stands in for an engine during one attempt, and runs its statements in the job's transaction."""
+"""A SQLAlchemy `Connection` that replaces one of the service's engines during an attempt.
+
+It has that engine's settings, but runs its statements in the job's transaction.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -28,10 +31,12 @@ class StandIn(Connection):
         super().__init__(engine, _Checkout(dialect, transaction, settings.variables, is_async=is_async))
         self.execution_options(**{"compiled_cache": dialect.compiled, **settings.execution_options})
         for name, listener in settings.listeners:
-            # The engine has already wrapped its `before_` listeners so that they return their arguments, hence `retval`.
+            # These listeners come from the service's engine, where SQLAlchemy has already wrapped each `before_` listener to return
+            # the statement and its parameters. `retval=True` keeps it from wrapping them again.
             event.listen(self, name, listener, retval=name.startswith("before_"))
         if not self.in_transaction():
-            # This sends nothing. It only tells SQLAlchemy that a transaction is open, so that the session uses a savepoint.
+            # `begin` sends nothing to the server here. It only tells SQLAlchemy that a transaction is open, so that the session
+            # uses a savepoint.
             self.begin()
 
     def _revalidate_connection(self) -> NoReturn:
@@ -40,9 +45,10 @@ class StandIn(Connection):
 
 
 class StandInDialect(PGDialect):
-    """The dialect of a `StandIn`, which is mixed into the driver's own dialect.
+    """The dialect of the connection that a handler's session uses. It is mixed into the dialect of psycopg or psycopg2.
 
-    It holds what lasts from one job to the next, such as an engine's JSON serializers and the compiled statements.
+    The connection object is new for each job, so the dialect holds what is reused, such as an engine's JSON serializers and the
+    compiled statements.
     """
 
     # An `AsyncSession` accepts only a connection whose dialect claims to be async.
@@ -73,7 +79,8 @@ class StandInDialect(PGDialect):
             connection.exec_driver_sql(f"RELEASE SAVEPOINT {savepoint.name}")
 
     def do_rollback_to_savepoint(self, connection: Any, name: str) -> None:
-        # Send nothing once the fence has closed. The session must still be able to close, and to return its other connections.
+        # Once the attempt has ended (`fence.is_closed`), any statement would raise, so send none. Closing the session rolls back
+        # its savepoint, and must still succeed so that its connections to other databases return to their pools.
         if not connection.shared.fence.is_closed and (savepoint := connection.shared.end_savepoint(connection, name)):
             connection.exec_driver_sql(f"ROLLBACK TO SAVEPOINT {savepoint.name}")
             connection.shared.rolled_back_to(savepoint)
@@ -98,9 +105,10 @@ class StandInDialect(PGDialect):
 
 
 class _Checkout(PoolProxiedConnection):
-    """Takes the place of the connection that a pool would hand out.
+    """Presents the job's connection to SQLAlchemy as if it had been checked out of a pool.
 
-    It keeps no reference to the driver's connection, since with psycopg2 that could then not be lent again.
+    It keeps no direct reference to the psycopg connection. With psycopg2, Tailcar takes an extra reference as a sign that a handler
+    still uses the connection, and would reconnect for the next job.
     """
 
     def __init__(self, dialect: StandInDialect, transaction: Transaction, variables: Mapping[str, str], *, is_async: bool) -> None:
@@ -144,7 +152,8 @@ class _Checkout(PoolProxiedConnection):
         return _AwaitedCursor(cursor) if self._is_async else cursor
 
     def invalidate(self, e: BaseException | None = None, soft: bool = False) -> None:
-        # Close the connection, which rolls back. The session has forgotten the rows that it wrote so far, so they must not commit.
+        # SQLAlchemy calls this to discard a connection, and then assumes that its uncommitted rows are gone. Close the job's
+        # connection, which rolls back, or those rows would still commit with the job.
         if not self.closed:
             self._transaction.fence.abort()
             self._transaction.link.raw.close()

@@ -1,4 +1,7 @@
-"""The state of a job's transaction that all stand-in connections of an attempt share: isolation level, settings and savepoints."""
+"""Tracks the isolation level, the settings and the savepoints of a job's transaction.
+
+A handler's session has one SQLAlchemy `Connection` (a `StandIn`) for each engine, and they all share this one transaction.
+"""
 
 import itertools
 from collections.abc import Mapping
@@ -28,7 +31,8 @@ class Transaction:
         self._isolation = isolation or "read committed"
         self._variables: Mapping[str, str] = {}
         self._numbers = itertools.count(1)
-        # The open savepoints, oldest first. The key is the stand-in connection together with SQLAlchemy's name for the savepoint.
+        # The open savepoints, oldest first. Several SQLAlchemy `Connection` objects share this transaction and may choose the same
+        # name, so the key is the connection together with its name for the savepoint.
         self._savepoints: dict[tuple[object, str], Savepoint] = {}
         self._ended_by_others: set[tuple[object, str]] = set()
 
@@ -53,14 +57,18 @@ class Transaction:
                     self._variables = wanted
 
     def add_savepoint(self, connection: object, name: str) -> str:
-        """Records a new savepoint, and returns the name to use on the server, which is unique among all stand-in connections."""
+        """Records a new savepoint, and returns the name to use for it on the server.
+
+        SQLAlchemy's `name` is unique only within one `Connection` object, and several of those share the job's transaction.
+        """
         savepoint = self._savepoints[connection, name] = Savepoint(f"sa_savepoint_{next(self._numbers)}", self._variables)
         return savepoint.name
 
     def end_savepoint(self, connection: object, name: str) -> Savepoint | None:
         """Forgets a savepoint and returns it, or returns `None` if it has already ended together with an older savepoint.
 
-        That happens because a session ends the savepoints of all its connections together, but in any order.
+        A session has a savepoint for each of its `Connection` objects, and ends them in any order. They all lie in one transaction,
+        where ending a savepoint also ends the newer ones.
         """
         key = connection, name
         if key in self._ended_by_others:
