@@ -1,7 +1,7 @@
-"""A process of `tailcar worker`: loads the pipeline, perhaps forks, and then runs the jobs that its parent has claimed.
+"""A process of `tailcar worker`: loads the pipeline, perhaps forks, and then runs the jobs that it is sent.
 
-The first job that the parent sends decides whether this process runs jobs one at a time (`_worker.solo`) or in threads
-(`_worker.threads`).
+The worker's parent process, which is written in Rust, claims the jobs and sends them here. The first job decides whether this
+process runs jobs one at a time (`_worker.solo`) or in threads (`_worker.threads`).
 """
 
 import sys
@@ -41,7 +41,8 @@ def main(app: str) -> None:
         if fork_server:
             fork_server.prepare()
             parent.send({"ready": {"megabytes": 0}})
-            # `serve` returns `True` in each forked process, which carries on below. In the fork server it returns only at the end.
+            # This process is the fork server, from which the processes that run jobs are forked. `serve` returns `True` in each of
+            # those, which carries on below. In the fork server it returns `False` when the worker ends.
             if not fork_server.serve(parent.socket):
                 return
         _watchdog.start()

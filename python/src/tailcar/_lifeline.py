@@ -1,6 +1,7 @@
-"""Kills this process, and every program that its handlers have started, when its parent has gone.
+"""Kills this process, and every program that its handlers have started, when the process that supervises it has died.
 
-The *lifeline* is a pipe whose writing end only the parent has. The kernel closes that end however the parent dies.
+This process holds the reading end of a pipe, called the *lifeline*, and only the supervising process has the writing end. The
+kernel closes that end however its process dies.
 """
 
 import fcntl
@@ -14,7 +15,8 @@ import threading
 def hold(pipe: int) -> None:
     """Arranges for this process's group to be killed when the other end of `pipe` closes.
 
-    The parent must never write to the pipe, and this process must be the leader of its process group.
+    The parent process holds that other end, so it closes when the parent dies. The parent must never write to the pipe, and this
+    process must be the leader of its process group.
     """
     os.set_inheritable(pipe, False)
     if sys.platform == "linux":
@@ -22,7 +24,7 @@ def hold(pipe: int) -> None:
         fcntl.fcntl(pipe, fcntl.F_SETOWN, -os.getpid())
         fcntl.fcntl(pipe, fcntl.F_SETSIG, signal.SIGKILL)
         fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
-        # The parent may have died before the signal was set up.
+        # The pipe may have closed before the signal was set up, and then no signal would come.
         _end_if_closed(pipe, 0)
     else:
         threading.Thread(target=_end_if_closed, args=(pipe, None), daemon=True).start()

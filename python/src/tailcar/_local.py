@@ -22,13 +22,15 @@ from ._errors import Error
 from ._login import Login
 from ._preload.leftovers import Leftovers
 
-# A lease lasts this much longer than its invocation. The margin is short, since after a killed run its jobs wait for their leases.
+# A job's lease lasts this much longer than the time that `tailcar run` allows for its batch. The margin is short, because if
+# `tailcar run` is killed, its jobs cannot run again until their leases have expired.
 LEASE_MARGIN_SECONDS = 1.0
 EXIT_SECONDS = 2.0
 
 
 def main(task: str, app: str = "") -> None:
-    # Keep the real standard output for responses to the command, and send whatever the user's code prints to standard error.
+    # The `tailcar` command has started this process, and parses its standard output. Keep that for the responses, and send whatever
+    # the user's code prints to standard error.
     responses = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
@@ -50,7 +52,7 @@ def main(task: str, app: str = "") -> None:
 def _limit_exit(code: int) -> None:
     """Forces the exit after `EXIT_SECONDS` if the user's code has left threads running.
 
-    Python would wait for those threads, which may never end, and the command waits for this process.
+    Python would wait for those threads, which may never end, and the `tailcar` command that waits for this process would hang.
     """
     if any(not thread.daemon for thread in threading.enumerate() if thread is not threading.main_thread()):
         timer = threading.Timer(EXIT_SECONDS, os._exit, [code])
@@ -59,7 +61,8 @@ def _limit_exit(code: int) -> None:
 
 
 def _describe(app: str) -> object:
-    # Use this import as a trial: if it leaves threads or connections behind, the worker does not preload by default.
+    # `manage.py tailcar worker` by default imports the service once and forks its processes from that. Find out whether that is
+    # safe: if the import below leaves threads or connections behind, `fork_hazard` tells the worker not to fork.
     leftovers = Leftovers() if json.loads(os.environ.get(HANDOVER, "{}")).get("preloads_by_default") else None
     try:
         description = _app.load_for_command(app).pipeline._describe()
@@ -72,7 +75,8 @@ def _describe(app: str) -> object:
 
 
 def _consume(app: str, responses: TextIO) -> None:
-    # Ignore Ctrl-C and SIGTERM. They may reach this process too, but the command decides when it ends.
+    # Ignore Ctrl-C and SIGTERM. A terminal sends them to the whole process group, but `tailcar run`, which has started this
+    # process, decides when it ends.
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: None)
     # Restore SIGTERM in processes that a handler forks, since a `multiprocessing` pool ends its workers with that signal.
@@ -96,8 +100,8 @@ def _consume(app: str, responses: TextIO) -> None:
 def _receive(lines: TextIO, requests: SimpleQueue[Any]) -> None:
     for line in lines:
         requests.put(json.loads(line))
-    # The input has closed, so the command has ended or was killed. Exit at once, even in the middle of a handler, as a handler that
-    # ran in the command's own process would.
+    # Standard input has closed, so `tailcar run`, which has started this process, has ended or was killed. Exit at once, even in
+    # the middle of a handler, so that no job keeps running unsupervised.
     for child in multiprocessing.active_children():
         child.kill()
     os._exit(0)

@@ -1,4 +1,7 @@
-"""Forks a process at each request of the worker, and reports how it ends. The fork server itself runs no job."""
+"""The fork server: a process that has imported the service, and forks the processes that run jobs.
+
+It forks one at each request of the worker's parent process, and reports how each one ends. It runs no job itself.
+"""
 
 import atexit
 import gc
@@ -20,7 +23,10 @@ NUMBER = struct.Struct("!i")
 
 class ForkServer:
     def __init__(self, lifeline: int) -> None:
-        """Must be called before the service is imported, so that it can tell later what the import has left behind."""
+        """Must be called before the service is imported, so that the connections which the import opens can be told from ours.
+
+        `lifeline` is a pipe that closes when the worker's parent process dies.
+        """
         self._id, self._lifeline = os.getpid(), lifeline
         self._leftovers = Leftovers()
         self._status_sockets: dict[int, int] = {}
@@ -35,8 +41,8 @@ class ForkServer:
         # Hide the existing objects from the garbage collector. It writes to each object that it visits, which would make every
         # forked process copy the shared pages.
         gc.freeze()
-        # Ignore SIGTERM. systemd and Heroku send it to every process, but the worker needs the fork server until its jobs have
-        # ended.
+        # Ignore SIGTERM. systemd and Heroku send it to every process, but this process has to report the exits of the forked
+        # processes until their jobs have ended.
         signal.signal(signal.SIGTERM, lambda *_: None)
 
     def serve(self, requests: socket.socket) -> bool:
@@ -68,8 +74,8 @@ class ForkServer:
         # Flush before forking, or each new process would print the buffered output again.
         _flush()
         if child := os.fork():
-            # Parent and child both set the child's process group, so that it exists before the worker or the lifeline can signal
-            # it.
+            # Put the child into a process group of its own, which is how it is later killed with all that it has started. The child
+            # does the same, since either process may run first, and the group must exist before anyone signals it.
             with suppress(OSError):
                 os.setpgid(child, child)
             os.close(messages)
@@ -84,8 +90,8 @@ class ForkServer:
             os.close(descriptor)
         _lifeline.hold(self._lifeline)
         _tell_multiprocessing()
-        # Do not run the import's finalizers at this process's exit. They might delete a `TemporaryDirectory` that all processes
-        # use.
+        # Do not run the `weakref.finalize` callbacks that were registered before the fork when this process exits. One might delete
+        # a `TemporaryDirectory` that the other processes still use.
         for finalizer in self._finalizers:
             finalizer.atexit = False
         return True
@@ -121,7 +127,7 @@ def _tell_multiprocessing() -> None:
 
 
 def _send(descriptor: int, number: int) -> None:
-    # The worker may have given up on the process and closed this socket.
+    # The worker's parent process may have closed this socket, if it no longer waits for news of the forked process.
     with suppress(ConnectionError):
         os.write(descriptor, NUMBER.pack(number))
 

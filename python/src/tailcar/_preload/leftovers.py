@@ -23,7 +23,10 @@ REMEDY = "Unless their library handles forks, create them at their first use, or
 
 class Leftovers:
     def __init__(self) -> None:
-        """Notes the connections that exist already. It must be called before the service is imported."""
+        """Records the sockets that are connected already, so that those which the service's import opens can be told apart.
+
+        It must be called before the service is imported.
+        """
         self._own_connections = _connections()
 
     def close_or_warn(self) -> None:
@@ -40,7 +43,8 @@ class Leftovers:
 
     def _close(self) -> list[str]:
         """Closes the connections that reopen at their next use, and describes the threads and connections that remain."""
-        # Go by which modules are imported, since a service may use an ORM that is not its pipeline's driver.
+        # Close the connections of every known library that has been imported. The pipeline's driver alone would not tell, since a
+        # service may use another ORM as well.
         for module, close in CLOSERS.items():
             if module in sys.modules:
                 close()
@@ -58,7 +62,7 @@ def instances(of: type) -> list[Any]:
 def _end_orm_thread() -> None:
     """Replaces asgiref's executor with one that has no thread yet.
 
-    A fork would lose the thread, and `sync_to_async` would wait for ever.
+    A forked process would lack the old executor's thread, and its `sync_to_async` would wait for ever.
     """
     from asgiref.sync import SyncToAsync
 
@@ -133,8 +137,8 @@ def _connections() -> dict[int, str]:
             if stat.S_ISSOCK((file := os.fstat(descriptor)).st_mode):
                 was_blocking = os.get_blocking(descriptor)
                 with socket.socket(fileno=os.dup(descriptor)) as copy:
-                    # If the service has called `setdefaulttimeout`, making the copy has turned the original non-blocking. Undo
-                    # that.
+                    # If the service has called `socket.setdefaulttimeout`, creating `copy` has made the original socket
+                    # non-blocking too, since duplicated descriptors share that flag. Restore it.
                     os.set_blocking(descriptor, was_blocking)
                     if copy.type == socket.SOCK_STREAM and (peer := copy.getpeername()):
                         found[file.st_ino] = f"{peer[0]}:{peer[1]}" if isinstance(peer, tuple) else str(peer)

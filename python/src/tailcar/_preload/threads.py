@@ -1,7 +1,7 @@
 """Finds the threads that a forked process would miss, whether Python or a native library has started them.
 
-A trial fork shows which libraries take care of that themselves. OpenBLAS ends its threads before a fork, and OpenTelemetry
-starts its own again afterwards.
+A fork copies only the calling thread. A trial fork shows which libraries deal with that themselves. OpenBLAS ends its threads
+before a fork, and OpenTelemetry starts its own again afterwards.
 """
 
 import json
@@ -15,7 +15,8 @@ from pathlib import Path
 from traceback import walk_stack
 
 TRIAL_SECONDS = 5.0
-# These threads do not reappear in the trial fork, but losing them is harmless: they restart at their next use, or only tidy up.
+# The threads of these modules, and those with these names, are missing after a fork, but that is harmless: they restart at their
+# next use, or only tidy up.
 HARMLESS_MODULES = {"sentry_sdk._batcher", "sentry_sdk.monitor", "sentry_sdk.sessions", "sentry_sdk.worker", "tqdm._monitor"}
 HARMLESS_NAMES = {"jemalloc_bg_thd"}
 
@@ -36,7 +37,8 @@ def _names_in_fork() -> set[str]:
             os._exit(0)
     os.close(writing)
     with open(reading, "rb", buffering=0) as pipe:
-        # Wait with a timeout, since the forked process may hang on a lock that one of the lost threads was holding.
+        # Wait with a timeout. The forked process hangs if it needs a lock that another thread held at the moment of the fork, since
+        # that thread does not exist there to release it.
         waiting = select.poll()
         waiting.register(pipe, select.POLLIN)
         names = pipe.read(1 << 16) if waiting.poll(1000 * TRIAL_SECONDS) else None

@@ -1,8 +1,8 @@
-"""Runs a job that the parent has claimed, and reports how it has ended.
+"""Runs a job that the worker's parent process has claimed and sent here, and reports back how it has ended.
 
-The parent also renews leases and completes jobs, so this process needs a connection only for a handler's transaction. Such handlers
-run only in a solo process, which has one job at a time. For any other job this module keeps no state, so several threads can use it
-at once.
+The parent process also renews leases and marks jobs as done, so this process needs a connection only for a handler's transaction.
+Handlers with a transaction run only in a process that has one job at a time. For any other job this module keeps no state, so
+several threads can use it at once.
 """
 
 import time
@@ -28,8 +28,9 @@ from .._stop import StopSignal
 from .parent import Message, Send
 from .shutdown import Shutdown
 
-# A transaction may be idle for at least `IDLE_MIN`. Before a transaction above read committed, the lease is extended to
-# `ISOLATED_LEASES` times its length, since renewing it meanwhile would fail the transaction. A handler in Rust gets the same times.
+# PostgreSQL's idle timeout for a job's transaction is at least `IDLE_MIN`. Before a transaction at repeatable read or serializable,
+# the job's lease is extended to `ISOLATED_LEASES` times its length. Renewing it meanwhile would update the job's row, and so fail
+# the transaction with a serialization error. The Rust worker uses the same values.
 IDLE_MIN = timedelta(seconds=30)
 ISOLATED_LEASES = 11
 # A connection that was idle for longer than this is tested with a statement before a handler gets it.
@@ -79,8 +80,12 @@ class Attempts(Runner):
         self.database.close_all()
 
     def run(self, request: Message, control: Control) -> bool:
-        """Runs the job in `request`, and reports its outcome to the parent. Returns whether the process can take another job."""
-        # The parent says whether it expects a handler with a transaction, unless it is an older release of the command.
+        """Runs the job in `request`, and reports its outcome to the worker's parent process, which has claimed it.
+
+        Returns whether the process can take another job.
+        """
+        # The request says whether the handler had a transaction when the worker started, which reveals code that has changed since.
+        # Older releases of the `tailcar` command leave this field out.
         has_transaction = request.pop("has_transaction", None)
         claim = Claim("RUN", **request)
         handler = self._pipeline._handlers.get(claim.job_type)
@@ -96,8 +101,8 @@ class Attempts(Runner):
         except Exception as error:
             control.send({"refused": {"error": explain(error), "is_passing": True}})
             return False
-        # Do not signal a shutdown to a job with only one attempt. If it stopped it would be dead, so it gets the whole grace
-        # period.
+        # At a shutdown, ask the handler to stop early, unless its job has `max_attempts=1`. That job could not be retried and would
+        # be dead, so it may use the whole grace period to finish.
         at_shutdown = self._shutdown.setting(control.stop) if claim.max_attempts > 1 else nullcontext()
         with at_shutdown, self._around(handler, claim, control.stop) as result:
             self._attempt(handler, claim, result, control)
@@ -133,20 +138,22 @@ class Attempts(Runner):
                 # Reconnect for the next job, since after a failover a session may still lead to a server that is now read-only.
                 self.database.close_all()
             _report(claim, failure, error, control)
-            # Log the death only after reporting to the parent, since logging may send a mail, which can be slow.
+            # Log the death only after sending the outcome to the worker's parent process, since logging may send a mail, which can
+            # be slow.
             if _is_fatal(claim, failure, error):
                 _log.dead(claim, error, handler)
             return
-        # Without a hook, leave `done` in the buffer so that it arrives together with `ready`. The parent can then complete this job
-        # and claim the next in one statement.
+        # Leave `done` in the buffer, so that the worker's parent process gets it together with the `ready` that follows, and can
+        # complete this job and claim the next in one statement. With a `Pipeline.around` hook, send it at once, since the hook's
+        # exit comes in between and may hang.
         control.send({"done": {}}, flush=self._pipeline._hook is not None)
 
     def _failure(self, handler: Handler, error: BaseException, began: float, control: Control) -> Failure:
         if sqlstate(error) == CLAIM_LOST:
             return Failure("blocked", "its claim was lost")
         idle_max = control.clock.idle_max(handler.timeout).total_seconds()
-        # Recognise the idle timeout by the elapsed time too. The server's error message about it is lost if the client has already
-        # written to the closed socket.
+        # PostgreSQL closes the connection when a transaction has been idle for too long. Its error message about that is lost if
+        # the client has already written to the closed socket, so also infer this cause from the elapsed time.
         was_cut_off = sqlstate(error) is None and is_obstacle(error) and time.monotonic() - began > idle_max
         failure = Failure.of(error, self.database.is_lost)
         if handler.has_transaction and (sqlstate(error) == IDLE_TOO_LONG or was_cut_off):
@@ -159,11 +166,12 @@ class Attempts(Runner):
         return failure
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
-        # A hook may have replaced the connection, so read the default level from the one on which `_connect` has looked it up.
+        # Read the default isolation level from `self._connection`, on which `_connect` has stored it. `connection` may be a newer
+        # one that lacks it, if the user's `Pipeline.around` hook has caused a reconnect.
         if (isolation or (self._connection or connection).default_isolation) in ("repeatable read", "serializable"):
             lease = ISOLATED_LEASES * self.lease
-            # Extend the lease at read committed. At a stricter default level, a conflict could fail this before the handler has
-            # started.
+            # Extend the lease now, since renewing it during the handler's transaction would cause a serialization error. Use read
+            # committed for this, or a concurrent renewal could fail the extension itself.
             with connection.transaction("read committed"):
                 connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
 
@@ -172,8 +180,9 @@ def _report(claim: Claim, failure: Failure, error: BaseException, control: Contr
     _log.failed(claim, failure, error)
     wait = None if failure.wait is None else max(failure.wait.total_seconds(), 0)
     failed = {"kind": failure.kind, "error": failure.with_frames(error), "wait": wait, "reason": failure.reason}
-    # In a solo process a signal stops the handler at an arbitrary line, after which the process cannot be trusted and is replaced.
-    # A thread is only asked to stop, so it leaves its process intact.
+    # `was_stopped` asks the worker to replace this process. A process that runs one job at a time (`is_solo`) stops its handler
+    # with a Unix signal at an arbitrary line, which may leave the handler's threads and programs running. A handler in a thread is
+    # only asked to stop, so its process stays intact.
     control.send({"failed": failed | {"was_stopped": control.is_solo and _was_stopped(error)}})
 
 
@@ -184,10 +193,10 @@ def _was_stopped(error: BaseException) -> bool:
 def _is_fatal(claim: Claim, failure: Failure, error: BaseException) -> bool:
     """Whether this failure will make the job dead.
 
-    The parent records the outcome, so this process has to predict it for its log.
+    The worker's parent process records the outcome and does not report back, so this process has to predict it for its log.
     """
     if failure.kind == "blocked":
-        # A job with one attempt never starts again, and so dies even of this. But if it was stopped or lost its claim, it may have
-        # been cancelled instead.
+        # A "blocked" failure is not the job's fault, and usually costs no attempt. But a job with `max_attempts=1` never starts
+        # twice, so it dies. If it was stopped or lost its claim, it may have been cancelled instead, so no death is predicted.
         return claim.max_attempts == 1 and sqlstate(error) != CLAIM_LOST and not _was_stopped(error)
     return failure.kind == "permanent" or (failure.kind == "transient" and claim.attempt >= claim.max_attempts)

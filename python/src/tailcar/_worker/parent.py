@@ -1,4 +1,7 @@
-"""The socket to the worker's parent process. The protocol is private, and described in the command's `worker/protocol.rs`."""
+"""The socket to the worker's parent process.
+
+That process is the `tailcar` executable, which claims the jobs. The protocol is private, and described in its `worker/protocol.rs`.
+"""
 
 import json
 import os
@@ -15,7 +18,10 @@ class Send(Protocol):
 
 class Parent:
     def __init__(self) -> None:
-        """Moves the socket from standard input to where no handler and no program that it starts will touch it."""
+        """Takes over the socket to the worker's parent process, which this process gets as its standard input.
+
+        Standard input then becomes /dev/null, so that neither a handler nor a program that it starts can read from the socket.
+        """
         self.descriptor = os.dup(0)
         self.socket = socket.socket(fileno=self.descriptor)
         self._lines = self.socket.makefile("rwb")
@@ -27,7 +33,7 @@ class Parent:
         return json.loads(line) if line else None
 
     def send(self, message: Message, *, flush: bool = True) -> None:
-        """Sends one message to the parent. Any thread may call this."""
+        """Sends one message to the worker's parent process. Any thread may call this."""
         line = f"{json.dumps(message)}\n".encode()
         with self._writing:
             self._lines.write(line)

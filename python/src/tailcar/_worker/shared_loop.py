@@ -1,4 +1,7 @@
-"""The event loop of a threaded process. All its async handlers share it, since the clients that they share are bound to it.
+"""The event loop of a process that runs several jobs in threads.
+
+All async handlers of the process use this one loop, since a client or pool that they share works only in the loop that first used
+it.
 
 The loop has a thread of its own. A job's thread hands its handler over through a `JobLoop`, and waits until the handler has ended.
 Meanwhile the job's thread serves as an executor, in which Django's async ORM runs the job's queries.
@@ -30,7 +33,10 @@ class SharedLoop:
     def __init__(self, own_packages: Collection[str], jobs: int) -> None:
         self.creators = TaskCreators(own_packages)
         self.late_calls = ThreadPoolExecutor(1, "tailcar-late")
-        """Runs the calls of tasks that have outlived their job. The job's own thread may be running another job by then."""
+        """Runs the `sync_to_async` calls of asyncio tasks that have outlived their job.
+
+        Such calls usually run in the job's own thread, but that may be running another job by then.
+        """
         self._jobs = jobs
         self._starting = threading.Lock()
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -106,9 +112,9 @@ class JobLoop(Executor):
             self._shared.get().call_soon_threadsafe(lambda: self._handler and self._handler.cancel())
 
     def when_responsive(self, callback: Callable[[], object]) -> None:
-        """Calls `callback` in the event loop while the job's handler runs there, which proves that the loop is not blocked.
+        """Calls `callback` from the event loop if the job's handler is running there, so that a blocked loop never calls it.
 
-        At any other time it calls `callback` at once.
+        The worker uses this to answer health checks. If the handler is not running in the loop, `callback` is called at once.
         """
         if self._is_running:
             self._shared.get().call_soon_threadsafe(callback)
@@ -124,8 +130,8 @@ class JobLoop(Executor):
                 handler.cancel()
             await asyncio.wait([handler])
         finally:
-            # Drop the reference to the task. asgiref keeps this executor for as long as the task's context exists, so neither would
-            # ever be freed.
+            # Drop the reference to the task, or it would leak. asgiref keeps this executor alive for as long as the task's context
+            # exists, and the executor would in turn keep the task and its context alive.
             self._handler = None
         if handler.cancelled() or handler.exception():
             for _ in range(CANCEL_TRIES):

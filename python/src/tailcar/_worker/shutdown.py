@@ -15,7 +15,10 @@ from .._stop import StopSignal
 
 class Shutdown:
     def __init__(self, pipe: int | None) -> None:
-        """The parent closes the other end of `pipe` when it begins to shut down. An older release of the command passes no pipe."""
+        """Takes a pipe whose other end the worker's parent process closes when it begins to shut down.
+
+        `pipe` is `None` under older releases of the `tailcar` command.
+        """
         self.has_begun = False
         self.terminated_at = float("-inf")
         """When SIGTERM last reached this process."""
@@ -25,8 +28,8 @@ class Shutdown:
             os.set_inheritable(pipe, False)
 
     def listen(self) -> None:
-        # Only record SIGTERM, and do not exit. systemd and Heroku send it to every process, but the parent decides when jobs must
-        # end.
+        # Only record SIGTERM, and do not exit. systemd and Heroku send it to every process, but the worker's parent process decides
+        # when jobs must end.
         signal.signal(signal.SIGTERM, self._record_termination)
         # Restore SIGTERM in processes that a handler forks, since a `multiprocessing` pool ends its workers with that signal.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))

@@ -12,7 +12,7 @@ from .parent import Message, Parent
 
 
 class SignalClock(LeaseClock):
-    """Stops a handler with a signal: SIGALRM at its type's timeout, or SIGINT when the parent interrupts it."""
+    """Stops a handler with a signal: SIGALRM at the handler's timeout, or SIGINT from the worker's parent process."""
 
     _is_interrupted = False
     _running: _stop.StopSignal | None = None

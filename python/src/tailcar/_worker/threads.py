@@ -1,10 +1,10 @@
 """A process that runs several jobs without a transaction, each in a thread.
 
-The main thread only passes the parent's messages on. A job's thread runs its hook and its handler, and so owns its Django
-connections. For an async handler it waits for the shared event loop.
+The main thread only receives the messages of the worker's parent process, and passes each to the thread that it is for. A job's
+thread runs its hook and its handler, and so owns its Django connections. For an async handler it waits for the shared event loop.
 
 A thread cannot be stopped safely. So a job is only asked to stop, and its outcome is reported once it has stopped. If it keeps
-running, the parent replaces this process.
+running, the parent process replaces this one.
 """
 
 import asyncio
@@ -35,7 +35,10 @@ def serve(message: Message | None, attempts: Attempts, parent: Parent, size: int
 
 
 class _Job(LeaseClock):
-    """One attempt, shared between the main thread and the job's thread. It has no timer, since the parent watches the timeout."""
+    """One attempt, shared between the thread that runs it and the main thread, which may ask it to stop.
+
+    It has no timer: the worker's parent process watches the timeout, and sends a `stop` message.
+    """
 
     def __init__(self, request: Message, lease: timedelta, loop: JobLoop) -> None:
         super().__init__(lease)
@@ -68,11 +71,15 @@ class _Thread:
         self._number, self._attempts, self._parent, self._loop, self._ready = number, attempts, parent, loop, ready
         self._jobs: SimpleQueue[_Job] = SimpleQueue()
         self._current: _Job | None = None
-        # Run the thread in a copy of this context, so that handlers see the context variables of the import, as in a solo process.
+        # Run the thread in a copy of the current context. A new thread would start with an empty one, and its handlers would miss
+        # the context variables that the service has set while it was imported.
         self._thread = threading.Thread(target=copy_context().run, args=[self._work], name=f"tailcar-{number}", daemon=True)
 
     def receive(self, message: Message) -> None:
-        """Handles a message of the parent for this thread: `run`, `stop` or `ping`. It is called in the main thread."""
+        """Handles a `run`, `stop` or `ping` message that the worker's parent process has addressed to this thread.
+
+        It is called in the main thread.
+        """
         if "run" in message:
             self._start(_Job(message["run"], self._attempts.lease, JobLoop(self._loop)))
         elif job := self._current:
@@ -106,8 +113,8 @@ class _Thread:
         try:
             return self._attempts.run(job.request, Control(self._send, job, job.loop, job.signal, is_solo=False))
         except BaseException as error:
-            # This error is not the handler's, but perhaps that of a logging filter. Report it, or the parent would keep the job
-            # claimed for ever.
+            # `Attempts.run` catches the handler's errors, so this one comes from elsewhere, such as a logging filter. Report the
+            # attempt as failed, or the worker's parent process would keep renewing the job's lease for ever.
             self._send({"failed": {"kind": "transient", "error": explain(error), "was_stopped": True}})
             raise
 
