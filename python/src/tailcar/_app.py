@@ -26,9 +26,12 @@ def load(app: str) -> Pipeline[Any]:
 class Loaded(NamedTuple):
     pipeline: Pipeline[Any]
     variables: dict[str, str]
-    """The environment variables that describe the command's login to the database."""
+    """The environment variables that tell this process where the database is and how to log in."""
     ask_django: Fetch | None = None
-    """Under `manage.py`, a function that returns Django's current login to the database."""
+    """A function that returns the database address and credentials that Django would use now.
+
+    It is set only if `manage.py tailcar` has started this process.
+    """
 
 
 def load_for_command(app: str) -> Loaded:
@@ -43,7 +46,8 @@ def load_for_command(app: str) -> Loaded:
     from ._django.project import outbox_alias, require_same_database
     from .django import Django, _import_project
 
-    # Import the project before the pipeline collects its tasks, or the tasks that views declare would have no handler.
+    # Import the Django project's views before the pipeline is built. A task is registered when its module is imported, so a task
+    # that is declared beside a view would otherwise have no handler.
     _import_project()
     require_same_database(pipeline := load(app))
     if isinstance(pipeline._driver, Django):

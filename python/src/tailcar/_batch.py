@@ -30,7 +30,7 @@ class Report:
 
 
 def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline) -> Report:
-    """Delivers the messages of `event` one at a time.
+    """Runs the jobs of the SQS messages in `event`, one at a time.
 
     Each job is claimed only just before it runs. So a handler that crashes the process costs the later jobs no attempt.
     """
@@ -56,7 +56,8 @@ def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline
         if delivered.end == "done":
             report.durations.append(time.monotonic() - began)
         slowest = max(slowest, time.monotonic() - began)
-    # The log message calls deferred jobs "snoozed". The structured field stays `jobs.deferred`, which is its released name.
+    # A job whose handler has asked to run later is "snoozed" in the log's text. The structured field is `jobs.deferred`, and keeps
+    # that name because users' log queries may rely on it.
     counts = ", ".join(f"{count} {'snoozed' if end == 'deferred' else end}" for end, count in report.ends.items())
     fields = {"destination": destination, **{f"jobs.{end}": count for end, count in report.ends.items()}}
     log.info("batch of %s: %s", destination, counts or "empty", extra=fields)

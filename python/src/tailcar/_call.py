@@ -25,16 +25,18 @@ class Call(Generic[T]):
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
     is_ordered: bool = False
-    """Whether the call takes a place in the order of a group or of an ordering key.
+    """Whether the call writes a job of a group, or an event with an ordering key, for which the order of the writes matters.
 
-    A SQLAlchemy session is then flushed first, so that the place is taken only after the caller's changes have their row locks.
+    A SQLAlchemy session is then flushed first. If two transactions change the same row, the second thus waits for the row's lock
+    before it writes its job or event, so these get the same order as the changes.
     """
     writes: bool = True
 
     def run(self, db: Any) -> T:
         with explaining_old_schema():
             row = self._row(db)
-        # Wake the relay before `read` can raise `Conflict`, because the caller may catch that and commit the other jobs.
+        # Wake the relay, which sends committed jobs to SQS, before calling `read`. `read` may raise `Conflict` for one job, and the
+        # caller may catch that and still commit the other jobs.
         if self.writes:
             wake()
         return self.read(row)

@@ -37,13 +37,13 @@ class Claim:
     group: str | None
     trace_header: str | None
     dead_reason: str | None = None
-    """Why the job is dead.
+    """The reason for which the job is dead, such as `ATTEMPTS_EXHAUSTED`.
 
     It is set only if this claim found that the job cannot run again, as after a crash in its last attempt.
     """
     last_error: str | None = None
     death: dict[str, Any] | None = None
-    """For a failure job, the id, reason and error of the job that died. Other jobs have `None`."""
+    """The id, reason and error of the dead job, if this job was enqueued for it by `Pipeline.on_failure`. Otherwise `None`."""
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
@@ -65,7 +65,8 @@ class Claim:
     def _tick(self) -> datetime | None:
         """Returns the scheduled time of a periodic job, or `None` for any other job.
 
-        The time is read from the job's key, because a job that is enqueued late is stored as due at once, and not at its tick.
+        The time is parsed from the job's key. `enqueued_at` would be wrong for a periodic job that was enqueued late, since it then
+        holds the time of enqueuing.
         """
         if found := PERIODIC_KEY.fullmatch(self.key or ""):
             with suppress(ValueError):

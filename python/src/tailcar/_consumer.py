@@ -1,7 +1,8 @@
 """Delivers one SQS message: claims its job, runs the handler, and records the outcome.
 
 The three steps use the SQL functions `tailcar_claim`, `tailcar_finish` and `tailcar_fail`, which docs/protocol.md describes.
-Lambda, the local run and the pytest fixture all deliver through this module. A worker does not, since its parent process claims.
+Lambda, `tailcar run` and the pytest fixture all use this module. `tailcar worker` does not, since its parent process, which is
+written in Rust, claims the jobs and records their outcomes.
 """
 
 from collections.abc import Mapping, Sequence
@@ -83,8 +84,8 @@ class Consumer(Runner):
         except Exception as error:
             if is_obstacle(error) or sqlstate(error) == CLAIM_LOST:
                 raise
-        # A setting that the handler left behind, such as a short timeout, may have failed the statement. `call` has closed that
-        # session, so this second try gets a new one.
+        # A setting that the handler left behind, such as a short timeout, may have failed the statement. `Database.call` closes the
+        # connection after any error, so this second try runs on a new connection with fresh settings.
         return self.database.call(sql, arguments, patience=deadline.remaining())
 
     def _fail(self, claim: Claim, error: BaseException, deadline: Deadline) -> DeliveryResult:
@@ -97,7 +98,8 @@ class Consumer(Runner):
         arguments = [claim.job_id, claim.token, failure.kind, failure.with_frames(error), failure.wait, failure.reason]
         action, state = self._record(FAIL, arguments, deadline)
         if has_lost_outbox(error):
-            # The password may have changed, and only a new connection reads the login again.
+            # The handler's ORM has lost the outbox's database, perhaps because the password has changed. Close our own connection
+            # too, since the credentials are read again only when it is reopened.
             self.database.close()
         if state == "dead":
             _log.dead(claim, error, self._pipeline._handlers[claim.job_type])

@@ -1,7 +1,7 @@
 """Decides when a handler is stopped, and whether the stop counts as a failed attempt of its job.
 
-If Lambda ended the invocation, the whole batch would wait for its visibility timeout. So the handler is stopped a moment
-earlier, and its job is given back.
+If Lambda ended the invocation, the whole batch would wait for its visibility timeout. So the handler is stopped a moment earlier,
+and its job is released for another attempt.
 """
 
 import signal
@@ -13,10 +13,10 @@ from datetime import timedelta
 
 from . import _stop
 
-# Handlers are stopped this long before the invocation ends, which leaves time to give their jobs back.
+# Handlers are stopped this long before the Lambda invocation ends, which leaves time to record their jobs' outcomes.
 RESERVE_SECONDS = 1.0
-# A stopped job uses up an attempt only if it had at least this share of the time for handlers. With less, the jobs before it in the
-# batch may be to blame.
+# A job that is stopped at the end of the invocation uses up an attempt only if it had at least this fraction of the invocation's
+# time. With less, the jobs that ran before it in the batch may be to blame.
 OWN_SHARE = 0.9
 # `has_room_for` assumes that a job may take this many times as long as the slowest job before it.
 MARGIN = 1.5
@@ -49,7 +49,7 @@ class Deadline:
         return timedelta(seconds=self.remaining() + self._lease_margin)
 
     def has_room_for(self, slowest: float) -> bool:
-        """Whether enough time is left to start a job that may get no further attempt.
+        """Whether enough of the invocation is left to start a job on its last attempt, which should not be cut short.
 
         `slowest` is how many seconds the slowest earlier job of the batch took.
         """

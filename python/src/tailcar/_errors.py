@@ -14,7 +14,7 @@ class Error(Exception):
 
 
 class PayloadError(Error, ValueError):
-    """A payload is too long, or its handler would not get the same values. Nothing was sent to the database."""
+    """A payload is too long, or would change when it is stored as JSON and read back. Nothing was sent to the database."""
 
 
 class Conflict(Error):

@@ -21,7 +21,7 @@ TRANSIENT_CLASSES = ("08", "53")
 # These SQLSTATE classes mean a wrong configuration, so they are not transient even if a pooler reports them. 3D is an unknown
 # database, and 42 includes missing permissions.
 MISCONFIGURATION_CLASSES = ("3D", "42")
-# These single SQLSTATEs are transient too.
+# These SQLSTATEs are transient, although other codes of their classes are not.
 TRANSIENT_CODES = {
     "25006",  # read only: after a failover we are still on the old writer
     "40001",  # serialization failure
@@ -35,8 +35,9 @@ TRANSIENT_CODES = {
     "28P01",  # the password is wrong, as while it is being rotated
     "58030",  # the server's disk fails
 }
-# If one of the outbox's functions refuses what a handler passed to it, a retry cannot help. This maps the function's name and the
-# SQLSTATE to the reason with which the job dies.
+# A handler may itself publish an event or enqueue a job. If the outbox's SQL function refuses that as a duplicate (23505) or as
+# invalid (22023), a retry cannot help. This maps the function's name and the SQLSTATE to the reason with which the handler's job
+# dies.
 REFUSALS = {
     r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
     r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
@@ -127,7 +128,7 @@ def explain(error: BaseException) -> str:
 
 
 def _refusal(error: BaseException) -> str | None:
-    """Returns the job's dead reason if `error` means that an event or a follow-up job of its handler was refused, or else None."""
+    """Returns the reason for which the job must die, if `error` says that an event or job from its handler was refused."""
     if hasattr(error, UNSENDABLE):
         return "BAD_EVENT"
     raised_in = _diagnostic(error, "context", "context").partition("\n")[0]

@@ -14,7 +14,8 @@ HEADING = "\nTraceback (last frames):"
 # A long traceback keeps its first frames as well as its last, since the last may all lie within a library.
 FIRST_FRAMES = 3
 LAST_FRAMES = 7
-# With this limit on each line, the frames leave room for the first 500 characters of the error, which decide its cause.
+# Each line of a stored traceback is cut to this length. A job stores 2,000 characters of error and traceback together, and the
+# error's first 500 must fit, because dead jobs are grouped by them.
 LINE_MAX = 140
 
 
@@ -28,7 +29,8 @@ def from_handler(error: BaseException) -> TracebackType | None:
 
 def last_frames(error: BaseException) -> str:
     """Returns the traceback to store after the error's text. It has neither source code nor values, which may be secret."""
-    # Prefer the traceback of a group's member. That of the exception group itself ends where its tasks were awaited.
+    # For an `ExceptionGroup`, prefer the traceback of an exception inside it. The group's own traceback ends where the tasks were
+    # awaited, and does not show where one failed.
     for cause in sorted(causes(error), key=lambda each: type(each).__name__.endswith("ExceptionGroup")):
         if lines := list(_lines(cause)):
             if len(lines) > FIRST_FRAMES + LAST_FRAMES:

@@ -20,7 +20,10 @@ ISOLATIONS: tuple[Isolation, ...] = get_args(Isolation)
 
 @dataclass(frozen=True)
 class Death:
-    """Why a job has died, as its failure job gets it. It stays the same if the dead job is redriven or deleted."""
+    """Describes why a job has died, for the job that `Pipeline.on_failure` has enqueued in response.
+
+    It stays the same if the dead job is redriven or deleted.
+    """
 
     job_id: str
     """The id of the dead job."""
@@ -55,7 +58,7 @@ class Job(Generic[P]):
     trace_header: str | None = field(default=None, compare=False)
     """The header of the trace in which the job was enqueued. See `trace_with`."""
     death: Death | None = field(default=None, compare=False)
-    """For a failure job: which job has died, and why. See `Pipeline.on_failure`."""
+    """Which job has died and why, if `Pipeline.on_failure` has enqueued this job in response. Otherwise it is `None`."""
 
 
 @dataclass(frozen=True)
@@ -68,7 +71,10 @@ class Handler:
     isolation: Isolation | None = None
     timeout: timedelta | None = None
     is_movable: bool = False
-    """Whether this handler's jobs may be enqueued for any destination of the pipeline, and not only for their type's."""
+    """Whether this handler's jobs may be enqueued for any destination (queue) of the pipeline, as Django tasks may.
+
+    Otherwise the handler runs only jobs of the destination that its job type names.
+    """
     warned_of: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:

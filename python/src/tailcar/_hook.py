@@ -15,15 +15,17 @@ Hook = Callable[[Job[dict[str, Any]]], AbstractContextManager[object]]
 @dataclass
 class AttemptResult:
     error: BaseException | None = None
-    """The attempt's error, which is raised inside the hook when the hook exits."""
+    """The exception with which the attempt has failed. `around` passes it to the `__exit__` of the user's hook."""
 
 
 @contextmanager
 def around(hook: Hook | None, claim: Claim) -> Iterator[AttemptResult]:
-    """Enters the hook, and exits it with the error that the caller has put into `AttemptResult`.
+    """Runs the block inside `hook`, the context manager that the user has registered with `Pipeline.around`.
 
-    The caller must record the job's outcome within the block. A hook that hangs or crashes at its exit is then too late to change
-    it.
+    If the attempt fails, the caller stores the exception in the yielded `AttemptResult`, so that the hook sees it on exit.
+
+    The caller must record the job's outcome within the block. A hook that hangs or crashes at its exit then cannot change that
+    outcome.
     """
     result, entered = AttemptResult(), ExitStack()
     if hook:

@@ -30,9 +30,9 @@ STATE = "select tailcar_outbox.tailcar_job_state(:job_type, :key)"
 class JobType(Generic[P]):
     """A kind of work: its name, the class of its payloads, and how its jobs are retried.
 
-    `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a
-    queue, a consumer and its pauses. A job survives an outage of `retry_for`, unless `max_attempts` says otherwise, and is
-    dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive unset.
+    `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a queue, a
+    consumer and its pauses. A failing job is retried for at least `retry_for`, unless `max_attempts` is given, and is dead once it
+    is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive unset.
 
     The `db` of each method is a connection or session of psycopg, SQLAlchemy or Django. The method runs in its transaction,
     and does not commit.
@@ -192,7 +192,8 @@ def _aware(time: datetime) -> datetime:
 
 
 def _text(key: str) -> str:
-    # With a key of another type, PostgreSQL would find no matching function, and that would be reported as `SchemaTooOld`.
+    # If the key were not a string, PostgreSQL would find no SQL function with matching argument types, and the caller would get a
+    # misleading `SchemaTooOld`.
     if not isinstance(key, str):
         raise TypeError(f"a key must be text, not {key!r}")
     if "\0" in key:

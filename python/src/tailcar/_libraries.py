@@ -32,7 +32,7 @@ class QuietLibraries(logging.Filter):
 
 
 def _has_chosen_level(logger: logging.Logger) -> bool:
-    """Whether the service has set a level for `logger`. INFO on the root logger does not count, since the host sets that."""
+    """Whether the service has set a level for `logger`. INFO on the root logger does not count, since Tailcar sets that."""
     while logger.parent and not logger.level:
         logger = logger.parent
     return logger.parent is not None or logger.level != logging.INFO
@@ -40,7 +40,8 @@ def _has_chosen_level(logger: logging.Logger) -> bool:
 
 @cache
 def _location(package: str) -> str | None:
-    # Do not take a logger for the standard library's because of its name: a service may well call its own "email" or "queue".
+    # Do not look up the names of standard modules. A service may well call its own logger "email" or "queue", which must not be
+    # mistaken for the standard library's.
     with suppress(ImportError, ValueError):
         if package not in sys.stdlib_module_names and (spec := find_spec(package)):
             return spec.origin or next(iter(spec.submodule_search_locations or ()), None)
@@ -51,8 +52,8 @@ def _location(package: str) -> str | None:
 def _is_library(location: str, own_package: str) -> bool:
     """Whether the code at `location` belongs to an installed library, and not to the service.
 
-    The folder alone cannot tell: Lambda has both in one folder, and a container image may install the service into site-packages.
-    So pip's records of installed files decide where they exist.
+    The folder alone cannot tell: Lambda keeps the service and its libraries in one folder, and a container image may install the
+    service into site-packages. So pip's records of installed files decide where they exist.
     """
     path = Path(location)
     for entry in (path, *path.parents):

@@ -1,13 +1,13 @@
 """Converts the arguments of `Pipeline.limit` into the JSON that the command `tailcar` reads.
 
-Only their types are checked here. The command checks their values, and whether they fit together.
+Only their types are checked here. The `tailcar` command checks their values, and whether they fit together.
 """
 
 from datetime import timedelta
 
 MICROSECOND = timedelta(microseconds=1)
-# Values are clamped to the largest integers that the command can parse. The command then refuses them itself, with an error that
-# names the line of the call.
+# Values are clamped to the largest integers that the `tailcar` command can parse from JSON. An oversized limit then fails that
+# command's validation, whose error names the line that called `Pipeline.limit`, instead of failing in its JSON parser.
 JOBS_MAX, MICROSECONDS_MAX = 2**32 - 1, 2**64 - 1
 
 

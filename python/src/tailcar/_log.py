@@ -1,4 +1,4 @@
-"""Writes the log records about jobs that did not simply succeed, and tracks which job the running code belongs to."""
+"""Logs the failures, retries and deaths of jobs, and tracks which job the running code belongs to."""
 
 import logging
 from collections.abc import Iterator

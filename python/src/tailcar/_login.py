@@ -1,4 +1,4 @@
-"""Finds out where PostgreSQL is and how to log in, from the same environment variables that a stack's Rust functions read.
+"""Finds out where PostgreSQL is and how to log in, from the same environment variables that Tailcar's Rust code reads.
 
 A *login* is the server's address with the user, the password and the settings for TLS. Tokens expire and passwords change, so the
 login is fetched for each new connection.
@@ -27,7 +27,8 @@ WAYS = ("DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER")
 SESSION_LIMITS = {"statement_timeout": "30s", "lock_timeout": "5s", "idle_in_transaction_session_timeout": "30s", "jit": "off"}
 DEFAULTS = {"application_name": "tailcar", "connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "2"}
 # In Lambda, a connection fails if data that it has sent stays unacknowledged for this many milliseconds. A statement to a server
-# that has vanished then fails well before the invocation ends. A worker uses the module `_watchdog` for that instead.
+# that has vanished then fails well before the invocation ends. `tailcar worker` detects a vanished server with the module
+# `_watchdog` instead.
 IN_LAMBDA = {"tcp_user_timeout": "5000"}
 # For how many seconds a login that was read from Secrets Manager is reused before the secret is read again. A process may connect
 # for each request or job, and Secrets Manager charges for each call.
@@ -37,7 +38,7 @@ Fetch = Callable[[], dict[str, str]]
 
 
 def connection_parameters() -> dict[str, Any]:
-    """Returns the arguments for one call of `psycopg.connect`, from the variables that a worker reads.
+    """Returns the arguments for one call of `psycopg.connect`, from the `DATABASE_*` variables that a worker reads too.
 
     With `DATABASE_IAM_USER` the password is a newly signed token, so call this for each connection that your service opens.
     """
@@ -45,9 +46,9 @@ def connection_parameters() -> dict[str, Any]:
 
 
 class _LimitedBySet(dict[str, str]):
-    """Connection parameters whose session must get `SESSION_LIMITS` from statements, after it has connected.
+    """Marks connection parameters for which the timeouts in `SESSION_LIMITS` have to be set by SQL after connecting.
 
-    The limits cannot be sent as startup options, since AWS's proxies may refuse those.
+    This applies to IAM logins. They may go through one of AWS's proxies, which may refuse the timeouts as startup options.
     """
 
 
@@ -79,7 +80,7 @@ class Login:
     def bare(self, secret_seconds: float) -> dict[str, str]:
         """Returns the login without Tailcar's defaults and limits: the address, the user, the password and the settings for TLS.
 
-        A secret is read again if it was last read at least `secret_seconds` ago.
+        Credentials from Secrets Manager are cached, and read again if they were last read at least `secret_seconds` ago.
         """
         variables = self._variables
         if "DATABASE_URL" in variables:
@@ -90,9 +91,10 @@ class Login:
         return self._tls() | self._with_token({"user": variables["DATABASE_IAM_USER"], "port": "5432"} | self._address())
 
     def parameters(self) -> dict[str, str]:
-        """Like `fetch`, but for a consumer in Lambda, whose sessions have `SESSION_LIMITS`.
+        """Returns libpq's parameters for a consumer in Lambda or `tailcar run`: the login, the defaults and `SESSION_LIMITS`.
 
-        A secret is read on every call, since a consumer asks for its login only after a failure or after some minutes.
+        This bypasses the cache of Secrets Manager's response. A consumer calls it only after a failure or every few minutes, and
+        then needs the current password.
         """
         found = DEFAULTS | IN_LAMBDA | self.bare(secret_seconds=0)
         # A transaction pooler refuses the limits as startup options. Behind such a pooler, they are set on the database user
@@ -151,9 +153,9 @@ def preferring_url(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def session_limits(parameters: Mapping[str, str]) -> dict[str, str]:
-    """Returns the limits that a session opened with `parameters` must keep for as long as it lasts, or none if it has no limits.
+    """Returns the timeouts and other `SESSION_LIMITS` that `parameters` ask for, or an empty dictionary if they do not.
 
-    Where the URL's `options` give a limit another value, that value is returned.
+    If the user's database URL overrides one of these settings in its `options`, the user's value is returned.
     """
     if isinstance(parameters, _LimitedBySet):
         return SESSION_LIMITS
@@ -215,10 +217,11 @@ def _client(service: str) -> Any:
 
     config = Config(connect_timeout=2, read_timeout=2, retries={"total_max_attempts": 2})
     with _making_client:
-        # boto3 reads only AWS_DEFAULT_REGION, while the command prefers AWS_REGION.
+        # boto3 reads only AWS_DEFAULT_REGION. Prefer AWS_REGION, as the `tailcar` command does, so that both use the same region.
         return boto3.client(service, region_name=os.environ.get("AWS_REGION") or None, config=config)
 
 
 if hasattr(os, "register_at_fork"):
-    # Forked processes would share the client's connections, and read each other's responses.
+    # Drop the cached boto3 clients after a fork. Otherwise the processes would share the clients' connections, and read each
+    # other's responses.
     os.register_at_fork(after_in_child=_client.cache_clear)

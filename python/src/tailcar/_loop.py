@@ -1,7 +1,8 @@
 """The event loop on which async handlers run, one job at a time.
 
-All jobs use the same loop, since the clients and pools that handlers share are bound to the loop in which they were first used. So
-a failed job's tasks have to be cancelled one by one, and `TaskCreators` tells them from the background tasks of libraries.
+All jobs use the same loop, since the clients and pools that handlers share are bound to the loop in which they were first used. The
+loop therefore cannot be closed after a job has failed. Instead that job's tasks are cancelled one by one, and `TaskCreators` tells
+them from the background tasks of libraries.
 """
 
 import asyncio
@@ -45,8 +46,9 @@ class Loop:
 
     def run(self, awaitable: Awaitable[object]) -> None:
         self._loop = self._loop or self._creators.new_loop()
-        # If another task calls `sys.exit`, the exception leaves the loop without passing through the handler. So tasks have to be
-        # cancelled, and forked processes ended, out here as well.
+        # If a task that the handler has started calls `sys.exit`, `SystemExit` is raised from `run_until_complete` and never passes
+        # through the handler. So clean up here too: cancel the remaining tasks, and exit if this is a process that the task has
+        # forked.
         with self.cancelling_on_failure(), ending_forks():
             self._loop.run_until_complete(awaitable)
 
@@ -96,7 +98,8 @@ class Loop:
             for task in tasks:
                 task.cancel()
             ended = asyncio.gather(*tasks, return_exceptions=True)
-            # A task group raises these exceptions again while it is cancelled, if one of its tasks has raised them.
+            # If a task in an `asyncio.TaskGroup` has raised `KeyboardInterrupt` or `SystemExit`, cancelling the group raises it
+            # again. That must not interrupt the cleanup.
             with suppress(KeyboardInterrupt, SystemExit):
                 self._loop.run_until_complete(asyncio.wait([ended], timeout=CANCEL_SECONDS))
 

@@ -14,7 +14,7 @@ def peak_megabytes() -> int:
 
 
 def unshared_peak_megabytes() -> int:
-    """Returns the peak memory without the pages that are shared with other processes, such as the fork server.
+    """Returns the peak memory without the pages that are shared with other processes, as they are after a fork.
 
     Linux visits every page to compute this, so it is called only if the worker has a memory limit.
     """

@@ -22,7 +22,10 @@ def of_batch(destination: str, report: Report) -> None:
 
 
 def of_failed_start() -> None:
-    """Emits the metric that fires the alarm for failing destinations at once. This works even if the database is unreachable."""
+    """Reports that this consumer cannot start, with a metric that fires the CloudWatch alarm for failing destinations.
+
+    The metric is only printed, so this works even if the database is unreachable.
+    """
     _emit({"FailingDestinations": ("Count", 1)}, {})
 
 

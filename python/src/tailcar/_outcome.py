@@ -8,10 +8,11 @@ from ._job_type import JobState
 from ._pipeline import Pipeline
 
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
-# Makes a job due that its group's limit holds back. A test has no relay or worker that would admit the job.
+# Makes a job due at once, even if a concurrency or rate limit on its group holds it back. In production a relay or a worker lets
+# such a job start when the limit allows, but a test has neither.
 UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
-# Registers the pipeline's job types, as the command does in production. Without these rows the database would enqueue no failure
-# job.
+# Registers the pipeline's job types in the database, as the `tailcar` command does in production. The database reads these rows to
+# find out which `on_failure` job to enqueue when a job dies.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
                                                          failure_job_type, digest, failure_digest, held_until)
              select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', 'test', now()

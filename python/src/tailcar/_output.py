@@ -1,4 +1,4 @@
-"""Formats the log of a process that the command `tailcar` has started, so that its lines match the command's own."""
+"""Formats the log of a process that the command `tailcar` has started, to match that command's own log."""
 
 import io
 import json
@@ -13,7 +13,7 @@ from ._libraries import QuietLibraries
 from ._log import current_job, fields_of
 from ._one_line import one_line
 
-# These levels are renamed to the names that the command's own log uses.
+# Maps Python's names for log levels to those of the `tailcar` command, whose Rust code writes to the same log.
 LEVELS = {"WARNING": "WARN", "CRITICAL": "ERROR"}
 JOB_FIELDS = ("job.id", "job.type", "job.attempt")
 
@@ -31,13 +31,15 @@ def start(app: str, *, as_json: bool = False) -> None:
 
 
 class UtcFormatter(logging.Formatter):
-    """Writes times as the command does, whichever zone the machine or Django has set."""
+    """Writes times in UTC like the `tailcar` command, whichever zone the machine or Django has set."""
 
     def formatTime(self, record: logging.LogRecord, datefmt: str | None = None) -> str:
         return datetime.fromtimestamp(record.created, timezone.utc).strftime(datefmt or "%Y-%m-%dT%H:%M:%S.%fZ")
 
     def formatMessage(self, record: logging.LogRecord) -> str:
-        """Appends the job's id to a line that was logged in a job's thread, since the lines of such jobs are interleaved.
+        """Appends the job's id to a line that a job has logged outside the main thread.
+
+        Several jobs may run in threads at once, and their lines could not be told apart otherwise.
 
         Tailcar's own records name their job already.
         """
@@ -49,8 +51,8 @@ class UtcFormatter(logging.Formatter):
         """Returns Python's usual traceback, with each exception's message escaped so that it stays on one line."""
         lines = []
         for part in format_exception(*ei):
-            # Any other part is an exception's message. Frames and the members of a group are indented, and the sentence between two
-            # chained exceptions begins with a blank line.
+            # Tell an exception's message from the other parts by its first character. Frames and the members of an exception group
+            # are indented, and the sentence between two chained exceptions begins with a blank line.
             is_message = not part.startswith((" ", "\n"))
             text = part.removesuffix("\n")
             lines += [text] if is_message else text.split("\n")
@@ -58,7 +60,7 @@ class UtcFormatter(logging.Formatter):
 
 
 class JsonFormatter(UtcFormatter):
-    """Writes each record as one line of JSON, with the same field names as the command's own log."""
+    """Writes each record as one line of JSON, with the same field names as the log of the `tailcar` command."""
 
     def format(self, record: logging.LogRecord) -> str:
         fields: dict[str, object] = {
@@ -79,7 +81,8 @@ def _needs_printing(record: logging.LogRecord) -> bool:
     """Whether Tailcar's root handler should print `record`.
 
     If the record's logger has handlers of its own, the record is left to them, unless it is a warning or an error that none of them
-    prints. Django needs that exception: its logger always has two handlers, and without DEBUG neither prints.
+    prints. Without that rule Django's errors would not be printed: its logger always has two handlers, and without DEBUG neither
+    prints.
     """
     logger, others = logging.getLogger(record.name), []
     while logger.parent:

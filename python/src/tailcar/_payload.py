@@ -47,8 +47,8 @@ class Codec(Generic[P]):
                 warnings="error",
             )
             plain = dump(mode="json")
-            # `_json` takes ten times as long as the standard encoder, and its text is never shorter. So measure the quick text
-            # first, and refuse a huge payload without running `_json`.
+            # `_json` writes the text that is stored, but takes ten times as long as the standard encoder, and its text is never
+            # shorter. So if the standard encoder's text is too long already, skip `_json`; the payload is refused below.
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
                 text = _json(plain, dump())

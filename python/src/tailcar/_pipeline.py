@@ -1,4 +1,4 @@
-"""`Pipeline`, on which a service registers its handlers, schedules and limits, and which describes them to the command."""
+"""`Pipeline`, on which a service registers its handlers, schedules and limits, and which describes them as JSON."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class TransactionDecorator(Protocol[P, Db]):
 
 
 class Pipeline(Generic[Db]):
-    """The job types of a service, each with its handler. `tailcar worker` runs it, and `tailcar init` writes its stack.
+    """The job types of a service, each with its handler. `tailcar worker` runs it, and `tailcar init` writes its AWS stack.
 
     `driver` decides what a handler writes its rows with: by default a psycopg connection. `event_queues` names the queues that
     the service publishes to.
@@ -140,7 +140,10 @@ class Pipeline(Generic[Db]):
         self._add_failure_job(job_type.name, failure_type.name, _place_of_caller())
 
     def leave_to_workers(self, destination: str) -> None:
-        """Gives `destination` no Lambda consumer in a stack. `tailcar worker --queue` runs its jobs, which may then take hours."""
+        """Makes the AWS stack create no Lambda consumer for `destination`.
+
+        `tailcar worker --queue` runs its jobs instead, which may then take hours.
+        """
         self._for_workers.add(str(destination))
 
     def _schedule(self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str) -> None:
@@ -164,10 +167,10 @@ class Pipeline(Generic[Db]):
         self._handlers[name] = handler
 
     def _describe(self) -> dict[str, object]:
-        """Returns the description that the command `tailcar` reads. The command does everything except run the handlers."""
+        """Returns the pipeline's job types, schedules and limits for the `tailcar` command, which reads them as JSON."""
         return {
-            # Report the lowest version that has all the features in use. An older command then refuses the pipeline only if it
-            # would otherwise ignore one of them.
+            # Report the lowest version that has all the features in use. An older `tailcar` command refuses a version that it does
+            # not know, and should do so only if it would otherwise ignore a feature that this pipeline needs.
             "version": DESCRIPTION_VERSION if self._failure_jobs else 3 if self._for_workers else 2,
             "worker_protocol": WORKER_PROTOCOL,
             "can_preload": True,
@@ -185,7 +188,8 @@ class Pipeline(Generic[Db]):
 def _place_of_caller() -> str:
     """Returns the module and line from which the user called `Pipeline`, for error messages.
 
-    It has no file path, or the stack's code would depend on the folder in which it was built.
+    The text names the module and not its file. It becomes part of the deployed code, which must not depend on the folder in which
+    it was built.
     """
     caller = sys._getframe(2)
     return f"{caller.f_globals['__name__']}, line {caller.f_lineno}"

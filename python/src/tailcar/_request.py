@@ -20,7 +20,10 @@ MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
 
 PART_JOBS_MAX = 2_000
-"""The most jobs in one statement. So many small jobs take some megabytes on the server, and make the round trip negligible."""
+"""The most jobs that one statement enqueues.
+
+At this size, small jobs take a few megabytes of the server's memory, and the round trip is a negligible part of the time.
+"""
 PART_CHARACTERS_MAX = 16 * 1024 * 1024
 """The most characters of payload in one statement. The server holds the payloads in memory several times over."""
 
@@ -78,7 +81,8 @@ class JobRequest:
     def _id_of_key(self) -> str:
         """Returns the id that the SQL function `tailcar_job_id` derives from the job's key, by which a large batch is sorted.
 
-        A job without a key gets an empty string. No other writer can enqueue that job, so its position cannot cause a deadlock.
+        Sorting makes concurrent transactions lock the same jobs in the same order, so that they do not deadlock. A job without a
+        key gets an empty string: no other transaction can enqueue that job, so its position does not matter.
         """
         if self._key is None:
             return ""
@@ -96,7 +100,8 @@ class JobRequest:
 def _random_id() -> str:
     """Returns a random job id of the same form as the SQL function `tailcar_random_id`.
 
-    The first three digits count quarters of an hour, so that new jobs share index pages.
+    The first three digits count quarters of an hour, so that jobs of about the same age are neighbours in the index, and inserts
+    touch few of its pages.
     """
     return f"{int(time.time()) // 900 % 0x1000:03x}{secrets.token_hex(32)[3:]}"
 
@@ -108,8 +113,8 @@ def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
     """
     batch = list(jobs)
     parts = _parts(batch)
-    # Outside a transaction each part would commit by itself, so a single statement is used there. Two different transaction ids
-    # show that the connection is in autocommit mode.
+    # A large batch is split into several statements, but only inside a transaction. In autocommit mode each would commit by itself,
+    # and an error could leave half of the batch written. Two different transaction ids reveal that mode.
     if not parts or TRANSACTION_ID.run(db) != TRANSACTION_ID.run(db):
         return enqueuing(batch).run(db)
     return _in_order(batch, [row for part in parts for row in part.run(db)])
@@ -165,7 +170,7 @@ def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
 
 
 def _cut(jobs: Sequence[JobRequest], order: Iterable[int]) -> list[list[int]]:
-    """Divides the positions in `order` among parts that are not too large for one statement."""
+    """Splits `order`, which holds indexes into `jobs`, into consecutive lists whose jobs each fit into one statement."""
     parts: list[list[int]] = [[]]
     characters = 0
     for at in order:

@@ -1,4 +1,7 @@
-"""Runs the handler of a claimed job. `Consumer` builds on this in Lambda and in a local run, and `Attempts` in a worker."""
+"""Runs the handler of a claimed job.
+
+`Runner` is the base class of `Consumer`, for Lambda and `tailcar run`, and of `Attempts`, for `tailcar worker`.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
@@ -18,7 +21,7 @@ from ._transaction import completing
 
 
 class Clock(Protocol):
-    """The time limits that a host, such as Lambda or a worker, puts on an attempt."""
+    """The time limits of an attempt, which Lambda and `tailcar worker` each enforce in their own way."""
 
     def idle_max(self, timeout: timedelta | None) -> timedelta:
         """Returns how long the job's transaction may be idle before PostgreSQL ends it."""
@@ -58,7 +61,8 @@ class Runner:
     def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
         """Runs the handler.
 
-        If it has a transaction, that also completes the job; otherwise the host must complete the job afterwards.
+        If the handler has a transaction, the job is marked as done in that transaction. Otherwise the caller must mark it as done
+        afterwards.
         """
         job = claim.job(handler.job_type)
         if handler.has_transaction:
@@ -82,7 +86,8 @@ class Runner:
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
         """Lets a subclass update the job's row just before the handler's transaction begins.
 
-        Above read committed, any later update of that row would fail the transaction with a serialization error.
+        A worker extends the job's lease here. At repeatable read or serializable, renewing the lease during the transaction would
+        make the job's completion, which updates the same row, fail with a serialization error.
         """
 
     def _before_completion(self) -> None:

@@ -1,6 +1,7 @@
 """Parses a database URL that is stored in Secrets Manager.
 
-The rules differ from libpq's. They are those of the stack's migrator, so that both reach the same database.
+The rules differ from libpq's. They match those of the Lambda function that migrates the outbox, which reads the same secret in Rust
+and must reach the same database.
 """
 
 import re

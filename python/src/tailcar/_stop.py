@@ -14,7 +14,7 @@ class StopSignal:
 
     def __init__(self) -> None:
         # `_flag` is locked once the signal is set, and `_gate` is locked until then. They replace a `threading.Event`, which can
-        # deadlock if a signal handler sets it.
+        # deadlock if it is set from the handler of a Unix signal such as SIGALRM.
         self._flag, self._gate = threading.Lock(), threading.Lock()
         self._gate.acquire()
         self._is_watched = False
@@ -64,6 +64,7 @@ def signalled_by(signal: StopSignal) -> Iterator[None]:
 def current() -> StopSignal:
     """Returns the current stop signal for Tailcar's own use.
 
-    Unlike `stop_signal`, it does not mark the signal as watched by the handler.
+    Unlike `stop_signal`, it does not set `_is_watched`. A worker reads that flag to tell whether a handler that has failed during a
+    shutdown may have been reacting to the signal.
     """
     return _current.get(None) or StopSignal()

@@ -1,6 +1,7 @@
 """Warns of stray writes: those that an ORM makes through another connection while a handler holds its job's transaction.
 
-They commit by themselves, so a retry repeats them. A handler may want that, as for its progress, so they are not refused.
+They commit by themselves, so a retry repeats them. A handler may want that, for example to record its progress, so they are not
+refused.
 """
 
 import logging
@@ -19,13 +20,13 @@ ENQUEUE = re.compile(r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|write|publis
 
 @dataclass(frozen=True)
 class Watch:
-    """A handler that is running in a transaction, and the connection that was lent to it."""
+    """A handler that is running in a transaction, and the connection (`lent`) that it is supposed to write through."""
 
     handler: Handler
     lent: object
 
     def notice(self, cursor: object, statement: object, way: str, remedy: str) -> None:
-        """Inspects a statement that ran on another connection, and warns if it was a write.
+        """Warns if `statement`, which ran on a connection outside the job's transaction, was a write.
 
         `way` describes that connection. Each handler gets one warning for each `way`.
         """

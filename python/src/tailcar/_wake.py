@@ -1,4 +1,6 @@
-"""Wakes the relay of a stack with `Profile=on-demand`. Without `TAILCAR_WAKE_URL` nothing happens here.
+"""Wakes the relay, the Lambda function that sends committed jobs to SQS, in an AWS stack with `Profile=on-demand`.
+
+Without `TAILCAR_WAKE_URL` nothing happens here.
 
 A wake-up is an SQS message. A writer, which is any code that enqueues or publishes, waits for it inside its own transaction. So a
 wake-up must take little time, and must never raise. Each call to SQS runs in a thread, which the writer can stop waiting for, since
@@ -20,21 +22,24 @@ log = logging.getLogger("tailcar")
 
 VARIABLE = "TAILCAR_WAKE_URL"
 LASTS_S = 2
-"""For this many seconds after a wake-up no other is sent, since the relay keeps running for longer than that."""
+"""After a wake-up message, no other is sent for this many seconds, since the woken relay keeps running for longer."""
 PATIENCE_S = 0.9
-"""How many seconds writers wait for all slow calls together. It is below the promised second, to allow for a busy machine."""
-# A call that takes at least this many seconds is slow, and is deducted from `PATIENCE_S`.
+"""The total number of seconds for which code that enqueues may be held up by slow calls to SQS.
+
+`wake` promises to take at most a second. This is a little less, to allow for a busy machine.
+"""
+# A call to SQS that takes at least this many seconds counts as slow, and its time is deducted from `PATIENCE_S`.
 SLOW_S = 0.2
 RECOVERY_S = 30
-"""After this many seconds without a slow call, writers are willing to wait the full `PATIENCE_S` again."""
+"""After this many seconds without a slow call to SQS, the whole of `PATIENCE_S` is available again."""
 LOG_SPACING_S = 60
 
 
 def wake() -> None:
-    """Wakes the relay of a stack with `Profile=on-demand`, if `TAILCAR_WAKE_URL` is set.
+    """Wakes the relay, which sends committed jobs to SQS, if `TAILCAR_WAKE_URL` is set (for `Profile=on-demand`).
 
-    Enqueuing, publishing, cancelling and rescheduling do that themselves. Call it when you have used an SQL function, after
-    the statement and before the commit. It takes at most a second, and only logs a failure.
+    Enqueuing, publishing, cancelling and rescheduling do that themselves. Call it when you have called one of the outbox's SQL
+    functions directly, after the statement and before the commit. It takes at most a second, and only logs a failure.
     """
     if (waker := _current()) and (sending := waker.begin()):
         wait([sending], waker.patience())
@@ -49,7 +54,7 @@ async def wake_async() -> None:
 
 
 class _Waker:
-    """Sends the wake-ups of one process to one queue, and limits how long writers wait for them.
+    """Sends the SQS messages that wake the relay, and limits how long the code that enqueues jobs waits for SQS.
 
     It uses the wall clock, since the monotonic clock may stand still while a machine is suspended.
     """
@@ -60,15 +65,18 @@ class _Waker:
         self._sending: Future[None] = Future()
         self._sending.set_result(None)
         self._began_at = 0.0
-        # When a warning was last logged, keyed by `is_late`. With one time for both, the warning that a call is late would suppress
-        # the warning about why that call then fails.
+        # When each of two warnings was last logged: that a call to SQS is late (`True`), and that one has failed (`False`). They
+        # are rate-limited separately, or the first would suppress the second, which gives the cause.
         self._logged_at = {False: 0.0, True: 0.0}
-        # This pair holds when a call was last slow, and how many seconds of `PATIENCE_S` were left after it.
+        # This pair holds when a call to SQS was last slow, and for how many more seconds callers may wait after it.
         self._last_slow_call = (0.0, 0.0)
         self._lacks_boto3 = False
 
     def begin(self) -> Future[None] | None:
-        """Starts a wake-up unless there is a recent one. Returns the future that the writer should wait for, if any."""
+        """Starts sending a wake-up message in a thread, unless one was sent recently.
+
+        Returns the future that the caller should wait for, or `None` if it should not wait.
+        """
         with self._lock:
             if not self._lacks_boto3 and not _is_within(self._began_at, LASTS_S):
                 self._began_at, self._sending = time.time(), Future()
@@ -81,7 +89,7 @@ class _Waker:
             return self._sending if self.patience() and not self._sending.done() else None
 
     def patience(self) -> float:
-        """Returns how many seconds a writer may still wait for a wake-up.
+        """Returns how many seconds the code that enqueues a job may still wait for SQS to accept a wake-up message.
 
         All slow calls share one budget. With a limit for each call, a slow SQS could cost a transaction a second for each of its
         jobs.
@@ -124,8 +132,8 @@ class _Waker:
             self._fail(str(error))
         finally:
             took = time.time() - began_at
-            # In Lambda, ignore the duration of a call that the writer stopped waiting for: the sandbox may have been frozen
-            # meanwhile.
+            # Deduct a slow call from the time that later callers may wait. In Lambda, skip a call that took longer than its caller
+            # waited: the sandbox may have been frozen meanwhile, so the duration says nothing about SQS.
             if took >= SLOW_S and (took <= patience or not _is_lambda()):
                 self._last_slow_call = (time.time(), patience - took)
             sending.set_result(None)
@@ -134,8 +142,8 @@ class _Waker:
         with self._lock:
             if _is_within(self._logged_at[is_late], LOG_SPACING_S):
                 return
-            # Let the next writer try again at once. This happens only as often as the warning, or a deleted queue would get a call
-            # for each job.
+            # Let the next enqueue send a new wake-up at once. The check above allows this only once in `LOG_SPACING_S`, or a
+            # lasting failure, such as a deleted queue, would cost a call to SQS for each job.
             self._began_at = 0.0
             self._logged_at[is_late] = self._logged_at[True] = time.time()
         log.disabled = False  # `dictConfig` may have disabled this logger: see `_log.enable`.
@@ -167,7 +175,7 @@ def _finish() -> None:
 
 
 def _load_early() -> None:
-    """Imports boto3 when Tailcar is imported, since that can take longer than the first writer would wait.
+    """Imports boto3 when Tailcar is imported, or the slow import could make the first wake-up message late.
 
     Errors are ignored here. They occur again at the first wake-up, which logs them.
     """

@@ -85,8 +85,8 @@ class _State(NamedTuple):
         info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
         retransmits, probes, since_sent, since_heard = TCP_INFO.unpack(info)
         [waiting] = struct.unpack("i", fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)))
-        # Count retransmissions only if nothing has arrived since the last one. A live server whose buffer is full may respond to a
-        # retransmission without accepting the data.
+        # Count retransmissions only if the server has sent nothing since data was last sent to it. A live server whose buffer is
+        # full may respond to a retransmission without accepting the data.
         unanswered = max(probes, retransmits if since_sent < since_heard else 0)
         return cls(waiting > 0 and since_heard >= 1000 * SILENT_SECONDS, unanswered)
 

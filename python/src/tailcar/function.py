@@ -26,8 +26,8 @@ CLEAR_FAILURE = "delete from tailcar_outbox.tailcar_start_failure where destinat
 class _Function:
     """The Lambda handler. It loads the pipeline once for each sandbox, and then consumes one SQS event for each invocation.
 
-    A consumer that cannot start fails no attempt, so its jobs would only grow old unnoticed. It therefore reports such a failure
-    itself: as a metric for the alarm, and as a row for the console.
+    A function that cannot start claims no job, so no job would record an error, and the jobs would wait unnoticed. It therefore
+    reports such a failure itself: as a metric that fires a CloudWatch alarm, and as a row that Tailcar's web console shows.
     """
 
     def __init__(self) -> None:
@@ -35,8 +35,8 @@ class _Function:
         self._has_started = False
         try:
             self._lease_margin = float(os.environ["LEASE_MARGIN_SECONDS"])
-            # Add the filter before the service is imported. Until then the only log handler is that of Lambda's runtime, which the
-            # template sets to INFO.
+            # Silence the libraries' INFO records on the log handler of Lambda's runtime, which the stack's template sets to INFO.
+            # Do so before the service is imported, so that the log handlers which the service adds are left alone.
             for of_runtime in logging.getLogger().handlers:
                 of_runtime.addFilter(QuietLibraries(os.environ["TAILCAR_APP"]))
             pipeline, login = _app.load(os.environ["TAILCAR_APP"]), Login(os.environ)

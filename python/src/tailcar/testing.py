@@ -130,8 +130,8 @@ def tailcar_jobs() -> Iterator[JobsFactory]:
 
         def make(pipeline: Pipeline[Any], database_url: str | None = None) -> Jobs:
             install(pipeline, database_url)
-            # Without a URL, pass no parameters. The driver then leaves Django's database settings alone, which Django's test runner
-            # needs to find unchanged.
+            # Without a URL, pass no connection parameters. The Django driver would write them into `DATABASES`, and Django's test
+            # runner needs to find those settings unchanged.
             jobs = Jobs(pipeline, of_url(database_url) if database_url else {})
             cleanup.callback(jobs._close)
             return jobs
