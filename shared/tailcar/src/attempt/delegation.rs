@@ -79,7 +79,7 @@ impl Eq for Delegation {}
 
 /// Asks the database whether a handler that took the finish statement has completed its job. `unfinished` is why the handler
 /// did not return `Ok`, if it did not.
-pub(super) async fn judge(
+pub(super) async fn confirm_completion(
     host: &dyn Host,
     attempt: &Attempt,
     unfinished: Option<Unfinished>,

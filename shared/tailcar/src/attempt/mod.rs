@@ -135,7 +135,7 @@ impl Attempt {
             }
             prepared => return prepared.map_err(|(attempt, unfinished)| (attempt, Err(unfinished))),
         };
-        let done = Box::pin(delegation::judge(host, &attempt, unfinished)).await;
+        let done = Box::pin(delegation::confirm_completion(host, &attempt, unfinished)).await;
         Err((attempt, done))
     }
 
