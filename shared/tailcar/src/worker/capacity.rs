@@ -22,7 +22,7 @@ struct State {
 
 /// What a destination should do while it has no job to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Advice {
+pub(super) enum NextStep {
     /// Poll for this many messages, perhaps none.
     Poll(usize),
     /// Reserve processes now: the destination has waited, and is next.
@@ -69,18 +69,18 @@ impl Capacity {
 
     /// Returns what a destination should do that uses `occupied` processes and has room for `wanted` more jobs. Any other
     /// processes that it has reserved are freed.
-    pub(super) fn advise(&self, destination: &'static str, occupied: usize, wanted: usize) -> Advice {
+    pub(super) fn next_step(&self, destination: &'static str, occupied: usize, wanted: usize) -> NextStep {
         self.0.send_if_modified(|state| {
             let usage = state.processes.usage_mut(destination);
             let before = *usage;
             (usage.held, usage.waiting) = (occupied, usage.waiting.min(wanted));
             *usage != before
         });
-        self.0.borrow().advice(destination, wanted)
+        self.0.borrow().next_step(destination, wanted)
     }
 
-    pub(super) async fn until_other_advice(&self, destination: &str, wanted: usize, advice: Advice) {
-        drop(self.0.subscribe().wait_for(|state| state.advice(destination, wanted) != advice).await);
+    pub(super) async fn until_next_step_changes(&self, destination: &str, wanted: usize, step: NextStep) {
+        drop(self.0.subscribe().wait_for(|state| state.next_step(destination, wanted) != step).await);
     }
 
     /// Reserves up to `wanted` processes for the destination, and returns how many. If it gets none, it counts as waiting.
@@ -96,14 +96,16 @@ impl Capacity {
 }
 
 impl State {
-    fn advice(&self, destination: &str, wanted: usize) -> Advice {
+    fn next_step(&self, destination: &str, wanted: usize) -> NextStep {
         let is_waiting = self.processes.usage(destination).waiting > 0;
         match (self.processes.available(destination, wanted), is_waiting) {
-            (0, true) => Advice::Poll(0),
-            (_, true) => Advice::Reserve,
+            (0, true) => NextStep::Poll(0),
+            (_, true) => NextStep::Reserve,
             // The next free process could go to this destination, so it has to find out whether it has work.
-            (0, false) if self.processes.holds_fewer_than_another(destination) => Advice::Poll(wanted.min(1)),
-            (available, false) => Advice::Poll(available),
+            (0, false) if self.processes.holds_fewer_than_another(destination) => {
+                NextStep::Poll(wanted.min(1))
+            }
+            (available, false) => NextStep::Poll(available),
         }
     }
 }
@@ -129,12 +131,12 @@ mod tests {
         let mut processes: Vec<_> = (0..5).map(|_| capacity.add()).collect();
         assert_eq!((capacity.reserve("a", 0, 9), capacity.reserve("b", 0, 9)), (4, 1));
         assert_eq!(
-            (capacity.advise("a", 4, 9), capacity.advise("b", 1, 9)),
-            (Advice::Poll(0), Advice::Poll(1))
+            (capacity.next_step("a", 4, 9), capacity.next_step("b", 1, 9)),
+            (NextStep::Poll(0), NextStep::Poll(1))
         );
         assert_eq!((capacity.reserve("b", 1, 9), capacity.reserve("a", 2, 9)), (0, 0));
 
-        assert_eq!((capacity.advise("b", 1, 9), capacity.reserve("b", 1, 9)), (Advice::Reserve, 1));
+        assert_eq!((capacity.next_step("b", 1, 9), capacity.reserve("b", 1, 9)), (NextStep::Reserve, 1));
 
         processes.truncate(2);
         assert_eq!(capacity.reserve("a", 0, 9), 0);

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::warn;
 
-use super::capacity::{Advice, Capacity};
+use super::capacity::{Capacity, NextStep};
 use super::claims::Taken;
 use super::context::Context;
 use super::runner::Runner;
@@ -40,7 +40,7 @@ use crate::process::telemetry::Chain;
 /// completion is not written yet.
 const GATHER_TIME: Duration = Duration::from_millis(2);
 /// How long the destination takes no jobs after an error.
-const TROUBLE: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
+const ERROR_BACKOFF: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
 const STALLED: &str = "a statement is waiting for the database";
 
 /// The slots of messages that came without a claim, and the result of claiming each one's job.
@@ -130,12 +130,12 @@ impl Destination {
             let (permits, is_paused) = (&self.worker.transactions.permits, Instant::now() < self.resume_at);
             let has_waiters = permits.has_waiters(self.name);
             let (room, capacity) = (self.room(), self.worker.status.capacity.as_ref());
-            let advice = capacity.map_or(Advice::Poll(room.size()), |capacity| {
-                capacity.advise(self.name, self.occupied, room.size())
+            let step = capacity.map_or(NextStep::Poll(room.size()), |capacity| {
+                capacity.next_step(self.name, self.occupied, room.size())
             });
-            let Advice::Poll(most) = advice else { return true };
-            let other_advice = OptionFuture::from(
-                capacity.map(|capacity| capacity.until_other_advice(self.name, room.size(), advice)),
+            let NextStep::Poll(most) = step else { return true };
+            let step_changed = OptionFuture::from(
+                capacity.map(|capacity| capacity.until_next_step_changes(self.name, room.size(), step)),
             );
             let room = room.at_most(most);
             self.update_status(|activity| activity.set_full(room == Room::For(0)));
@@ -149,7 +149,7 @@ impl Destination {
                 }
                 Some(_) = self.jobs.join_next() => {}
                 () = permits.until_has_waiters(self.name, !has_waiters) => {}
-                Some(()) = other_advice => {}
+                Some(()) = step_changed => {}
                 () = sleep_until(self.resume_at), if is_paused => {}
                 _ = phase.changed() => {}
             }
@@ -243,7 +243,7 @@ impl Destination {
     }
 
     fn start(&mut self, slot: Slot, taken: Taken) {
-        self.jobs.spawn(Arc::clone(&self.runner).follow(slot, taken));
+        self.jobs.spawn(Arc::clone(&self.runner).handle_message(slot, taken));
     }
 
     /// Returns how many more jobs the destination can take. While any of its jobs waits for a permit it takes none, which
@@ -293,7 +293,7 @@ impl Destination {
         let error = Chain(error).to_string();
         warn!(destination = self.name, error, "jobs could not be taken or completed");
         self.errors = self.errors.saturating_add(1);
-        self.resume_at = Instant::now() + TROUBLE.delay(self.errors, fastrand::f64());
+        self.resume_at = Instant::now() + ERROR_BACKOFF.delay(self.errors, fastrand::f64());
         self.update_status(|activity| activity.trouble = Some(error));
     }
 
@@ -311,11 +311,11 @@ impl Destination {
 fn start_all(jobs: &mut JoinSet<()>, runner: &Arc<Runner>, (slots, taken): Claimed) -> Result<(), Error> {
     if taken.is_err() {
         for slot in &slots {
-            slot.settle(MessageAction::keep_for(TROUBLE.cap));
+            slot.settle(MessageAction::keep_for(ERROR_BACKOFF.cap));
         }
     }
     for (slot, taken) in slots.into_iter().zip(taken?) {
-        jobs.spawn(Arc::clone(runner).follow(slot, taken));
+        jobs.spawn(Arc::clone(runner).handle_message(slot, taken));
     }
     Ok(())
 }

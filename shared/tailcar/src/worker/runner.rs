@@ -34,7 +34,7 @@ impl Runner {
     }
 
     /// Handles one message, and keeps it hidden from other workers until its job has ended.
-    pub async fn follow(self: Arc<Self>, slot: Slot, taken: Taken) {
+    pub async fn handle_message(self: Arc<Self>, slot: Slot, taken: Taken) {
         tokio::select! {
             biased;
             () = self.claim_and_run(&slot, taken) => {}
@@ -113,13 +113,13 @@ async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinis
     match slot.complete(claim).await {
         Some(Completion::Done) => Ok(()),
         Some(Completion::Lost) => Err(Unfinished::Lost),
-        Some(Completion::Locked) | None => vacating_if_locked(slot, hold, finish::record(hold, claim)).await,
+        Some(Completion::Locked) | None => free_slot_if_locked(slot, hold, finish::record(hold, claim)).await,
     }
 }
 
 /// Waits for `recording`, and frees the job's slot if the job's row turns out to be locked. Otherwise a few locked jobs would
 /// stop their destination.
-async fn vacating_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<Output = T>) -> T {
+async fn free_slot_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<Output = T>) -> T {
     let mut recording = std::pin::pin!(recording);
     tokio::select! {
         biased;
@@ -131,7 +131,7 @@ async fn vacating_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<
 
 async fn end(slot: &Slot, attempt: &Attempt, hold: &Hold, done: Result<(), Unfinished>) -> Outcome {
     let ending = attempt.end(hold, done.map_err(|unfinished| hold.attribute_to_shutdown(unfinished)));
-    let outcome = vacating_if_locked(slot, hold, ending).await;
+    let outcome = free_slot_if_locked(slot, hold, ending).await;
     debug!(job.id = %attempt.claim.job_id(), end = outcome.label(), "the attempt has ended");
     outcome
 }

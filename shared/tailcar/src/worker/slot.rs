@@ -48,11 +48,11 @@ impl Slot {
     pub async fn complete(&self, claim: &Claim) -> Option<Completion> {
         let (reply, completion) = oneshot::channel();
         let done = Done { claim: claim.clone(), receipt: self.delivery.receipt_handle.clone()? };
-        self.tell(Report::Complete(Box::new(done), reply));
+        self.send(Report::Complete(Box::new(done), reply));
         self.vacate();
         let Ok(completion) = completion.await else {
             self.is_vacant.store(false, Ordering::Relaxed);
-            self.tell(Report::Occupied);
+            self.send(Report::Occupied);
             return None;
         };
         self.is_deleted.store(completion == Completion::Done, Ordering::Relaxed);
@@ -63,13 +63,13 @@ impl Slot {
         if let Some(receipt) = &self.delivery.receipt_handle
             && !self.is_deleted.load(Ordering::Relaxed)
         {
-            self.tell(Report::Settle(receipt.clone(), action));
+            self.send(Report::Settle(receipt.clone(), action));
         }
     }
 
     pub fn postpone_locked(&self) {
         if let Some(receipt) = &self.delivery.receipt_handle {
-            self.tell(Report::Locked(receipt.clone(), self.delivery.receives));
+            self.send(Report::Locked(receipt.clone(), self.delivery.receives));
         }
     }
 
@@ -84,13 +84,13 @@ impl Slot {
 
     pub fn vacate(&self) {
         if !self.is_vacant.swap(true, Ordering::Relaxed) {
-            self.tell(Report::Vacant);
+            self.send(Report::Vacant);
         }
     }
 
     /// Sends a report to the loop. That fails only if the whole worker was dropped, since the loop otherwise outlives its
     /// tasks.
-    fn tell(&self, report: Report) {
+    fn send(&self, report: Report) {
         drop(self.reports.send(report));
     }
 }

@@ -64,7 +64,7 @@ impl Supervisor {
         let thread =
             std::thread::Builder::new().name("tailcar-pipeline".to_owned()).stack_size(THREAD_STACK_BYTES);
         let thread = thread.spawn(move || {
-            let work = Box::pin(live(Pools::of(db), pipeline, &options, &status, report));
+            let work = Box::pin(start_and_maintain(Pools::of(db), pipeline, &options, &status, report));
             // The signal to stop is polled first. A runtime that shuts down drops the signal's sender before its timers begin
             // to panic.
             runtime.block_on(select(stopping, work).map(drop));
@@ -84,7 +84,7 @@ impl Supervisor {
     }
 }
 
-async fn live(
+async fn start_and_maintain(
     pools: Pools,
     pipeline: Box<dyn FnOnce() -> Pipeline + Send>,
     options: &Options,
@@ -115,7 +115,7 @@ async fn live(
                 info!("the worker runs beside a stack");
                 status.set(Phase::Running);
             } else {
-                match Box::pin(keep_up(&upkeep, options, status, Stack::after(since_relay))).await {}
+                match Box::pin(maintain(&upkeep, options, status, Stack::after(since_relay))).await {}
             }
         }
     }
@@ -142,8 +142,8 @@ impl Stack {
     async fn next(self, db: &BoundedPool) -> Self {
         loop {
             sleep(TICK).await;
-            let look = db.run(async |db| runner::since_relay(db).await);
-            match step("check for a deployed stack", look).await.map(Self::after) {
+            let read = db.run(async |db| runner::since_relay(db).await);
+            match step("check for a deployed stack", read).await.map(Self::after) {
                 Some(now) if now != self => return now,
                 _ => {}
             }
@@ -151,7 +151,7 @@ impl Stack {
     }
 }
 
-async fn keep_up(upkeep: &Upkeep, options: &Options, status: &Status, mut stack: Stack) -> Infallible {
+async fn maintain(upkeep: &Upkeep, options: &Options, status: &Status, mut stack: Stack) -> Infallible {
     let id = Uuid::from_u128(fastrand::u128(..));
     let is_reconciler = Cell::new(false);
     let retention = Retention { age: options.retention, ..Retention::default() };

@@ -59,7 +59,7 @@ impl Upkeep {
     pub async fn declare(&self) {
         let declare = async || {
             self.db.run(async |db| self.declarations.add_missing_on(db).await).await?;
-            self.keep(Instant::now()).await
+            self.write_declarations(Instant::now()).await
         };
         while step(DECLARING, declare()).await.is_none() {
             sleep(self.tick).await;
@@ -70,7 +70,7 @@ impl Upkeep {
         let began = Instant::now();
         loop {
             sleep(2 * self.tick).await;
-            step(DECLARING, self.keep(began)).await;
+            step(DECLARING, self.write_declarations(began)).await;
         }
     }
 
@@ -79,11 +79,12 @@ impl Upkeep {
     /// If a newer version has replaced them, they are restored only after this worker has been in contact with the database for
     /// [`ROLLBACK_TIME`], counted from `since` at the earliest. Otherwise an outage that silenced the newer version would look
     /// like a rollback.
-    async fn keep(&self, since: Instant) -> Result<(), crate::Error> {
-        let has_watched =
-            |contact: &Contact| contact.unbroken(3 * self.tick).min(since.elapsed()) >= ROLLBACK_TIME;
+    async fn write_declarations(&self, since: Instant) -> Result<(), crate::Error> {
+        let has_had_contact = |contact: &Contact| {
+            contact.uninterrupted_for(3 * self.tick).min(since.elapsed()) >= ROLLBACK_TIME
+        };
         // The contact is read only once there is a connection: the wait for one may span a whole outage.
-        let may_return = || self.contact.as_deref().is_none_or(has_watched);
+        let may_return = || self.contact.as_deref().is_none_or(has_had_contact);
         self.db.run(async |db| self.declarations.write(db, 5 * self.tick, may_return()).await).await
     }
 
@@ -91,8 +92,8 @@ impl Upkeep {
     pub async fn watch_for_other_pipeline(&self) -> Infallible {
         let mut known = Vec::new();
         loop {
-            let look = self.db.run(async |db| self.declarations.foreign_types(db).await);
-            if let Some(foreign) = step("check for other pipelines", look).await {
+            let read = self.db.run(async |db| self.declarations.foreign_types(db).await);
+            if let Some(foreign) = step("check for other pipelines", read).await {
                 if foreign.iter().any(|name| !known.contains(name)) {
                     tracing::warn!(job_types = ?foreign, "{OTHER_PIPELINE}");
                 }

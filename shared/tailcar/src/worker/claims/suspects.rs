@@ -74,12 +74,12 @@ impl Exclusion {
         match history.attempts_left {
             1.. if is_suspect(history) => {
                 let guard = self.enter_as_suspect(job_id, patience).await;
-                guard.or_else(|| self.turn_away(|waits| &mut waits.of_suspect))
+                guard.or_else(|| self.record_giving_up(|waits| &mut waits.of_suspect))
             }
             1 => {
                 let guard =
                     timeout(patience, self.last_attempts.read()).await.map(ExclusionGuard::LastAttempt);
-                guard.ok().or_else(|| self.turn_away(|waits| &mut waits.of_last_attempt))
+                guard.ok().or_else(|| self.record_giving_up(|waits| &mut waits.of_last_attempt))
             }
             _ => Some(ExclusionGuard::Other),
         }
@@ -91,8 +91,8 @@ impl Exclusion {
         let (job_id, since) = waits.suspect.clone().filter(|_| self.suspect.try_lock().is_err())?;
         // A job that was turned away up to a lease before this suspect's turn counts as waiting too, since it may not have come
         // back yet.
-        let left = |turned_away: Option<Instant>, leases: u32| {
-            turned_away.filter(|at| *at + lease > since).and((lease * leases).checked_sub(since.elapsed()))
+        let left = |gave_up_at: Option<Instant>, leases: u32| {
+            gave_up_at.filter(|at| *at + lease > since).and((lease * leases).checked_sub(since.elapsed()))
         };
         let left =
             left(waits.of_suspect, SUSPECTS_LEASES).or(left(waits.of_last_attempt, LAST_ATTEMPTS_LEASES))?;
@@ -109,7 +109,7 @@ impl Exclusion {
         Some(ExclusionGuard::Suspect(suspect, last_attempts))
     }
 
-    fn turn_away(&self, kind: fn(&mut Waits) -> &mut Option<Instant>) -> Option<ExclusionGuard<'_>> {
+    fn record_giving_up(&self, kind: fn(&mut Waits) -> &mut Option<Instant>) -> Option<ExclusionGuard<'_>> {
         *kind(&mut self.waits()) = Some(Instant::now());
         None
     }
@@ -174,17 +174,17 @@ pub(super) fn wait(history: &History, leases: &Leases) -> Duration {
         Some(Lease::Ended(since)) => since,
         Some(Lease::Locked) => Duration::ZERO,
     };
-    let (ended_min, watched_min) = if is_culprit(history) && history.attempts_left > 0 {
+    let (ended_min, renewable_min) = if is_culprit(history) && history.attempts_left > 0 {
         // A culprit waits longer, so that jobs with fewer crashes go first.
         let backoff = Backoff { base: leases.length, cap: leases.length * WAIT_LEASES };
         (backoff.delay(history.crashes - SUSPECT_CRASHES, 1.0), leases.length)
     } else {
         (3 * leases.interval(), leases.length / 2)
     };
-    let until_watched = match watched_min.saturating_sub(leases.watched()) {
+    let until_proven = match renewable_min.saturating_sub(leases.renewable_for()) {
         Duration::ZERO => Duration::ZERO,
-        // `watched` grows only with each heartbeat, so checking again sooner would be pointless.
+        // `renewable_for` grows only with each heartbeat, so checking again sooner would be pointless.
         missing => missing.max(leases.interval()),
     };
-    until_watched.max(ended_min.saturating_sub(ended))
+    until_proven.max(ended_min.saturating_sub(ended))
 }

@@ -31,7 +31,7 @@ impl Contact {
 
     /// Returns the time from the end of the last break to the last heartbeat. A break is a gap of more than `gap_max`, and
     /// during one the result is zero.
-    pub fn unbroken(&self, gap_max: Duration) -> Duration {
+    pub fn uninterrupted_for(&self, gap_max: Duration) -> Duration {
         let beats = self.beats();
         let last = beats.last().filter(|last| last.at.elapsed() <= gap_max);
         let first = beats.iter().rfind(|beat| beat.gap > gap_max);
@@ -50,12 +50,15 @@ mod tests {
     #[test]
     fn contact_begins_after_the_last_gap_that_the_caller_counts_as_a_break() {
         let (contact, start, seconds) = (Contact::default(), Instant::now(), Duration::from_secs);
-        assert_eq!(contact.unbroken(seconds(9)), Duration::ZERO);
+        assert_eq!(contact.uninterrupted_for(seconds(9)), Duration::ZERO);
 
         for second in [0, 5, 50, 55, 65, 70, 75] {
             contact.record(start + seconds(second));
         }
 
-        assert_eq!([4, 9, 15, 60].map(|gap| contact.unbroken(seconds(gap)).as_secs()), [0, 10, 25, 75]);
+        assert_eq!(
+            [4, 9, 15, 60].map(|gap| contact.uninterrupted_for(seconds(gap)).as_secs()),
+            [0, 10, 25, 75]
+        );
     }
 }

@@ -86,7 +86,7 @@ impl Heartbeat {
         leases: &Leases,
         has_stopped: bool,
     ) -> Result<(), Error> {
-        let claims = leases.lasting();
+        let claims = leases.long_running();
         let job_ids: Vec<_> = claims.iter().take(JOBS_MAX).map(|claim| claim.job_id().as_str()).collect();
         let running = i32::try_from(leases.held().len()).unwrap_or(i32::MAX);
         let (suspect_id, suspect_wait) = self.exclusion.awaited_suspect(leases.length).unzip();
@@ -131,7 +131,7 @@ impl Heartbeat {
         if let Some(changed_at) =
             self.change_of_server(row.server_started_at, milliseconds(row.server_uptime_ms))
         {
-            leases.doubt_transactions_before(changed_at);
+            leases.set_deadlines_after_restart(changed_at);
         }
         Ok(())
     }

@@ -112,12 +112,12 @@ impl Hold {
 
     /// Extends the lease if the transaction needs that. Returns how long the transaction may take.
     pub async fn before_transaction(&self, mode: FinishMode) -> Result<Duration, Unfinished> {
-        self.secure(self.isolates(mode)).await
+        self.ensure_lease(self.isolates(mode)).await
     }
 
     pub async fn before_handler(&self) -> Result<(), Unfinished> {
         let isolates = self.worker.leases.isolating().contains(&self.job_type);
-        self.secure(isolates).await?;
+        self.ensure_lease(isolates).await?;
         claim::may_start(self, &self.claim, self.won_at.elapsed()).await
     }
 
@@ -144,7 +144,7 @@ impl Hold {
     }
 
     /// Makes sure that nothing starts on a lease that has ended. Returns how long the work may take.
-    async fn secure(&self, isolates: bool) -> Result<Duration, Unfinished> {
+    async fn ensure_lease(&self, isolates: bool) -> Result<Duration, Unfinished> {
         if isolates {
             let limit = self.lease() * ISOLATED_LEASES;
             return self.extend(limit + self.lease()).await.map(|()| limit);

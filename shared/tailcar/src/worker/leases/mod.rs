@@ -35,7 +35,7 @@ use crate::job::values::interval;
 /// stack.
 const IDLE_MIN: Duration = Duration::from_secs(30);
 /// After a restart or a failover of the server, a handler with a transaction of its own gets this many leases to end by itself.
-const DOUBT_LEASES: u32 = 3;
+const AFTER_RESTART_LEASES: u32 = 3;
 
 /// Extends each claim to `lease` from now, if it ends within `if_less_than`. Returns the `claimed_by` of those that
 /// still hold their job, also if their lease had ended.
@@ -156,8 +156,8 @@ impl Leases {
 
     /// Returns for how long this worker has seen that leases can be renewed. A gap of under half a lease does not count as a
     /// break: leases are renewed after a third of their time, so such a gap lets none expire.
-    pub fn watched(&self) -> Duration {
-        self.contact.unbroken(self.length / 2)
+    pub fn renewable_for(&self) -> Duration {
+        self.contact.uninterrupted_for(self.length / 2)
     }
 
     /// Whether the worker has started less than a lease ago.
@@ -173,14 +173,14 @@ impl Leases {
     }
 
     /// Returns the claims that are old enough for [`renew`](Self::renew) to check, oldest first. Most jobs end before that.
-    pub fn lasting(&self) -> Vec<Claim> {
+    pub fn long_running(&self) -> Vec<Claim> {
         let held = self.held();
-        let mut lasting: Vec<_> = held
+        let mut long_running: Vec<_> = held
             .values()
             .filter(|held| !held.is_completed && held.since.elapsed() >= self.interval())
             .collect();
-        lasting.sort_by_key(|held| held.since);
-        lasting.into_iter().map(|held| held.claim.clone()).collect()
+        long_running.sort_by_key(|held| held.since);
+        long_running.into_iter().map(|held| held.claim.clone()).collect()
     }
 
     /// Renews those of `claims` that have used a third of their lease, and stops the handlers of those that are lost.
@@ -204,7 +204,7 @@ impl Leases {
                 held.remove(&holder);
             }
         }
-        self.stop_doubted();
+        self.stop_overdue_handlers();
         self.check_backends(db, &kept).await
     }
 
@@ -212,15 +212,15 @@ impl Leases {
     ///
     /// Such a handler may be waiting on a connection that is lost. The worker cannot see that connection, so it goes by the
     /// time. A job with a single attempt is left alone, since stopping it would make it DEAD.
-    fn doubt_transactions_before(&self, server_changed_at: Instant) {
+    fn set_deadlines_after_restart(&self, server_changed_at: Instant) {
         for held in self.held().values_mut().filter(|held| !held.claim.is_only_attempt()) {
             if held.claim.delegation().taken_at().is_some_and(|at| at < server_changed_at) {
-                held.stop_at.get_or_insert(Instant::now() + self.length * DOUBT_LEASES);
+                held.stop_at.get_or_insert(Instant::now() + self.length * AFTER_RESTART_LEASES);
             }
         }
     }
 
-    fn stop_doubted(&self) {
+    fn stop_overdue_handlers(&self) {
         for held in self.held().values().filter(|held| !held.is_completed) {
             if held.stop_at.is_some_and(|at| at <= Instant::now()) {
                 held.is_backend_gone.send_replace(true);

@@ -40,10 +40,10 @@ impl Renewer {
             let Ok(runtime) = runtime.map_err(|error| report.send(error)) else { return };
             drop(report);
             runtime.block_on(async {
-                let own = BoundedPool::watched_by(Watchdog::new(&reserve(&pools.main), TRY_TIME));
+                let own = BoundedPool::watched_by(Watchdog::new(&dedicated_pool(&pools.main), TRY_TIME));
                 let stopped = tokio::select! {
                     stopped = stopping => stopped,
-                    never = Box::pin(keep(&own, &pools, &leases, &mut heartbeat)) => match never {},
+                    never = Box::pin(keep_renewing(&own, &pools, &leases, &mut heartbeat)) => match never {},
                 };
                 if let Ok(_is_writing) = stopped {
                     drop(own.run_within(TRY_TIME, async |db| heartbeat.write(db, &leases, true).await).await);
@@ -64,16 +64,21 @@ impl Renewer {
 
 /// Returns a pool of one connection, with the options of `pool`. The connection stays open, since the server may have none left
 /// when it is needed.
-fn reserve(pool: &PgPool) -> PgPool {
+fn dedicated_pool(pool: &PgPool) -> PgPool {
     let like_pool = pool.options().clone().min_connections(1).max_connections(1);
     like_pool.acquire_timeout(TRY_TIME).connect_lazy_with((*pool.connect_options()).clone())
 }
 
-async fn keep(own: &BoundedPool, pools: &Pools, leases: &Leases, heartbeat: &mut Heartbeat) -> Infallible {
+async fn keep_renewing(
+    own: &BoundedPool,
+    pools: &Pools,
+    leases: &Leases,
+    heartbeat: &mut Heartbeat,
+) -> Infallible {
     loop {
         // The service may have given its pool a new password.
         own.db().set_connect_options(pools.share_login());
-        let (claims, is_due) = (leases.lasting(), heartbeat.is_due(leases));
+        let (claims, is_due) = (leases.long_running(), heartbeat.is_due(leases));
         let round = async |db: &mut PgConnection| {
             leases.renew(db, &claims).await?;
             if heartbeat.is_due(leases) { heartbeat.write(db, leases, false).await } else { Ok(()) }

@@ -110,7 +110,7 @@ impl Outbox {
             self.reorder.has_backlog = answer.events.len() == wanted;
         }
         if answer.events.len() < wanted {
-            self.rest(&asked, !answer.events.is_empty());
+            self.hand_to_poller(&asked, !answer.events.is_empty());
         }
         self.gate.sift(db, &mut answer.events, |(key, _)| &key.event_id).await?;
         let received = (room != Room::Closed).then(|| answer.events.into_iter().map(received).collect());
@@ -128,7 +128,7 @@ impl Outbox {
     }
 
     /// Hands the destination to the poller, after an exchange that has taken all that was due.
-    fn rest(&mut self, asked: &Exchange<'_>, has_taken: bool) {
+    fn hand_to_poller(&mut self, asked: &Exchange<'_>, has_taken: bool) {
         let is_active = has_taken || !asked.done.is_empty() || !asked.settled.is_empty();
         match self.gate.is_used() {
             // The next jobs of a group can be admitted only now that these are completed, so another exchange follows at once.

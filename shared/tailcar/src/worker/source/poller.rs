@@ -65,8 +65,8 @@ impl Poller {
     pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
             never = self.rescan(upkeep) => never,
-            never = self.look_between_rescans(db) => never,
-            never = self.look_after_activity(db) => never,
+            never = self.poll_between_rescans(db) => never,
+            never = self.poll_after_activity(db) => never,
         }
     }
 
@@ -80,7 +80,7 @@ impl Poller {
                 for name in self.first_due().keys() {
                     starts.entry((*name).to_owned()).or_default();
                 }
-                self.look_and_rescan(db, &mut starts, is_from_start).await;
+                self.poll_and_rescan(db, &mut starts, is_from_start).await;
                 if is_from_start {
                     from_start.record(began.elapsed());
                 } else {
@@ -93,26 +93,26 @@ impl Poller {
     }
 
     /// Goes on polling the idle destinations while rescans are too slow or too seldom to do that.
-    async fn look_between_rescans(&self, db: &BoundedPool) -> Infallible {
+    async fn poll_between_rescans(&self, db: &BoundedPool) -> Infallible {
         loop {
             if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
-                self.look(db).await;
+                self.poll(db).await;
             }
         }
     }
 
     /// Polls within milliseconds after a job or an enqueue, since more work is likely then. The pause doubles until it reaches
     /// [`IDLE`], from where the other two loops take over.
-    async fn look_after_activity(&self, db: &BoundedPool) -> Infallible {
+    async fn poll_after_activity(&self, db: &BoundedPool) -> Infallible {
         let mut hints = hint::subscribe();
-        let (mut pause, mut look_at) = (IDLE, Instant::now() + IDLE);
+        let (mut pause, mut poll_at) = (IDLE, Instant::now() + IDLE);
         loop {
             let was_resting = pause == IDLE;
             tokio::select! {
-                () = sleep_until(look_at), if !was_resting => {
-                    let has_woken = self.look(db).await;
+                () = sleep_until(poll_at), if !was_resting => {
+                    let has_woken = self.poll(db).await;
                     pause = (pause * 2).clamp(if has_woken { ACTIVE } else { HINTED }, IDLE);
-                    look_at = Instant::now() + pause;
+                    poll_at = Instant::now() + pause;
                 }
                 () = self.activity.notified() => pause = pause.min(ACTIVE),
                 hint = hints.recv() => {
@@ -122,7 +122,7 @@ impl Poller {
                 }
             }
             let latest = Instant::now() + pause;
-            look_at = if was_resting { latest } else { look_at.min(latest) };
+            poll_at = if was_resting { latest } else { poll_at.min(latest) };
         }
     }
 
@@ -162,12 +162,12 @@ impl Poller {
     }
 
     /// Looks at the idle destinations. Returns whether any has work.
-    async fn look(&self, db: &BoundedPool) -> bool {
-        self.look_and_rescan(db, &mut Starts::new(), false).await
+    async fn poll(&self, db: &BoundedPool) -> bool {
+        self.poll_and_rescan(db, &mut Starts::new(), false).await
     }
 
-    /// Like [`look`](Self::look), but also rescans each destination in `starts`, and stores there where its next rescan begins.
-    async fn look_and_rescan(&self, db: &BoundedPool, starts: &mut Starts, is_from_start: bool) -> bool {
+    /// Like [`poll`](Self::poll), but also rescans each destination in `starts`, and stores there where its next rescan begins.
+    async fn poll_and_rescan(&self, db: &BoundedPool, starts: &mut Starts, is_from_start: bool) -> bool {
         let idle: Vec<_> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
         if idle.is_empty() && starts.is_empty() {
             return false;

@@ -16,7 +16,7 @@ use tracing::warn;
 use self::connections::Connections;
 pub(super) use self::permits::{Permit, Permits};
 pub(super) use self::prefetch::Prefetch;
-use self::sharing::Sharers;
+use self::sharing::Members;
 use super::leases::Hold;
 use crate::Failure;
 use crate::attempt::host::Host;
@@ -31,12 +31,12 @@ const TOO_LONG: &str =
 pub(super) struct Transactions {
     pub permits: Permits,
     pub connections: Connections,
-    sharers: Sharers,
+    members: Members,
 }
 
 impl Transactions {
     pub fn new(permits: Permits) -> Self {
-        Self { permits, connections: Connections::default(), sharers: Sharers::default() }
+        Self { permits, connections: Connections::default(), members: Members::default() }
     }
 
     /// Applies and completes a job in a transaction of its own.

@@ -23,7 +23,7 @@ const GATHER_TIME: Duration = Duration::from_millis(1);
 /// Jobs share a transaction only within their destination and mode.
 type Kind = (&'static str, FinishMode);
 
-struct Sharer {
+struct Member {
     kind: Kind,
     ready: Arc<Ready<'static>>,
     hold: Arc<Hold>,
@@ -31,27 +31,27 @@ struct Sharer {
 }
 
 #[derive(Default)]
-pub(super) struct Sharers(Mutex<Vec<Sharer>>);
+pub(super) struct Members(Mutex<Vec<Member>>);
 
-impl Sharers {
-    /// Returns whether `sharer` is the first of its kind.
-    fn add(&self, sharer: Sharer) -> bool {
+impl Members {
+    /// Returns whether `member` is the first of its kind.
+    fn add(&self, member: Member) -> bool {
         let mut waiting = self.waiting();
-        let is_first = waiting.iter().all(|other| other.kind != sharer.kind);
-        waiting.push(sharer);
+        let is_first = waiting.iter().all(|other| other.kind != member.kind);
+        waiting.push(member);
         is_first
     }
 
-    fn take(&self, kind: Kind) -> Vec<Sharer> {
-        let mut sharers: Vec<_> = self.waiting().extract_if(.., |sharer| sharer.kind == kind).collect();
+    fn take(&self, kind: Kind) -> Vec<Member> {
+        let mut members: Vec<_> = self.waiting().extract_if(.., |member| member.kind == kind).collect();
         // A job whose lease may be ending is left out. Its own transaction will extend the lease first.
-        sharers.retain(|sharer| sharer.hold.is_certain());
+        members.retain(|member| member.hold.is_certain());
         // Earlier windows go first, because the work on a later one may build on them.
-        sharers.sort_by(|one, other| one.ready.window.cmp(&other.ready.window));
-        sharers
+        members.sort_by(|one, other| one.ready.window.cmp(&other.ready.window));
+        members
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Vec<Sharer>> {
+    fn waiting(&self) -> MutexGuard<'_, Vec<Member>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -63,10 +63,10 @@ impl Transactions {
         hold: &Arc<Hold>,
     ) -> Result<(), Unfinished> {
         let (kind, (reply, done)) = ((hold.destination(), ready.effects.finish_mode()), oneshot::channel());
-        if self.sharers.add(Sharer { kind, ready: Arc::clone(ready), hold: Arc::clone(hold), reply }) {
+        if self.members.add(Member { kind, ready: Arc::clone(ready), hold: Arc::clone(hold), reply }) {
             sleep(GATHER_TIME).await;
             let _permit = self.permits.take(hold.destination()).await;
-            Box::pin(self.share(self.sharers.take(kind))).await;
+            Box::pin(self.share(self.members.take(kind))).await;
         }
         // If the reply was dropped, the shared transaction has not finished this job.
         match done.await {
@@ -75,23 +75,23 @@ impl Transactions {
         }
     }
 
-    async fn share(&self, mut sharers: Vec<Sharer>) {
-        let [Sharer { hold, .. }, _, ..] = &sharers[..] else { return };
+    async fn share(&self, mut members: Vec<Member>) {
+        let [Member { hold, .. }, _, ..] = &members[..] else { return };
         let transaction =
-            Transaction::of(sharers.iter().map(|sharer| &*sharer.ready)).with_settings(hold.settings());
+            Transaction::of(members.iter().map(|member| &*member.ready)).with_settings(hold.settings());
         let Ok(mut connection) = self.connections.begin(&transaction, hold, Instant::now()).await else {
             return;
         };
         let done = transaction.run(&mut connection.open, SHARED_TIME_MAX, &**hold).await;
         match done.inspect_err(|aborted| aborted.dispose_of(connection.open)) {
-            Ok(done) => sharers.drain(..done).for_each(|sharer| drop(sharer.reply.send(Ok(())))),
+            Ok(done) => members.drain(..done).for_each(|member| drop(member.reply.send(Ok(())))),
             // This job's rows may be committed, so it must not be applied again.
             Err(Aborted::EndedBy(position)) => {
-                drop(sharers.remove(position).reply.send(Err(Unfinished::TransactionEnded)));
+                drop(members.remove(position).reply.send(Err(Unfinished::TransactionEnded)));
             }
             Err(_) => {
                 info!(
-                    jobs = sharers.len(),
+                    jobs = members.len(),
                     "the jobs could not be finished together; each is finished alone"
                 );
             }
