@@ -5,45 +5,50 @@ use std::time::{Duration, Instant};
 use crate::job::Backoff;
 use crate::job::words::words;
 
-/// How soon a message that matches no job comes back. With the queue's `maxReceiveCount` it then reaches the
-/// dead-letter queue within minutes.
+/// How soon a message that matches no job is delivered again. The wait is short, so that the message exceeds the queue's
+/// `maxReceiveCount` and reaches the dead-letter queue within minutes.
 const UNMATCHED_WAIT: Duration = Duration::from_secs(10);
-/// The first wait of a message whose job could not be claimed now, and the wait after another consumer has taken the job over.
+/// How long a message stays hidden the first time that its job cannot be claimed. It is also the wait after another consumer has
+/// taken the job over.
 const SOON: Duration = Duration::from_secs(1);
-/// The longest wait of a message whose job was locked, or for which there was no time.
+/// The longest that a message stays hidden if its job's row was locked, or if the Lambda invocation had no time left to start the
+/// job.
 const TURN_MAX: Duration = Duration::from_mins(5);
 /// The longest wait of a message while the database is unavailable. It is far below a visibility timeout, so that work resumes
 /// soon after an outage.
 const OUTAGE_MAX: Duration = Duration::from_mins(1);
 
 words! {
-    /// The database's answer to one message. The claim statement tests the variants in order.
+    /// The result of trying to claim the job of one message. If several variants apply, the claim statement returns the first.
     Answer {
-        /// The message is unreadable, or names an unknown job, a job of another destination, or a redrive that has not
-        /// happened.
+        /// The message is unreadable, or names an unknown job or a job of another destination, or has a higher redrive generation
+        /// than its job.
         Unmatched = "unmatched",
-        /// The message's generation is older than the job's.
+        /// The message was sent before an operator redrove the job, so a newer message replaces it.
         Superseded = "superseded",
         /// The job has succeeded or is DEAD.
         Finished = "finished",
-        /// Somebody holds the job: a live lease, or a lock on its row at this instant.
+        /// Another consumer has claimed the job and its lease has not ended, or the job's row is locked at this instant.
         Held = "held",
-        /// The job waits for its time or its next attempt, or its whole destination is paused.
+        /// The job is not due yet, because it is scheduled for later or waits for a retry, or because its whole destination is
+        /// paused.
         Early = "early",
         /// Like `Early`, but the wait is spent in the outbox, for example because it is long or the destination is paused. The
         /// job's event is NEW again, and brings another message when it is due.
         InOutbox = "in_outbox",
-        /// The job's window was corrected, or this is the failure job of a job that has been redriven. The job is DEAD now.
+        /// The job is obsolete, and is DEAD now. Either the data that it works on has been corrected since it was enqueued, or it
+        /// was enqueued to handle the death of another job, which has since been redriven.
         Stale = "stale",
         /// The job has waited longer than its `max_age`, and is DEAD now.
         Expired = "expired",
         /// The job's attempts are used up, and it is DEAD now.
         Exhausted = "exhausted",
-        /// The job may run, but only alone. Either it may have killed its last holder, or it has a single attempt left, which
-        /// another job must not use up by killing the process. A job with a large payload gets this answer too, even if it is
-        /// stale, expired or exhausted, so that no batch holds many such payloads in memory.
+        /// The job was not claimed, because it must not run beside other jobs. Either it may have killed the process that last
+        /// ran it, or it has a single attempt left, which another job must not use up by killing the process. A job with a large
+        /// payload gets this answer too, even if it is stale, expired or exhausted, so that no batch holds many such payloads in
+        /// memory.
         Suspect = "suspect",
-        /// The job is ours until the lease ends.
+        /// The caller has claimed the job, and holds it until the lease ends.
         Won = "won",
     }
 }
@@ -64,8 +69,8 @@ impl Answer {
 
     /// Decides what happens to a message that has got this answer, and has been delivered `receives` times.
     ///
-    /// Without a `wait` the job's row was locked. That is usually brief, but the lock of a frozen sandbox lasts
-    /// until the server ends it.
+    /// For `Held`, a missing `wait` means that the job's row was locked. A lock is usually brief, but one from a frozen Lambda
+    /// process lasts until the server ends that session. So the message waits longer with each delivery.
     pub(crate) fn action(self, wait: Option<Duration>, receives: u32) -> MessageAction {
         match self {
             Self::Unmatched => MessageAction::keep_for(UNMATCHED_WAIT),
@@ -88,20 +93,21 @@ pub(crate) enum MessageAction {
 }
 
 impl MessageAction {
-    /// Keeps the message of a job that was not claimed, because there was no time or its row was locked.
+    /// Postpones the message of a job that was not claimed, for example because its row was locked or the Lambda invocation had
+    /// no time left.
     ///
-    /// Each wait is twice as long as the last, up to [`TURN_MAX`]. Otherwise a message that only waits would
-    /// reach the queue's `maxReceiveCount`.
+    /// The wait doubles with each delivery, up to [`TURN_MAX`]. With a short fixed wait, the message would soon exceed the
+    /// queue's `maxReceiveCount` and be dead-lettered, although nothing is wrong with its job.
     pub(crate) fn next_turn(receives: u32) -> Self {
         Self::keep_for(Backoff { base: SOON, cap: TURN_MAX }.delay(receives, 1.0))
     }
 
-    /// Keeps the message of a job whose claim or outcome could not be written, because the database was unavailable.
+    /// Postpones the message of a job whose claim or outcome could not be written, because the database was unavailable.
     pub(crate) fn after_outage(receives: u32) -> Self {
         Self::keep_for(Backoff { base: SOON, cap: OUTAGE_MAX }.delay(receives, 1.0))
     }
 
-    /// Keeps the message of a job that somebody else has claimed.
+    /// Briefly postpones the message of a job that was cancelled or taken over while it ran here.
     pub(crate) fn soon() -> Self {
         Self::keep_for(SOON)
     }

@@ -9,12 +9,13 @@ use super::Unfinished;
 use crate::handler::Failure;
 use crate::process::time_left::TimeLeft;
 
-/// The time at the end of an invocation that is reserved for giving jobs back.
+/// The time at the end of a Lambda invocation that is reserved for releasing the jobs that have not finished.
 const RESERVE: Duration = Duration::from_secs(1);
-/// A job that has run for this share of the batch's time is too slow by itself, and loses an attempt. With a smaller share, the
-/// other jobs of the batch may be why it did not finish.
+/// A job that is stopped at the deadline loses an attempt only if it has run for at least this share of the batch's time, and so
+/// is too slow by itself. With a smaller share, the other jobs of the batch may be why it did not finish.
 const OWN_SHARE: f64 = 0.9;
-/// How many times as long as the slowest job before it a job is expected to take at most.
+/// A safety factor for starting another job: the remaining time must be at least this many times what the slowest job of the
+/// batch has taken.
 const MARGIN: f64 = 1.5;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,18 +37,21 @@ impl Deadline {
         self.until_end().saturating_sub(RESERVE)
     }
 
-    /// The time that remains, including the reserve for giving jobs back.
+    /// The time until the Lambda invocation ends. Unlike [`Self::remaining`], it includes the time that is reserved for releasing
+    /// jobs.
     pub(crate) fn until_end(&self) -> Duration {
         self.end.map_or(Duration::MAX, |end| end.remaining())
     }
 
-    /// Whether there is time to start a job that must run alone, if the slowest work before it took `needed`. This may be the
-    /// job's last attempt, so it also needs at least half of the batch's time.
+    /// Whether the invocation has time to start a job that must not run beside others, given that the slowest job so far took
+    /// `needed`. This may be the job's last attempt, so at least half of the batch's time must be left as well.
     pub(crate) fn has_room_for(&self, needed: Duration) -> bool {
         self.remaining() >= needed.mul_f64(MARGIN).max(self.length / 2)
     }
 
-    /// Returns the reason for a job that the deadline has stopped in `stage`, after its handler had run for `worked` in all.
+    /// Classifies a job that was stopped in `stage` because the invocation's time ran out, after its handler had run for `worked`
+    /// in all. If the job had nearly all of the batch's time, it has failed. Otherwise it was only cut off, which normally costs
+    /// no attempt.
     pub(crate) fn missed(&self, stage: &'static str, worked: Duration) -> Unfinished {
         let why = format!("{stage} was stopped: the function's time ran out after {worked:.1?} for this job");
         if worked >= self.length.mul_f64(OWN_SHARE) {

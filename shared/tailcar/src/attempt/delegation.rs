@@ -1,8 +1,8 @@
 //! Handlers that complete their own job. An external handler can take the [finish statement](crate::Job::finish_statement), and
 //! run it in a transaction of its own, with any driver.
 //!
-//! From then on Tailcar never completes that job, and the handler's result proves nothing: it may return `Ok` without a commit,
-//! or fail after one. The job is done if and only if the database says so.
+//! Once a handler has asked for that statement, Tailcar never completes the job itself. The handler's result then proves nothing:
+//! it may return `Ok` without a commit, or fail after one. The job is done if and only if the database says so.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,14 +17,15 @@ use super::{Attempt, Unfinished};
 use crate::process::telemetry::Chain;
 use crate::{Failure, Statement};
 
-/// The finish statement. It locks the job against any takeover, so it also sets an idle timeout. Otherwise a process that froze
-/// before its commit would block the job for ever.
+/// The SQL statement that a handler runs in a transaction of its own to complete its job. It locks the job's row, which prevents
+/// any takeover, so it also sets an idle timeout. Otherwise a process that froze before its commit would block the job for ever.
 const FINISH: &str = "\
     select set_config('idle_in_transaction_session_timeout', '30s', true) \
       from tailcar_outbox.tailcar_finish(split_part($1::text, ' ', 1), \
                                          set_config('tailcar.claim', split_part($1::text, ' ', 2), true)::uuid)";
 
-/// The finish statement of a job with a single attempt. A lock timeout would make such a job DEAD, so this one waits for locks.
+/// The variant of [`FINISH`] for a job that is allowed only one attempt. It waits for a lock on the job's row instead of timing
+/// out, since a failure would make the job DEAD.
 const FINISH_ONLY_ATTEMPT: &str = "\
     select set_config('idle_in_transaction_session_timeout', '30s', true) \
       from tailcar_outbox.tailcar_finish(split_part($1::text, ' ', 1), \
@@ -38,7 +39,8 @@ const NOT_COMMITTED: &str = "its handler took the finish statement, and returned
 const CONTENTION: [&str; 3] = ["could not serialize access", "deadlock detected", "due to lock timeout"];
 const CONCURRENT_UPDATE: &str = "could not serialize access due to concurrent update";
 
-/// Records whether the handler has taken a claim's finish statement. All copies of the claim share it.
+/// Records whether the handler has asked for the SQL statement that completes its job, in order to run it in a transaction of its
+/// own. All copies of a claim share this record.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delegation(Arc<Flags>);
 
@@ -63,7 +65,8 @@ impl Delegation {
         self.0.taken_at.get().copied()
     }
 
-    /// Records that Tailcar's own library in another process has seen the commit, so the database need not be asked.
+    /// Records that the handler's transaction has committed the job's completion, so that the database need not be asked. This is
+    /// for a handler in a child process, where Tailcar's own library runs the commit and reports it.
     pub(crate) fn mark_committed(&self) {
         self.0.is_committed.store(true, Ordering::SeqCst);
     }
@@ -77,8 +80,8 @@ impl PartialEq for Delegation {
 
 impl Eq for Delegation {}
 
-/// Asks the database whether a handler that took the finish statement has completed its job. `unfinished` is why the handler
-/// did not return `Ok`, if it did not.
+/// Asks the database whether the job is done, after its handler has asked for the SQL statement that completes the job in the
+/// handler's own transaction. `unfinished` is why the handler did not return `Ok`, if it did not.
 pub(super) async fn confirm_completion(
     host: &dyn Host,
     attempt: &Attempt,
@@ -87,7 +90,8 @@ pub(super) async fn confirm_completion(
     if attempt.claim.delegation().0.is_committed.load(Ordering::SeqCst) {
         return Ok(());
     }
-    // If the database does not answer, the job is given back. That changes nothing if the job was completed after all.
+    // If the database does not answer, the caller releases the job to run again. That is safe even if the handler has completed
+    // the job, because releasing a completed job changes nothing.
     let is_done = host.finish(&attempt.claim, Step::Confirm).await;
     match (is_done.map_err(Unfinished::blocked)?, unfinished) {
         (true, None) => Ok(()),
@@ -105,7 +109,9 @@ pub(super) async fn confirm_completion(
     }
 }
 
-/// Recognises a failure that Tailcar's own locks and updates may have caused, which must not cost the job an attempt.
+/// Recognises a handler's failure that is a conflict between transactions, such as a deadlock. Tailcar's own locks and lease
+/// renewals may have caused it, so it becomes `Blocked`, which costs the job no attempt. It stays a failure only if the next
+/// attempt would meet the same conflict. Returns `None` for any other failure.
 fn of_contention(host: &dyn Host, unfinished: &Unfinished) -> Option<Unfinished> {
     let Unfinished::Failed(stage, Failure::Transient(source)) = unfinished else { return None };
     let why = Chain(&**source).to_string();

@@ -1,8 +1,8 @@
-//! The two types that describe the end of a claim. An [`End`] is what a host asks the database to record, and an [`Outcome`] is
-//! what the database has recorded. The two can differ: a retry makes the job DEAD if that was its last attempt, and any request
-//! comes too late if the job has been cancelled.
+//! The two types that describe the end of a claim. An [`End`] is what a worker or a Lambda consumer asks the database to record,
+//! and an [`Outcome`] is what the database has recorded. The two can differ: a retry makes the job DEAD if that was its last
+//! attempt, and any request comes too late if the job has been cancelled.
 //!
-//! This is the only module that knows the words which SQL and the metrics use for them.
+//! Only this module converts the two types to and from the strings that the SQL functions and the metrics use.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use super::finish::Step;
 use crate::job::DeadReason;
 use crate::job::values::milliseconds;
 
-/// How a host asks for a claim to end. Each duration is the wait until the job's next attempt.
+/// A request to the database to end a claim in a certain way. Each duration is the wait until the job's next attempt.
 #[derive(Clone)]
 pub(crate) enum End {
-    /// The job is done, or its handler may have completed it.
+    /// Completes the job, or checks whether its handler has completed it in a transaction of its own.
     Finish(Step),
     /// The handler has failed, which uses up an attempt.
     Retry(Duration),
@@ -22,7 +22,7 @@ pub(crate) enum End {
     Crash(Duration),
     /// Something other than the job has interrupted the attempt, so the attempt is not counted.
     Release(Duration, Interruption),
-    /// The handler has snoozed its job.
+    /// The handler has asked for its job to run again later (a snooze), which uses up no attempt.
     Defer(Duration),
     /// Like `Defer`, but the job has no handler. The console reports this wait as a problem, which it does not do for a snooze.
     AwaitHandler(Duration),
@@ -34,8 +34,8 @@ pub(crate) enum End {
     Bury(DeadReason),
 }
 
-/// What has interrupted an attempt through no fault of its job. It is stored with the job, so that the console can give the
-/// right advice.
+/// What has interrupted an attempt through no fault of its job. The cause is stored with the job, so that the web console can
+/// tell an operator what to fix.
 #[derive(Clone, Copy)]
 pub(crate) enum Interruption {
     Lock,
@@ -54,12 +54,13 @@ pub(crate) enum Outcome {
     Dead,
     /// The job will run again.
     GivenBack {
-        /// The metrics' word for why the job was given back.
+        /// The label under which the metrics count this outcome: `retried`, `released` or `deferred`.
         label: &'static str,
-        /// How long the job's message has to wait. It is `None` if the job waits in the outbox, and gets a new message later.
+        /// How long the job's message has to stay hidden in its queue. `None` means that the message can be deleted, because the
+        /// outbox sends a new one when the job is due.
         wait: Option<Duration>,
     },
-    /// The claim no longer held the job, so nothing was changed.
+    /// The job had been cancelled or taken over, so nothing was changed.
     Lost,
     /// The database did not respond, so the request may or may not have been recorded.
     Unknown,
@@ -87,7 +88,7 @@ impl End {
         }
     }
 
-    /// Reads the row with which those SQL functions have responded to this request.
+    /// Converts the row that `tailcar_give_back` or `tailcar_end_claims` has returned for this request into an [`Outcome`].
     pub(crate) fn outcome(&self, outcome: &str, wait_ms: Option<i64>) -> Outcome {
         let label = match self {
             Self::Release(..) | Self::Skip(_) => "released",

@@ -23,16 +23,17 @@ use crate::fault::FaultPoint;
 use crate::job::words::words;
 use crate::process::telemetry::Chain;
 
-/// The shortest and the longest timeout of one completion. The shortest fits into what is left of an invocation after its
-/// deadline.
+/// The lower and the upper bound of the timeout for a statement that completes jobs. In Lambda, handlers are stopped a second
+/// before the invocation ends, and the lower bound fits into that second.
 const COMPLETION_TIME: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(5));
 
 words! {
-    /// What has become of one of several jobs that were to be completed.
+    /// The result for one job of a statement that completes several.
     Completion {
         /// The job has succeeded in this attempt.
         Done = "done",
-        /// Somebody has locked the job, perhaps to cancel it. The claim still holds it.
+        /// The job was not completed, because another transaction has locked its row, perhaps to cancel it. The claim is still
+        /// valid.
         Locked = "locked",
         /// The job was cancelled or taken over.
         Lost = "lost",
@@ -47,7 +48,8 @@ impl Completion {
     }
 }
 
-/// The columns that a claim must match, for several claims.
+/// The values that identify several claims, as parallel arrays for SQL. A statement changes a job's row only if the row still has
+/// all four values of its claim.
 pub(crate) struct Guards<'a> {
     pub job_ids: Vec<&'a str>,
     pub claimed_by: Vec<Uuid>,
@@ -66,13 +68,15 @@ impl<'a> Guards<'a> {
     }
 }
 
-/// Marks the jobs of `claims` SUCCEEDED, in the transaction that holds their effects. Returns the `claimed_by` of the claims
-/// that still held their job. If a claim is missing whose job has written rows, the caller must roll back.
+/// Marks the jobs of `claims` SUCCEEDED, in the transaction in which their handlers have written their rows. Returns the
+/// `claimed_by` tokens of the claims that still held their job. If a token is missing and that job has written rows, the caller
+/// must roll back.
 ///
-/// A success also resets the length of the destination's next pause, since a service that refuses some calls may still take
-/// others.
+/// A destination pauses when a handler reports that a service is busy, each time for longer. A success resets that backoff, since
+/// a service that refuses some calls may still take others.
 ///
-/// It fails within 50 ms if a writer has locked one of the jobs to cancel it, so that the two cannot deadlock.
+/// The statement fails within 50 ms if another transaction has locked one of the jobs to cancel it, so that the two transactions
+/// cannot deadlock.
 pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Uuid>, Error> {
     let guards = Guards::of(claims);
     let runs_ms: Vec<_> = claims.iter().map(|claim| claim.run_time().as_millis()).collect();
@@ -138,7 +142,8 @@ pub(crate) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Resul
     Ok(done)
 }
 
-/// Completes a job that writes no rows. While the database is unavailable it tries again, until the host's deadline.
+/// Completes a job that writes no rows. While the database is unavailable it tries again: in Lambda until the invocation's
+/// deadline, and in a worker without a limit.
 pub(crate) async fn record(host: &dyn Host, claim: &Claim) -> Result<(), Unfinished> {
     match host.finish(claim, Step::Complete).await {
         Ok(true) => Ok(()),
@@ -148,17 +153,18 @@ pub(crate) async fn record(host: &dyn Host, claim: &Claim) -> Result<(), Unfinis
     }
 }
 
-/// [`complete`] or [`confirm`], outside any transaction.
+/// Which of the two statements [`complete`] and [`confirm`] to run for jobs that have no open transaction.
 #[derive(Clone, Copy)]
 pub(crate) enum Step {
     /// Completes jobs that write no rows.
     Complete,
-    /// Asks whether their handlers have completed the jobs.
+    /// Asks whether handlers have completed their jobs in transactions of their own.
     Confirm,
 }
 
 impl Step {
-    /// Runs this step for one claim. While the database is unavailable, the statement is repeated until the deadline.
+    /// Completes the job of `claim`, or checks whether its handler has. While the database is unavailable, the statement is
+    /// repeated until the deadline.
     pub(super) async fn with_retries(
         self,
         db: &PgPool,
@@ -184,7 +190,8 @@ impl Step {
         self.within(db, claims, limit).await
     }
 
-    /// Runs this step once. It gives up after `limit`, since a connection to a server that has died may stay silent for ever.
+    /// Completes the jobs of `claims`, or checks whether their handlers have, without retries. It gives up after `limit`, since a
+    /// connection to a server that has died may stay silent for ever.
     pub(crate) async fn within(
         self,
         db: &PgPool,

@@ -1,10 +1,11 @@
 //! The statements that end a claim whose job was not done. The job then waits for another attempt, or is DEAD.
 //!
-//! Each end is one statement, that of `tailcar_give_back`, with the same guards as in [`finish`](super::finish).
+//! Each of them calls the SQL function `tailcar_give_back`, directly or through `tailcar_pause_group`. Like the statements in
+//! [`finish`](super::finish), it changes the job only if the row still matches the claim.
 //!
-//! The claim has already counted the attempt. After a failure of the job itself, [`retry`] leaves it counted, while
-//! [`release`], [`defer`] and [`skip`] subtract it again. So two claims of a job can have the same attempt number. They never
-//! have the same `claimed_by`, so the guards still tell them apart.
+//! The claim has already counted the attempt. After a failure of the job itself, [`retry`] leaves it counted, while [`release`],
+//! [`defer`] and [`skip`] subtract it again. So two claims of a job can have the same attempt number. They never have the same
+//! `claimed_by`, so the SQL function still tells them apart.
 //!
 //! A job waits in the outbox, and not in the queue, if its wait is over a minute, if it is in a group, or if its destination is
 //! paused or has a rate. The same statement then makes the job's event NEW again, and the message can be deleted.
@@ -29,25 +30,26 @@ use crate::job::values::{error_text, interval};
 /// The time at the end of an invocation that is reserved for telling the queue what to do with the message.
 const RESERVE: Duration = Duration::from_millis(400);
 
-/// What happened when a job was given back.
+/// What has become of a job whose claim was ended without completing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "it says what to do with the message"]
 pub enum ClaimEnd {
-    /// RETRY, due after this wait on the database's clock.
+    /// The job has the status RETRY, and is due after `wait` by the database's clock. Keep its message hidden until then.
     Waiting {
-        /// In milliseconds, rounded up.
+        /// The time until the job is due, rounded up to whole milliseconds.
         wait: Duration,
     },
-    /// RETRY, and its event is NEW again. Delete the message.
+    /// The job has the status RETRY, and the outbox sends a new message when it is due. Delete the current message.
     InOutbox,
-    /// DEAD: this was the last allowed attempt.
+    /// The job is DEAD, because this was its last allowed attempt or it has failed permanently.
     Dead,
     /// The claim no longer holds the job; nothing was changed.
     Lost,
 }
 
 impl ClaimEnd {
-    /// Converts an outcome for the callers of this module's public functions, which cannot complete a job.
+    /// Converts an outcome to the result type of this module's public functions. Those never complete a job, and return an error
+    /// if the database does not respond, so `Done` and `Unknown` do not occur.
     fn of(outcome: Outcome) -> Self {
         match outcome {
             Outcome::GivenBack { wait: Some(wait), .. } => Self::Waiting { wait },
@@ -58,7 +60,7 @@ impl ClaimEnd {
     }
 }
 
-/// Gives back a job that could not be done because of time, a lock or a connection: RETRY after `delay`.
+/// Ends the claim of a job that ran out of time, or met a lock or a lost connection. The job runs again after `delay`.
 ///
 /// This costs no attempt, except every 20th time in a row, when it does the same as [`retry`].
 pub async fn release(
@@ -70,8 +72,8 @@ pub async fn release(
     record(db, claim, &End::Release(delay, Interruption::Other), why).await.map(ClaimEnd::of)
 }
 
-/// Gives back a job whose handler said *later* or *busy*: RETRY after `delay`. Only the job's `max_age`
-/// limits how often.
+/// Ends the claim of a job whose handler has snoozed it, or has reported a busy service. The job runs again after `delay`. This
+/// costs no attempt, so only the job's `max_age` limits how often it can happen.
 pub async fn defer(
     db: impl PgExecutor<'_>,
     claim: &Claim,
@@ -81,7 +83,7 @@ pub async fn defer(
     record(db, claim, &End::Defer(delay), why).await.map(ClaimEnd::of)
 }
 
-/// Like [`defer`], and no other job of its group starts until this one is due.
+/// Snoozes the job like [`defer`], and also keeps the other jobs of its group from starting until this job is due again.
 pub async fn pause_group(
     db: impl PgExecutor<'_>,
     claim: &Claim,
@@ -91,7 +93,8 @@ pub async fn pause_group(
     record(db, claim, &End::PauseGroup(delay), why).await.map(ClaimEnd::of)
 }
 
-/// Gives back a job that was not started, such as in a pause: RETRY after `delay`, and nothing is counted.
+/// Ends the claim of a job whose handler was not started, for example because its destination was paused. The job runs again
+/// after `delay`, and loses no attempt.
 pub async fn skip(
     db: impl PgExecutor<'_>,
     claim: &Claim,
@@ -101,8 +104,8 @@ pub async fn skip(
     record(db, claim, &End::Skip(delay), why).await.map(ClaimEnd::of)
 }
 
-/// Gives back a job whose handler failed: RETRY, due after `delay`, or DEAD(`ATTEMPTS_EXHAUSTED`) if that was
-/// the last allowed attempt.
+/// Ends the claim of a job whose handler has failed. The job runs again after `delay`, or becomes DEAD with the reason
+/// `ATTEMPTS_EXHAUSTED` if that was its last allowed attempt.
 pub async fn retry(
     db: impl PgExecutor<'_>,
     claim: &Claim,
@@ -112,7 +115,7 @@ pub async fn retry(
     record(db, claim, &End::Retry(delay), last_error).await.map(ClaimEnd::of)
 }
 
-/// Gives the job up: DEAD with `reason`, until an operator redrives it.
+/// Ends the claim and makes the job DEAD with `reason`. The job does not run again unless an operator redrives it.
 pub async fn bury(
     db: impl PgExecutor<'_>,
     claim: &Claim,
@@ -122,7 +125,8 @@ pub async fn bury(
     record(db, claim, &End::Bury(reason.clone()), last_error).await.map(ClaimEnd::of)
 }
 
-/// Like [`record`], but repeats the statement while the database is unavailable, until just before the invocation ends.
+/// Ends the claim as `end` asks, like [`record`]. While the database is unavailable it repeats the statement, until just before
+/// the Lambda invocation ends.
 pub(super) async fn record_with_retries(
     db: &PgPool,
     deadline: Deadline,
@@ -146,7 +150,7 @@ pub(super) async fn record_with_retries(
     }
 }
 
-/// Gives the job back as `end` asks, and stores `why` as its last error.
+/// Ends the claim as `end` asks, and stores `why` as the job's last error.
 async fn record(db: impl PgExecutor<'_>, claim: &Claim, end: &End, why: &str) -> Result<Outcome, Error> {
     if let End::PauseGroup(delay) = *end {
         let ended = sqlx::query!(

@@ -1,7 +1,7 @@
 //! What an attempt needs from its *host*, which is whatever runs it: a batch in a Lambda invocation, or a worker.
 //!
-//! The default methods are those of Lambda. A worker overrides most of them, because it has no deadline, can be interrupted,
-//! and records the outcomes of many jobs in one statement.
+//! The trait's default methods implement the behaviour in Lambda. A worker overrides most of them, because it has no deadline,
+//! can be interrupted, and records the outcomes of many jobs in one statement.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
@@ -49,13 +49,15 @@ pub(crate) trait Host: Sync {
         }
     }
 
-    /// Tells the host that a handler's own transaction has failed on a concurrent update, which a renewal of the lease may have
-    /// caused. Returns advice for the user as an error if the next attempt would fail in the same way.
+    /// Reports that a transaction which the handler ran itself has had a serialization failure. A worker may have caused that by
+    /// renewing the job's lease, and can avoid it in later attempts. If the next attempt would still fail in the same way, the
+    /// error holds advice for the user.
     fn avoid_conflict(&self) -> Result<(), &'static str> {
         Ok(())
     }
 
-    /// Counts a failure in the stage `word`, or a release, for the host's metrics.
+    /// Adds one to the metric for attempts that did not succeed. The argument is the stage that has failed, such as `prepare`, or
+    /// `blocked` for a job that was released through no fault of its own.
     fn count(&self, _word: &'static str) {}
 }
 
@@ -64,12 +66,14 @@ impl dyn Host + '_ {
         &self.pools().main
     }
 
-    /// Runs `step`, and returns whether `claim` has completed its job.
+    /// Completes the job, or only checks whether its handler has, as `step` says. Returns whether the job has succeeded under
+    /// `claim`.
     pub async fn finish(&self, claim: &Claim, step: Step) -> Result<bool, Error> {
         Ok(matches!(self.end(claim, End::Finish(step), "").await?, Outcome::Done))
     }
 
-    /// Runs `work` unless it is interrupted.
+    /// Runs `work`, but drops it and returns the reason as soon as the attempt has to stop, for example because its claim is
+    /// lost.
     pub async fn guard<T>(&self, work: impl Future<Output = T>) -> Result<T, Unfinished> {
         let mut interruption = self.interruption();
         if let Some(unfinished) = interruption.as_mut().now_or_never() {
@@ -82,7 +86,7 @@ impl dyn Host + '_ {
         }
     }
 
-    /// Runs one of Tailcar's own statements, once.
+    /// Runs a statement on a connection outside the job's transaction, with a timeout and without retries.
     pub async fn run<T>(
         &self,
         statement: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Error>,

@@ -1,4 +1,5 @@
-//! One attempt at a claimed job. The same code runs in Lambda and in a worker, and sees either of them as a [host](host::Host).
+//! One attempt at a claimed job. The same code runs in Lambda and in a worker, and reaches what differs between them through the
+//! trait [`Host`].
 //!
 //! The handler's `prepare` does the slow external work, outside any transaction. Its `apply` then writes the job's rows, in the
 //! transaction that also completes the job. If any step fails, the job is *given back*: its claim ends, and the job waits for
@@ -18,8 +19,8 @@
 //! | `finish` | the statements that complete jobs |
 //! | `delegation` | handlers that complete their job in a transaction of their own |
 //! | `unfinished`, `policy` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
-//! | `end` | the types for what a host asks the database to record, and for what was recorded |
-//! | `give_back`, `pause` | the statements that record that decision |
+//! | `end` | the types for the decision that the database is asked to record, and for what it has recorded |
+//! | `give_back`, `pause` | the statements that end the claim of an unfinished job, and that pause a destination |
 //! | `host`, `deadline` | what differs between Lambda and a worker |
 //! | `run_time` | measures how long the handler has run |
 
@@ -64,24 +65,24 @@ use crate::handler::hook::Around;
 use crate::job::{Backoff, WindowRef};
 use crate::process::telemetry::panic_message;
 
-/// The type of the jobs with which `make smoke` tries a deployed stack. They have no effect, so every consumer
-/// completes them without its handler.
+/// The type of the test jobs that `make smoke` sends through a deployed AWS stack. They have no effect, so every consumer
+/// completes them without calling a handler.
 const SMOKE: &str = "tailcar-smoke";
 
-/// An attempt whose handler has nothing more to do, and whether its job is done.
+/// An attempt whose handler has nothing more to do, with its result: `Ok` if the job is done, and otherwise the reason why not.
 pub(crate) type Ended = (Attempt, Result<(), Unfinished>);
 
 #[derive(Debug)]
 pub(crate) struct Attempt {
     pub claim: Claim,
     pub claimed_at: Instant,
-    /// The backoff of the job's type, once its handler is found.
+    /// The backoff between retries of the job's type. It is the default backoff until the job's handler has been looked up.
     pub backoff: Backoff,
-    /// The timeout of the job's type, or else [`Duration::MAX`].
+    /// The timeout of the job's type, or [`Duration::MAX`] if the type has none.
     pub timeout: Duration,
     /// Whether the handler has a `prepare`, and so may have done external work that no rollback undoes.
     pub has_prepared: bool,
-    /// Adds the job, the attempt and the message to every log line about it.
+    /// The tracing span that adds the job's id, the attempt's number and the message's id to every log line of this attempt.
     pub span: Span,
     around: Around,
 }
@@ -116,7 +117,8 @@ impl Attempt {
         }
     }
 
-    /// Runs the handler's `prepare`. Returns the job ready for its transaction, or else the attempt with how it has ended.
+    /// Runs the handler's `prepare`, and returns the job ready for its transaction. `Err` means that no transaction follows, and
+    /// holds the attempt's result. That result is a success if the job is already completed, for example by the handler itself.
     pub(crate) async fn prepare<'d>(
         self,
         handlers: &Arc<impl Dispatch + ?Sized + 'd>,
@@ -127,7 +129,8 @@ impl Attempt {
             let done = Box::pin(finish::record(host, &self.claim)).await;
             return Err((self, done));
         }
-        // If the handler has taken the finish statement, only the database knows whether the job is done.
+        // A handler can ask for the SQL statement that completes its job, and run it in a transaction of its own. If it has asked
+        // (`is_taken`), its result proves nothing, and only the database knows whether the job is done.
         let (attempt, unfinished) = match self.run_handler(handlers, job, host).await {
             Ok(ready) if ready.attempt.claim.delegation().is_taken() => (ready.attempt, None),
             Err((attempt, unfinished)) if attempt.claim.delegation().is_taken() => {
@@ -139,7 +142,8 @@ impl Attempt {
         Err((attempt, done))
     }
 
-    /// Ends the attempt: sets the stop signal, tells the hook, and gives the job back unless it is `done`.
+    /// Ends the attempt. It signals any work that the handler has left running to stop, and reports the result to the user's
+    /// hook. If `done` is an error, it also ends the claim, so that the job runs again later or becomes DEAD.
     pub(crate) async fn end(&self, host: &dyn Host, done: Result<(), Unfinished>) -> Outcome {
         self.claim.stop().set();
         match done.map_err(Unfinished::or_process_error) {
@@ -177,8 +181,9 @@ impl Attempt {
             Ok(prepared) => prepared,
             Err(stopped) => return Err((self, stopped)),
         };
-        // The wait for a transaction does not count towards the type's timeout, so only the deadline can set the stop signal
-        // now.
+        // The stop signal asks the handler to end early. It was set to fire at the type's timeout, but the wait for a transaction
+        // that follows does not count towards that timeout. So it is reset to fire only at the Lambda invocation's deadline, if
+        // any.
         self.claim.stop().set_after(deadline.remaining());
         let prepared_in = began.elapsed();
         self.claim.run_time().set(prepared_in);
@@ -193,8 +198,9 @@ impl Attempt {
         Err((self, unfinished))
     }
 
-    /// Whether the handler has probably failed because the stop signal said that its time is over. Such a failure is reported
-    /// as a timeout, just as if the handler had been dropped.
+    /// Whether the handler has probably failed only because it obeyed the signal to stop at its time limit. That is assumed if
+    /// the limit has passed (`is_late`), the handler has subscribed to the signal, and the failure is transient. The caller then
+    /// reports a timeout, as it does for a handler that had to be dropped.
     fn is_reaction_to_stop(&self, failure: &Failure, is_late: bool) -> bool {
         is_late && self.claim.stop().is_watched() && matches!(failure, Failure::Transient(_))
     }
@@ -211,10 +217,11 @@ impl Ready<'_> {
         self.attempt.timeout.saturating_sub(self.prepared_in)
     }
 
-    /// Writes the job's effects into `tx`.
+    /// Runs the handler's `apply`, which writes the job's rows in the transaction `tx`.
     pub(crate) async fn apply(&self, tx: &mut PgConnection) -> Result<(), Unfinished> {
         let (apply, began) = (self.attempt.around.run(caught(self.effects.apply(tx))), Instant::now());
-        // If `apply` is dropped halfway, the run time must be unknown. The time of `prepare` alone would be too short.
+        // The stored run time covers only `prepare` so far. It is cleared, so that it reads as unknown, and not as too short, if
+        // this future is dropped during `apply`.
         self.attempt.claim.run_time().clear();
         let applied = apply.instrument(self.attempt.span.clone()).await;
         self.attempt.claim.run_time().set(self.prepared_in + began.elapsed());

@@ -1,8 +1,8 @@
 //! Finds out whether a handler has itself committed or rolled back its job's transaction.
 //!
-//! The handler's rows may then be committed without the job's completion, so the job must not run again. Each transaction
-//! begins with a savepoint, and if that is gone, the handler has ended the transaction. A cursor that makes such a commit fail
-//! would be simpler, but RDS Proxy pins each connection that declares one.
+//! If it has, the handler's rows may be committed without the job's completion, so the job must not run again. Each transaction
+//! begins with a savepoint, and if that is gone, the handler has ended the transaction. It would be simpler to make such a commit
+//! fail, with a cursor `with hold` whose query fails. But RDS Proxy stops sharing a connection that declares a cursor.
 
 use std::time::Duration;
 
@@ -13,13 +13,16 @@ use super::host::Host;
 use super::session::Open;
 use crate::fault::FaultPoint;
 
-/// A connection that has not answered after this time probably still runs a statement of the stopped handler.
+/// If the connection of a stopped handler has not answered after this time, it probably still runs one of the handler's
+/// statements. The server is then asked about the transaction on another connection.
 const BUSY_TIME: Duration = Duration::from_millis(100);
-/// The timeout of the check on a stopped handler. It must fit into the time that a worker's shutdown has for releasing jobs.
+/// The timeout for finding out whether a stopped handler has ended its transaction. It must fit into the 5 s that a stopping
+/// worker has for releasing its jobs.
 const CHECK_TIME: Duration = Duration::from_secs(3);
 
-/// Whether a handler that has returned has ended the transaction. The check rolls back to the savepoint, which works even after
-/// a failed statement.
+/// Whether a handler that has returned has itself committed or rolled back the job's transaction. The check rolls back to the
+/// savepoint from the start of the transaction, which works even after a failed statement, and fails if the transaction has
+/// ended.
 pub(super) async fn has_ended(tx: &mut PgConnection) -> sqlx::Result<bool> {
     const NO_TRANSACTION: &str = "25P01";
     const NO_SAVEPOINT: &str = "3B001";
@@ -34,10 +37,11 @@ pub(super) async fn has_ended(tx: &mut PgConnection) -> sqlx::Result<bool> {
     }
 }
 
-/// Whether a handler that was stopped has ended the transaction. Its connection may still be running a statement, so the server
-/// is also asked on another connection. Without an answer in time, the handler is not blamed.
+/// Whether a handler that was stopped midway had itself committed or rolled back the job's transaction. Its connection may still
+/// be running a statement, so the server is also asked on another connection. If neither answers in time, the result is `false`.
 ///
-/// `expects_savepoint` is false if Tailcar may have released the savepoint itself.
+/// The check on the handler's connection looks for a savepoint from the start of the transaction. Pass `false` for
+/// `expects_savepoint` if Tailcar may have released that savepoint itself, which skips that check.
 pub(super) async fn has_ended_before_stop(open: &mut Open, expects_savepoint: bool, host: &dyn Host) -> bool {
     let (backend, start, watchdog) = (open.backend, open.server_start, host.statements().watchdog);
     let from_outside = async {

@@ -1,6 +1,8 @@
-//! Pauses a destination whose handler said *busy*: nothing is sent to it and none of its jobs is claimed.
+//! Pauses a destination whose handler has reported that a service is busy. During the pause, no message is sent to the
+//! destination and none of its jobs is claimed.
 //!
-//! A pause ends by itself. [`finish::complete`](super::finish::complete) resets the length of the next one.
+//! A pause ends by itself, and each further one lasts longer. [`finish::complete`](super::finish::complete) resets that backoff
+//! when a job succeeds.
 
 use std::time::Duration;
 
@@ -11,10 +13,12 @@ use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::{interval, milliseconds};
 
-/// The longest wait that a handler can ask for: enough for a daily quota, and a limit to a wrong `Retry-After`.
+/// The longest pause that a handler can ask for. It is enough to wait for a daily quota, and limits the harm of a wrong
+/// `Retry-After` header.
 const ASKED_MAX: Duration = Duration::from_hours(24);
 
-/// Returns the backoff of the pauses for a handler that asked to wait for `after`. No pause is shorter than that, up to a day.
+/// Returns the backoff for pausing a destination whose handler has asked to wait for `after`. Each pause lasts at least that
+/// long, but a request for more than a day is cut to a day.
 pub(crate) fn backoff(after: Option<Duration>) -> Backoff {
     let base = after.unwrap_or_default().clamp(Backoff::DEFAULT.base, ASKED_MAX);
     Backoff { base, cap: base.max(Backoff::DEFAULT.cap) }
@@ -22,13 +26,13 @@ pub(crate) fn backoff(after: Option<Duration>) -> Backoff {
 
 /// Pauses `destination`, and returns how long the pause lasts from now.
 ///
-/// The first pause lasts `backoff.base`. Until a job succeeds, each further one doubles, up to `backoff.cap`.
-/// A pause that has not ended does not double, and only grows to last `backoff.base` from now: when all jobs
-/// of a batch say *busy*, that is one reason to wait, not ten.
+/// The first pause lasts `backoff.base`. Until a job succeeds, each further one is twice as long, up to `backoff.cap`. A call
+/// during a pause does not double it, and only makes it last at least `backoff.base` from now. So ten jobs of one batch that all
+/// report a busy service count as one report.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. The next job that says *busy* tries again.
+/// [`Error::Database`]. The next job that reports a busy service tries again to pause the destination.
 pub async fn pause(db: impl PgExecutor<'_>, destination: &str, backoff: Backoff) -> Result<Duration, Error> {
     let wait = sqlx::query_scalar!(
         r#"

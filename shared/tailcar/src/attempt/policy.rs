@@ -1,8 +1,10 @@
-//! Decides what becomes of a job that was not done, and of its message. The host then records the decision.
+//! Decides what becomes of a job that was not done, and of its message. The worker or the Lambda consumer then records the
+//! decision.
 //!
-//! Only a failure of the job itself uses up an attempt. If something else was in the way, such as a lock or an outage, the job
-//! is *released*, and only every 20th release in a row counts as an attempt. A job with a single attempt is the exception: it
-//! must never be started twice, so any end counts once its external work may have begun.
+//! Only a failure of the job itself uses up an attempt. If something else was in the way, such as a lock or an outage, the job is
+//! *released*, and only every 20th release in a row counts as an attempt. A job that is allowed only one attempt is the
+//! exception, because it must never be started twice. Once its external work may have begun, any interruption uses up that
+//! attempt.
 
 use std::error::Error;
 use std::time::Duration;
@@ -20,13 +22,14 @@ use crate::job::error::Obstacle;
 use crate::job::{Backoff, DeadReason};
 use crate::process::telemetry::Chain;
 
-/// The backoff of a released job. It is short, since a lock or a lost connection usually passes quickly.
+/// The backoff of a job that was interrupted through no fault of its own. It is short, since a lock or a lost connection usually
+/// passes quickly.
 const BLOCKED: Backoff = Backoff { base: Duration::from_secs(2), cap: Duration::from_mins(1) };
 
 /// A database that gives no connection in this time counts as unavailable.
 const CONNECT_TIME: Duration = Duration::from_secs(3);
 
-/// Decides how one attempt ends, and has its host record that.
+/// Decides what becomes of a job whose attempt did not succeed, and has the worker or the Lambda consumer (`host`) record that.
 pub(super) struct Policy<'a> {
     pub host: &'a dyn Host,
     pub attempt: &'a Attempt,
@@ -61,10 +64,11 @@ impl Policy<'_> {
         }
     }
 
-    /// Whether trouble with the job's own database explains a handler's connection error.
+    /// Whether a handler's connection error is explained by trouble with the database that stores the jobs. If so, the job should
+    /// lose no attempt.
     ///
-    /// The error does not say which database it is from. If the job's own is fine, the handler was calling another database.
-    /// That counts as an external service, whose outage uses up attempts.
+    /// The error does not say which database it is from. If the jobs' database is fine, the handler must have been calling
+    /// another one. Another database counts as an external service, whose outage does use up attempts.
     async fn own_database_explains(&self, obstacle: Obstacle) -> bool {
         let (pools, limit) = (self.host.pools(), CONNECT_TIME.min(self.host.deadline().remaining()));
         (obstacle == Obstacle::PoolTimeout && pools.any_is_exhausted())
@@ -121,8 +125,9 @@ impl Policy<'_> {
             Failure::Busy { after, source } => {
                 let backoff = pause::backoff(after);
                 self.pause(backoff).await;
-                // The job does not wait for the end of the pause, which may be an operator's long one. Otherwise resuming the
-                // destination would not free the job.
+                // The job is postponed only by the shortest pause, and not until the destination's pause ends. An operator may
+                // have set a much longer pause, and the job would then go on waiting even if the operator resumed the destination
+                // early.
                 self.defer(End::Defer(backoff.base), &with_causes(&*source)).await
             }
         }
@@ -140,7 +145,8 @@ impl Policy<'_> {
         self.attempt.backoff.delay(attempts, fastrand::f64())
     }
 
-    /// Gives back a job that could not be done because of something else.
+    /// Ends the claim of a job that was interrupted through no fault of its own, normally without using up an attempt. A job that
+    /// is allowed only one attempt does use it up if its external work may have begun, so that the work is never repeated.
     async fn release(&self, cause: Interruption, why: &str) -> Outcome {
         if self.attempt.claim.is_only_attempt() && self.attempt.has_prepared {
             return self.retry("prepare", why).await;
@@ -171,7 +177,8 @@ impl Policy<'_> {
         }
     }
 
-    /// Records an end after which the job should run again, and logs it if the job has died instead.
+    /// Records that the job should run again later. If the job had no attempt left, the database makes it DEAD instead, and this
+    /// function logs that.
     async fn give_back(&self, end: End, why: &str) -> Outcome {
         let outcome = self.record(end, why).await;
         if matches!(outcome, Outcome::Dead) {
@@ -190,7 +197,8 @@ impl Policy<'_> {
     }
 
     fn lost(&self) -> Outcome {
-        // A handler that took the finish statement may have sent its commit just before it was stopped.
+        // A handler that completes its job in a transaction of its own may have sent its commit just before it was stopped. The
+        // log line then cannot promise that nothing was written.
         let unless = if self.attempt.claim.delegation().is_taken() {
             ", unless its handler has just completed the job"
         } else {

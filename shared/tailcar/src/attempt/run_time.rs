@@ -1,7 +1,7 @@
 //! How long the handler of a claim has run.
 //!
-//! The database knows only the time since the claim. That also includes the wait for a connection and, in Lambda, for the other
-//! jobs of the batch. So the run time is measured here, and passed to the statement that completes the job.
+//! The database knows only the time since the claim. That time also includes the wait for a connection and, in Lambda, the wait
+//! for the other jobs of the batch. So the run time is measured here, and passed to the statement that completes the job.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -1,4 +1,4 @@
-//! The connection that is lent to `apply`, together with its open transaction.
+//! The connection on which a handler's `apply` writes its rows, together with its open transaction.
 //!
 //! A handler may change the session's role or search path. Tailcar's own statements depend on both, so this module reads them
 //! at the start, and restores them before the job is completed.
@@ -19,14 +19,16 @@ use crate::database::backend::Backend;
 use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
 
-/// Selects the start time of the transaction that the same message begins, which is the time of that message. Asking within the
-/// transaction would take its snapshot, and a handler may want to lock a table before that.
+/// A column for a query of several statements that ends one transaction and begins the next. It gives the start time of the next
+/// transaction, which is when the server received the query. A `select` inside the new transaction would fix its snapshot, and a
+/// handler may want to lock a table before that happens.
 pub(super) const NEXT_START: &str = "statement_timestamp() as next_start";
 
 type Begun<'c> = Option<PgTransaction<'c>>;
 
 self_cell!(
-    /// A transaction that owns its connection, like one from `Pool::begin`. Unlike that one, it can also close the connection.
+    /// A transaction that owns its pooled connection, like one from `Pool::begin`. Unlike that one, it can also close the
+    /// connection instead of returning it to the pool.
     struct Lent {
         owner: MutBorrow<PoolConnection<Postgres>>,
         #[not_covariant]
@@ -52,25 +54,25 @@ impl Lent {
     }
 }
 
-/// A connection with an open transaction. It can pass from job to job, since the message that commits one job may begin the
+/// A connection with an open transaction. It can pass from job to job, since the round trip that commits one job may begin the
 /// transaction of the next.
 pub(crate) struct Open {
     lent: Lent,
-    /// The settings as the pool gave them, which need not be the server's defaults.
+    /// The role and search path that the connection had when it came from the pool. They need not be the server's defaults.
     settings: Settings,
     /// The statements with which the current transaction has begun.
     beginning: String,
     begun_at: Instant,
     pub backend: Backend,
-    /// The transaction's start by the server's clock. `None` if the session has a `DateStyle` that sqlx cannot read.
+    /// When the transaction began, by the server's clock. It is `None` if the session has a `DateStyle` that sqlx cannot read.
     pub server_start: Option<DateTime<Utc>>,
 }
 
 impl Open {
     /// Begins a job's transaction with the statements `beginning`.
     ///
-    /// A short transaction comes first, which reads the backend's identity and the settings. The message that commits it also
-    /// begins the job's, so both run on the same backend, even behind a pooler.
+    /// A short transaction comes first, which reads the identity of the server process, the role and the search path. One round
+    /// trip commits that transaction and begins the job's, so both run in the same server process, even behind a pooler.
     pub(crate) async fn begin(connection: PoolConnection<Postgres>, beginning: String) -> sqlx::Result<Self> {
         let (mut lent, begun_at) = (Lent::new(MutBorrow::new(connection), |_| None), Instant::now());
         let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
@@ -101,7 +103,8 @@ impl Open {
         self.lent.tx()
     }
 
-    /// Restores the role and the search path, unless the settings that `apply` has `left` are still the original ones.
+    /// Restores the connection's original role and search path, if the handler has changed them. `left` holds their values after
+    /// the handler has run.
     pub(crate) async fn restore(&mut self, left: &Settings) -> sqlx::Result<()> {
         if *left == self.settings { Ok(()) } else { self.settings.clone().restore(self.tx()).await }
     }
@@ -110,7 +113,8 @@ impl Open {
         self.beginning == beginning && self.begun_at >= not_before
     }
 
-    /// Builds the one message that ends the current transaction and begins another. The caller must send it at once.
+    /// Builds one query that ends the current transaction with `ending` and begins another with `beginning`. The new transaction
+    /// is recorded as begun, so the caller must send the query at once.
     pub(super) fn chain(&mut self, ending: &str, beginning: String) -> sqlx::RawSql {
         let message = format!("{ending}; {beginning}");
         (self.beginning, self.begun_at) = (beginning, Instant::now());
@@ -150,7 +154,7 @@ impl Open {
     }
 }
 
-/// Reads [`NEXT_START`] from the rows of its message.
+/// Reads the start time of the new transaction from the result of a query that selects [`NEXT_START`] first.
 pub(super) fn next_start(rows: &[PgRow]) -> Option<DateTime<Utc>> {
     rows.first()?.try_get("next_start").ok()
 }

@@ -1,8 +1,8 @@
-//! The transaction that commits the effects of a job, or of several that share it, with their completion.
+//! The transaction that commits a handler's rows together with the completion of its job. Several jobs can share one.
 //!
-//! A transaction begins with a savepoint, runs `apply` for each job, completes the jobs, and commits. If a claim was lost
-//! meanwhile, it rolls back, so that a job's rows are never written twice. The host provides the connection (`session`), and
-//! decides whether a transaction that has failed is tried again.
+//! A transaction begins with a savepoint, runs the handler's `apply` for each job, completes the jobs, and commits. If a claim
+//! was lost meanwhile, it rolls back, so that a job's rows are never written twice. The caller, which is a worker or a Lambda
+//! consumer, provides the connection (see `session`), and decides whether a failed transaction is tried again.
 
 use std::time::{Duration, Instant};
 
@@ -24,24 +24,26 @@ use crate::job::error::{Obstacle, is_locked};
 use crate::job::window::{self, WindowState};
 use crate::process::telemetry::Chain;
 
-/// A shared transaction is given up after this time, so that the jobs before a slow one can commit without it.
+/// A transaction that several jobs share is abandoned after this time. Each job then runs in a transaction of its own, so that
+/// one slow job does not keep the others from committing.
 pub(crate) const SHARED_TIME_MAX: Duration = Duration::from_secs(2);
-/// A shared transaction takes no further job after this time, so that it holds neither locks nor finished work for long.
+/// A transaction that several jobs share starts no further job after this time, and commits those that it has run. So it does not
+/// keep its locks, or finished work uncommitted, for long.
 const AGE_MAX: Duration = Duration::from_secs(1);
 
-/// The least time that a commit or a rollback gets, also at the deadline.
+/// The shortest timeout for a commit or a rollback. It applies even if the Lambda invocation's deadline is nearer.
 const ENDING_TIME: Duration = Duration::from_secs(30);
-/// How long to wait for the final error of a PostgreSQL backend that has ended. The wait can be short, since any such error was
-/// sent long before the worker noticed the backend's absence.
+/// How long to wait for the last error on a connection whose PostgreSQL server process has ended. The wait can be short: if the
+/// process sent an error, it did so long before the worker noticed that the process was gone.
 const FATAL_ERROR_TIME: Duration = Duration::from_secs(1);
 
-/// The statements that make a transaction fit for sharing.
+/// The statements that run at the start of a transaction that several jobs share.
 ///
 /// The jobs of a shared transaction take their locks in no common order. So it has a short lock timeout, and gives up long
 /// before PostgreSQL would look for a deadlock (after 1 s) and perhaps abort somebody else.
 ///
-/// The cursor keeps `apply` from committing. A commit has to read a cursor `with hold`, and reading this one fails. So while it
-/// is open, no `apply` can commit the other jobs' rows without their completion.
+/// The cursor keeps a handler's `apply` from committing. PostgreSQL evaluates the query of a cursor `with hold` at the commit,
+/// and this query always fails. So while the cursor is open, no handler can commit the other jobs' rows without their completion.
 const SHARE: &str = "
     set local lock_timeout = '100ms';
     set local statement_timeout = '2s';
@@ -51,17 +53,19 @@ const SHARE: &str = "
 pub(crate) enum Aborted {
     /// The transaction was rolled back, or its commit was not confirmed.
     Unfinished(Unfinished),
-    /// The `apply` of the job at this position has ended the transaction. No rows of other jobs are committed.
+    /// The handler of the job at this position in the transaction's list has itself committed or rolled back. No rows of other
+    /// jobs are committed.
     EndedBy(usize),
     /// The time limit has passed. A statement may still be running, so the connection must be closed.
     TimedOut,
-    /// The handler was stopped, or the server is silent. As after a timeout, the connection must be closed.
+    /// The handler was stopped, or the server does not respond. A statement may still be running, so the connection must be
+    /// closed.
     Stopped(Unfinished),
 }
 
 impl Aborted {
-    /// Returns why the job was not done, or `None` after a timeout. The host has to explain that: in Lambda it is the deadline,
-    /// and in a worker the limit for transactions above read committed.
+    /// Returns why the job was not done, or `None` after a timeout. Only the caller knows which time limit it has set: in Lambda
+    /// the invocation's deadline, and in a worker the limit for transactions above read committed.
     pub(crate) fn reason(self) -> Option<Unfinished> {
         match self {
             Self::Unfinished(unfinished) | Self::Stopped(unfinished) => Some(unfinished),
@@ -85,10 +89,12 @@ impl From<Unfinished> for Aborted {
     }
 }
 
-/// Why the savepoint cannot tell whether a failed `apply` has ended the transaction.
+/// After a handler has failed, Tailcar normally rolls back to a savepoint, and concludes from a missing savepoint that the
+/// handler has itself ended the transaction. These are the cases in which that simple check does not work.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Interruption {
-    /// Citus has lost another node. The savepoint is then gone on this node too, through no fault of `apply`.
+    /// The database is a Citus cluster, and has lost its connection to another node. The savepoint is then gone on this node too,
+    /// although the handler has not ended the transaction.
     LostNode,
     /// The handler was stopped at its type's timeout, perhaps within a statement.
     Timeout,
@@ -98,17 +104,19 @@ enum Interruption {
 pub(crate) struct Transaction<'a, 'd> {
     jobs: Vec<&'a Ready<'d>>,
     settings: &'a str,
-    /// The position in the list of jobs of the last one whose `apply` has begun.
+    /// The index in `jobs` of the last job whose `apply` has begun.
     last: usize,
     interruption: Option<Interruption>,
-    /// Whether the savepoint should still exist. Tailcar releases it itself after the last `apply`.
+    /// Whether the savepoint from the start of the transaction should still exist, so that its absence means that a handler has
+    /// ended the transaction. Tailcar releases the savepoint itself after the last `apply`.
     expects_savepoint: bool,
     names_its_claim: bool,
     is_chained: bool,
 }
 
 impl<'a, 'd> Transaction<'a, 'd> {
-    /// Creates the transaction of `jobs`. There must be at least one, and all must have the same finish mode.
+    /// Creates the transaction of `jobs`. There must be at least one, and all must have the same [`FinishMode`], which sets the
+    /// isolation level.
     pub(crate) fn of(jobs: impl IntoIterator<Item = &'a Ready<'d>>) -> Self {
         Self {
             jobs: jobs.into_iter().collect(),
@@ -126,14 +134,15 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Self { settings, ..self }
     }
 
-    /// Stores the claim's token in the setting `tailcar.claim`, which keeps the handler from cancelling its own job. This is
-    /// not the default, since RDS Proxy pins a connection for a `SET`.
+    /// Makes the transaction store the claim's token in the setting `tailcar.claim`. The database then recognises the job's own
+    /// handler, and refuses to let it cancel that job. This is not the default, since a `SET` makes RDS Proxy pin the connection,
+    /// which it can then no longer share between clients.
     pub(crate) fn naming_its_claim(self) -> Self {
         Self { names_its_claim: true, ..self }
     }
 
-    /// Uses one message to complete the only job, commit, and begin the transaction of another job with the same finish mode.
-    /// That saves two of five round trips.
+    /// If `is_chained`, a single round trip completes the job, commits, and begins a transaction of the same kind for whichever
+    /// job uses the connection next. That saves two of five round trips. It works only for a transaction with one job.
     pub(crate) fn chained(self, is_chained: bool) -> Self {
         debug_assert!(!self.is_shared());
         Self { is_chained, ..self }
@@ -147,8 +156,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.beginning_with(&self.preamble())
     }
 
-    /// Applies the jobs, completes them and commits. Returns how many jobs that was, since a shared transaction may leave out
-    /// the last ones. The handler is stopped after `limit`.
+    /// Runs each job's `apply`, completes the jobs and commits. Returns how many jobs were completed, since a transaction that
+    /// several jobs share leaves out the last ones if it takes too long. A handler that still runs after `limit` is stopped.
     pub(crate) async fn run(
         mut self,
         open: &mut Open,
@@ -172,8 +181,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Err(if has_ended { Aborted::EndedBy(self.last) } else { stopped })
     }
 
-    /// Ends the transaction, and gives up if the server has gone. A commit may wait long for a synchronous standby, so only a
-    /// host with a deadline limits that wait.
+    /// Commits or rolls back, and gives up if the server has gone. A commit may rightly wait long for a synchronous standby, so
+    /// it has a timeout only in Lambda, where the invocation has a deadline.
     async fn end_watched(
         &self,
         open: &mut Open,
@@ -187,8 +196,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         }
     }
 
-    /// Sets the stop signal to fire after `time`. Jobs that share a transaction get no signal, since each gets another try
-    /// alone.
+    /// Schedules the signal that asks the handler to stop early, to fire after `time`. Jobs that share a transaction get no
+    /// signal: if that transaction takes too long, each job runs again in its own, and must not find the signal already fired.
     fn signal_after(&self, time: Duration) {
         if let [only] = self.jobs[..] {
             only.attempt.claim.stop().set_after(time);
@@ -206,7 +215,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
                 Err(_) => unfinished.into(),
             }),
         };
-        // Roll back now: a dropped transaction would stay open until a frozen sandbox runs again.
+        // The rollback is sent explicitly. sqlx rolls a dropped transaction back only in the background, and Lambda may freeze
+        // the process before that. The transaction would then keep its locks.
         if committed.is_err()
             && let Err(error) = open.roll_back().await
         {
@@ -219,8 +229,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.jobs[0].effects.finish_mode()
     }
 
-    /// Returns the statements that begin the transaction. The savepoint later shows whether an `apply` has ended the
-    /// transaction.
+    /// Returns the statements that begin the transaction. They end with a savepoint: if that is missing later, a handler has
+    /// itself committed or rolled back.
     fn beginning_with(&self, preamble: &str) -> String {
         format!("{}; {} {preamble} savepoint tailcar_apply", self.mode().begin(), self.settings)
     }
@@ -239,8 +249,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.jobs.len() > 1
     }
 
-    /// Runs `apply` for each job, until all are applied or the transaction is too old. Returns the session's settings as the
-    /// handlers have left them.
+    /// Runs the handler's `apply` for each job, until all are applied or the transaction is older than [`AGE_MAX`]. Returns the
+    /// session's role and search path as the handlers have left them.
     async fn apply(&mut self, tx: &mut PgConnection) -> Result<Settings, Unfinished> {
         let began = Instant::now();
         loop {
@@ -254,14 +264,16 @@ impl<'a, 'd> Transaction<'a, 'd> {
             if self.last + 1 == self.jobs.len() || began.elapsed() >= AGE_MAX {
                 break;
             }
-            // This statement fails if `apply` has ended the transaction. Otherwise the next job's statements would commit one
-            // by one.
+            // This statement uses a cursor that was declared at the start of the transaction, so it fails if the last handler has
+            // ended the transaction. Without this check, the next job's statements would run outside any transaction, and commit
+            // one by one.
             let still_open = sqlx::raw_sql("-- transaction::still_open\nmove 0 in tailcar_guard");
             still_open.execute(&mut *tx).fault_point("transaction::still_open").await?;
             self.last += 1;
         }
         let unguard = if self.is_shared() { "close tailcar_guard;" } else { "" };
-        // Deferred triggers run here, while the handler's role and search path still hold.
+        // `set constraints all immediate` runs the deferred triggers now, while the role and search path that the handler may
+        // have set still apply. Both are reset before the commit.
         let applied = sqlx::raw_sql(AssertSqlSafe(format!(
             "-- transaction::applied\nset constraints all immediate; {} {unguard} release tailcar_apply",
             Settings::SHOW
@@ -272,7 +284,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Ok(Settings::read(&rows?)?)
     }
 
-    /// Completes the jobs and commits. `left` are the settings that the handler has left.
+    /// Completes the jobs and commits. `left` holds the role and search path as the handlers have left them, which are first
+    /// reset if they have changed.
     async fn commit(&self, open: &mut Open, left: &Settings) -> Result<(), Unfinished> {
         open.restore(left).await?;
         if self.is_chained {
@@ -285,10 +298,10 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Ok(open.commit_last().await?)
     }
 
-    /// Completes the job, commits, and begins the next transaction, all in one message.
+    /// Completes the job, commits, and begins the next transaction, all in one round trip.
     ///
-    /// A message with several statements takes no parameters, so the values are written into the SQL. That is safe, since they
-    /// consist only of digits, letters and dashes.
+    /// PostgreSQL accepts no bind parameters in a query with several statements, so the values are written into the SQL. That is
+    /// safe, since they consist only of digits, letters and dashes.
     async fn commit_and_chain(&self, open: &mut Open) -> Result<(), Unfinished> {
         const CLAIM_LOST: &str = "TC001";
         let claim = &self.jobs[0].attempt.claim;
@@ -314,8 +327,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 }
 
-/// Reads the error with which the server has ended the transaction's backend, if it sent one. If the handler had left its
-/// transaction idle for too long, that error costs the job an attempt.
+/// Reads the error, if any, that the server sent when it closed the connection of the job's transaction. The error shows whether
+/// the job is at fault: if the handler had left its transaction idle for too long, the job loses an attempt.
 async fn read_fatal_error(tx: &mut PgConnection) -> Unfinished {
     match timeout(FATAL_ERROR_TIME, tx.ping()).await {
         Ok(Err(error)) => Unfinished::Failed("apply", Failure::transient(error)),
@@ -323,13 +336,15 @@ async fn read_fatal_error(tx: &mut PgConnection) -> Unfinished {
     }
 }
 
-/// Citus reports a broken connection to another node as an internal error or a connection failure.
+/// Whether `error` may mean that a Citus cluster has lost its connection to another node. Citus reports that as an internal error
+/// (`XX000`) or a connection failure (`08006`).
 fn is_of_lost_node(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     matches!(code.as_deref(), Some("XX000" | "08006"))
 }
 
-/// Fails unless the window has the generation that its job was made for.
+/// Locks the row of the job's *window*, which is the time span of a dataset that the job works on. A window's generation rises
+/// whenever its data is corrected. This fails unless the window has the generation that the job was enqueued for.
 async fn lock_window(tx: &mut PgConnection, window: &WindowRef) -> Result<(), Unfinished> {
     let failure = match window::lock(tx, &[window]).await.map_err(Unfinished::blocked)?[window] {
         WindowState::Current => return Ok(()),

@@ -6,23 +6,27 @@ use crate::process::telemetry::Chain;
 
 #[derive(Debug)]
 pub(crate) enum Unfinished {
-    /// Something else was in the way, such as a lock or a lost connection. It says nothing about the job.
+    /// Something outside the job, such as a lock or a lost connection, has kept the attempt from finishing. The job is not at
+    /// fault.
     Blocked(String),
     /// The child process that ran the handler has stopped responding, perhaps because of another of its jobs.
     Stalled(String),
-    /// The handler was stopped at the deadline, perhaps only because the other jobs of its batch had taken the time.
+    /// The handler was stopped because its Lambda invocation was about to time out. The other jobs of the batch may have used up
+    /// the time.
     CutOff(String),
-    /// The host has stopped the handler, for this reason.
+    /// The worker has stopped the handler because it is shutting down. The text becomes the job's last error.
     Stopped(String),
-    /// The server no longer has the job's transaction, and has sent no error.
+    /// The database server no longer has the connection of the job's transaction, for example after a failover, and has sent no
+    /// error.
     BackendGone,
     /// The handler was not started, for this reason.
     Skipped(&'static str),
     /// The job's work is done, but its completion could not be written in time.
     Unrecorded(String),
-    /// The handler has failed in this stage.
+    /// The attempt has failed. The text names the stage in which it did: `prepare`, `apply` or `complete`.
     Failed(&'static str, Failure),
-    /// The handler has failed for want of a connection other than that of the job's transaction, perhaps to another database.
+    /// The handler has failed because it could not get or keep a database connection of its own. That is not the connection of
+    /// the job's transaction, and may be one to another database.
     Unconnected { stage: &'static str, obstacle: Obstacle, why: String },
     /// The job was cancelled or taken over. Nothing was written for it.
     Lost,
@@ -30,10 +34,10 @@ pub(crate) enum Unfinished {
     TransactionEnded,
 }
 
-/// The error of an attempt in a worker's child process that has ended without a failure of the handler itself.
+/// Why an attempt in one of a worker's child processes has ended, if the handler itself has not returned a failure.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    /// A lock, a connection or a shutdown was in the way.
+    /// A lock, a lost connection or a shutdown has interrupted the attempt. The job is not at fault.
     #[error("{0}")]
     Blocked(String),
     /// The process has died or was killed. This uses up an attempt, and the job's next attempt gets a process to itself.
@@ -47,7 +51,8 @@ pub enum ProcessError {
     NotStarted(&'static str),
 }
 
-/// The error of a failed attempt that a worker's process has already logged, with its traceback and the job's death.
+/// The error of a failed attempt that a worker's child process has already logged, with its traceback and whether the job has
+/// become DEAD. This type keeps the worker from logging it again.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Logged(pub String);
@@ -71,8 +76,9 @@ impl Unfinished {
         Self::Blocked(Chain(&error).to_string())
     }
 
-    /// Attributes a connection error to another connection than the job's. Call it only if the job's own connection worked, or
-    /// the job had none.
+    /// Turns a handler's connection error into [`Self::Unconnected`], which says that a connection other than that of the job's
+    /// transaction has failed. Call it only if the job's transaction still had a working connection, or if the job had no
+    /// transaction.
     pub(crate) fn of_other_connection(self) -> Self {
         let Self::Failed(stage, Failure::Transient(source)) = &self else { return self };
         match Obstacle::of(&**source) {
@@ -91,7 +97,7 @@ impl Unfinished {
         }
     }
 
-    /// Passes this reason to `show` as a [`Failure`], since a hook knows only failures.
+    /// Converts this reason to a [`Failure`], and passes it to `show`. The user's hook around attempts accepts only that type.
     pub(super) fn as_failure(&self, show: impl FnOnce(&Failure)) {
         let why = match self {
             Self::Failed(_, failure) => return show(failure),
@@ -111,7 +117,8 @@ impl Unfinished {
         show(&Failure::transient(why));
     }
 
-    /// Whether the same step may succeed in a moment.
+    /// Whether the cause is a passing problem with the database, such as a lock or a lost connection, so that the same
+    /// transaction may succeed in a moment.
     pub(crate) fn is_obstacle(&self) -> bool {
         match self {
             Self::Blocked(_) | Self::BackendGone => true,
@@ -125,8 +132,8 @@ impl Unfinished {
     }
 }
 
-/// Converts the error of one of Tailcar's own statements around `apply`. It counts as a failure of the job, since the rows that
-/// `apply` wrote may be the cause, as with a deferred constraint.
+/// Converts the error of a statement that Tailcar itself runs in the job's transaction, such as the commit. The error counts as a
+/// failure of the job, since the rows that the handler wrote may be the cause, as with a deferred constraint.
 impl<E: std::error::Error + Send + Sync + 'static> From<E> for Unfinished {
     fn from(error: E) -> Self {
         Self::Failed("complete", Failure::Transient(error.into()))

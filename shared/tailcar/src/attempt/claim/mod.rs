@@ -1,9 +1,12 @@
 //! Claims the jobs that messages name. One statement claims a whole batch, and returns an [`Answer`] for each message. A
 //! simpler and cheaper statement goes first, for the jobs that have never run.
 //!
-//! Both statements lock the jobs' rows, and skip those that are locked already. So overlapping batches neither wait nor
-//! deadlock, and only one of several consumers wins a job. A message may be deleted only because of a row that was read under
-//! its lock. A window's row is the exception: its generation only rises, so a job that was stale a moment ago still is.
+//! Both statements lock the jobs' rows, and skip those that are locked already. So overlapping batches neither wait nor deadlock,
+//! and only one of several consumers wins a job.
+//!
+//! An answer that lets a message be deleted must rest on a row that was read under its lock, or it could be out of date. The
+//! exception is the row of a job's *window*, the time span of a dataset that it works on. A window's generation only rises, so a
+//! job for an older generation stays stale.
 
 mod row;
 
@@ -34,7 +37,8 @@ const FRESH: Duration = Duration::from_secs(1);
 /// Proof that this process holds a job. Each statement that ends the claim compares `job_id`, `claimed_by`,
 /// `attempt_count` and `redrive_generation`, and the status.
 ///
-/// After the lease somebody else may take the job over, and then the guards no longer match.
+/// Once the lease has ended, another consumer may take the job over. Those columns then no longer match, so this claim cannot
+/// change the job any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a claim that is dropped blocks its job until the lease ends"]
 pub struct Claim {
@@ -67,22 +71,24 @@ impl Claim {
         self.claimed_by
     }
 
-    /// Attempts of this redrive generation that count, including this one; at least 1.
+    /// The number of this attempt since the job was enqueued or last redriven, starting at 1. Attempts that were released or
+    /// snoozed are not counted.
     pub fn attempt_count(&self) -> i32 {
         self.attempt_count
     }
 
-    /// Claims in a row, before this one, that were released for too little time, a lock or a connection.
+    /// How many claims in a row before this one were released through no fault of the job: for lack of time, or because of a lock
+    /// or a lost connection.
     pub fn blocked_count(&self) -> u32 {
         u32::try_from(self.blocked_count).unwrap_or(0)
     }
 
-    /// How often the handler said *later* or *busy* in this redrive generation.
+    /// How often the handler has snoozed the job, or reported a busy service, since the job was enqueued or last redriven.
     pub fn deferred_count(&self) -> u32 {
         u32::try_from(self.deferred_count).unwrap_or(0)
     }
 
-    /// How often the job was redriven.
+    /// How often an operator has redriven the job, that is, made it run again after it was DEAD.
     pub fn redrive_generation(&self) -> i32 {
         self.redrive_generation
     }
@@ -138,14 +144,15 @@ impl Claim {
 pub struct ClaimedJob {
     /// The right to finish or fail this attempt.
     pub claim: Claim,
-    /// The name of its [`JobType`](crate::JobType).
+    /// The name of the job's [`JobType`](crate::JobType).
     pub job_type: String,
-    /// JSON. It is not parsed here: `jsonb` can hold numbers that Rust cannot read, such as `1e400`, and that
-    /// must fail one job, not its whole batch.
+    /// The job's payload as JSON text. It is not parsed with the claim, because `jsonb` can hold numbers that Rust cannot read,
+    /// such as `1e400`. Such a payload must fail only its own job, and not the whole batch.
     pub payload: String,
-    /// The part of an object that the work reads.
+    /// The byte range of an S3 object that the job reads, if it refers to one.
     pub artifact: Option<Part>,
-    /// The window that the job belongs to. It is checked again when the job's effects are written.
+    /// The time span of a dataset that the job works on, if it has one. The job's transaction checks again that the data of that
+    /// span has not been corrected since the job was enqueued.
     pub window: Option<WindowRef>,
     /// The number of attempts after which the job is given up.
     pub max_attempts: i32,
@@ -157,39 +164,40 @@ pub struct ClaimedJob {
     pub trace_header: Option<String>,
 }
 
-/// The job that a message names, in the message's generation.
+/// The job that a message names, and how often that job had been redriven when the message was sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobRef {
     pub job_id: JobId,
     pub redrive_generation: i32,
 }
 
-/// The database's answer to one message.
+/// The result of trying to claim the job of one message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answered {
     pub answer: Answer,
-    /// With [`Answer::Held`] and [`Answer::Early`]: when to ask again, in whole milliseconds. `None` if the
-    /// row was locked: nobody knows for how long.
+    /// For [`Answer::Held`] and [`Answer::Early`], how long to wait before trying to claim the job again, in whole milliseconds.
+    /// It is `None` if the job's row was locked, since nobody knows how long a lock will last.
     pub wait: Option<Duration>,
     /// The claimed job, if the answer is [`Answer::Won`].
     pub job: Option<ClaimedJob>,
 }
 
-/// Asks for a batch, and claims for `lease` those jobs that may run beside others.
+/// Tries to claim the jobs of a batch of messages for `lease`. It claims only jobs that may run at the same time as others.
 ///
 /// Returns the answers in the order of `asked`:
 ///
 /// - Of several messages for one job, at most one wins.
 /// - A job that must run alone gets [`Answer::Suspect`], and is not changed.
 /// - Stale, expired and exhausted jobs become DEAD.
-/// - If a job has long to wait, its event becomes NEW again.
+/// - If a job is not due for a long time, its event becomes NEW again, so that a new message is sent then.
 ///
-/// Do not call this function in a longer transaction, where the database's `now()` stands still.
+/// Do not call this function inside a longer transaction. The database's `now()` stays at the start of that transaction, so due
+/// times and leases would be computed from a time in the past.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. If the answer was lost, jobs may be claimed all the same; nobody runs them before the
-/// lease ends.
+/// [`Error::Database`]. If only the database's response was lost, jobs may have been claimed all the same. Nobody runs those jobs
+/// until their leases have ended.
 pub async fn claim_batch(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -222,8 +230,9 @@ pub(crate) fn unanswered(asked: &[JobRef], answers: &[Option<Answered>]) -> Vec<
     asked.iter().zip(answers).filter(|(_, answer)| answer.is_none()).map(|(asked, _)| asked.clone()).collect()
 }
 
-/// Fills the gaps in `answers` with `others`, in order. If `others` is an error, the gaps get [`Answer::Held`]. The error is
-/// returned only if no message has an answer yet.
+/// Merges the results of two claim statements: each `None` in `answers` is replaced by the next of `others`. If `others` is an
+/// error, each `None` becomes [`Answer::Held`], so that the jobs which the first statement has claimed still run. The error is
+/// returned only if all of `answers` are `None`.
 pub(crate) fn fill_in(
     answers: Vec<Option<Answered>>,
     others: Result<Vec<Answered>, Error>,
@@ -240,9 +249,11 @@ pub(crate) fn fill_in(
     Ok(answers.into_iter().map(|answer| answer.or_else(|| others.next()).unwrap_or_else(held)).collect())
 }
 
-/// Asks for one job and claims it for `lease`, even if it must run alone.
+/// Tries to claim one job for `lease`. Unlike [`claim_batch`], it also claims a job that must run alone, such as one that may
+/// have crashed its last consumer.
 ///
-/// Call it right before the handler: if the job kills this process, only its own attempts are used up.
+/// Call it right before the job's handler starts, and not for several jobs in advance. A claim counts as an attempt, so a job
+/// that kills this process would otherwise cost the waiting jobs an attempt too.
 pub async fn claim_suspect(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -288,7 +299,8 @@ pub async fn standing(db: impl PgExecutor<'_>, claim: &Claim) -> Result<Standing
     })
 }
 
-/// Fails if a job that has waited for its start was cancelled or paused meanwhile, or has expired.
+/// Checks that a claimed job may still start after it has `waited`. Fails if the job was cancelled, taken over or paused
+/// meanwhile, or has expired. After a short wait the database is not asked.
 pub(crate) async fn may_start(host: &dyn Host, claim: &Claim, waited: Duration) -> Result<(), Unfinished> {
     if waited < FRESH {
         return Ok(());
@@ -337,7 +349,8 @@ pub(crate) async fn claim_new(
     asked.iter().map(answer).map(Option::transpose).collect()
 }
 
-/// Runs the general claim statement. `alone` says whether it may claim a job that must run alone.
+/// Runs the claim statement that handles jobs in any state. `alone` says whether it may also claim a job that must not run beside
+/// others, such as one that may have crashed its last consumer.
 async fn claim(
     db: impl PgExecutor<'_>,
     destination: &str,

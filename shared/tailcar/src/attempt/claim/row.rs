@@ -13,7 +13,7 @@ use crate::handler::stop::Stop;
 use crate::job::values::milliseconds;
 use crate::job::{JobId, Part, WindowRef};
 
-/// One row of the answer. The columns from `claimed_by` on are null unless the job was claimed or made DEAD.
+/// One row of a claim statement's result. The columns from `claimed_by` on are null unless the job was claimed or made DEAD.
 #[derive(Default)]
 pub(crate) struct Row {
     pub job_id: String,
@@ -61,7 +61,8 @@ impl Row {
         Ok(Answered { answer, wait, job })
     }
 
-    /// Logs a job that the claim has made dead, since no attempt follows that could say why.
+    /// Logs the reason if the claim statement has made the job DEAD instead of claiming it. No handler runs for that job, so
+    /// nothing else would log it.
     fn log_death(&self, answer: Answer) {
         match answer {
             Answer::Stale => info!(job.id = self.job_id, "the job is DEAD: stale"),
