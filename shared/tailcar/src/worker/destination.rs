@@ -1,12 +1,13 @@
 //! The loop of one destination, which takes messages from its source and starts a task for each job.
 //!
-//! Each message occupies a [`Slot`], through which its task reports back to the loop. One round of the loop has four steps:
+//! Each message occupies a [`Slot`], which is one unit of the destination's concurrency. The message's task reports back to the
+//! loop through its slot. One round of the loop has four steps:
 //!
 //! ```text
-//! ┌─▶ wait      until a job has ended, or the source has something
-//! │   gather    a moment longer, for the jobs that end with it
-//! │   exchange  complete those, settle their messages, and take as many as there is room for
-//! └── start     a task for each job; those that the source has not claimed are claimed first
+//! ┌─▶ wait      until a job has ended, or the source may have messages
+//! │   gather    a moment longer, for other jobs that end at about the same time
+//! │   exchange  complete the finished jobs, delete or postpone their messages, and fetch as many new ones as fit
+//! └── start     a task for each new job, after claiming the jobs that the source has not claimed
 //! ```
 
 use std::mem;
@@ -36,14 +37,15 @@ use crate::pipeline::router::Router;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
-/// How long a completion waits for others to share its statement. It is short, because a crash repeats every job whose
-/// completion is not written yet.
+/// How long a finished job waits for others, so that one statement can complete them all. The wait is short, because a crash
+/// repeats every job whose completion is not written yet.
 const GATHER_TIME: Duration = Duration::from_millis(2);
 /// How long the destination takes no jobs after an error.
 const ERROR_BACKOFF: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
 const STALLED: &str = "a statement is waiting for the database";
 
-/// The slots of messages that came without a claim, and the result of claiming each one's job.
+/// The result of a task that claims jobs: the messages that came without a claim, each in its [`Slot`], and for each message what
+/// the claim has returned.
 type Claimed = (Vec<Slot>, Result<Vec<Taken>, Error>);
 
 pub(super) struct Destination {
@@ -52,21 +54,23 @@ pub(super) struct Destination {
     runner: Arc<Runner>,
     source: Box<dyn Source>,
     concurrency: usize,
-    /// A further limit on the jobs that are taken. It is set if all the destination's handlers do their work in transactions.
+    /// Keeps the destination from claiming many more jobs than it has connections for. It is set only if all the destination's
+    /// handlers do their work in transactions.
     prefetch: Option<Prefetch>,
-    /// The number of slots that are not vacant.
+    /// How many messages count towards `concurrency` at the moment.
     occupied: usize,
-    /// The jobs that wait for their completion.
+    /// The jobs that have done their work and wait to be marked as succeeded, each with the channel that tells its task the
+    /// result.
     done: Vec<(Done, oneshot::Sender<Completion>)>,
-    /// How many messages the last exchange has returned.
+    /// How many messages the last fetch from `source` has returned.
     taken: usize,
-    /// How many slots have become vacant since the last exchange.
+    /// How many messages have stopped counting towards `concurrency` since the last fetch from `source`.
     vacated: usize,
     claims: JoinSet<Claimed>,
     jobs: JoinSet<()>,
     reporter: mpsc::UnboundedSender<Report>,
     reports: mpsc::UnboundedReceiver<Report>,
-    /// How many exchanges or claims have failed in a row.
+    /// How many tries in a row to fetch, claim or complete jobs have failed.
     errors: u32,
     /// When the destination may take jobs again after an error.
     resume_at: Instant,
@@ -102,7 +106,8 @@ impl Destination {
         }
     }
 
-    /// Returns once the worker is stopping, and each job has ended and its message is settled.
+    /// Runs the destination's loop. Returns once the worker is stopping, all jobs have ended, and their messages have been
+    /// deleted or postponed.
     pub async fn run(mut self) {
         while self.wait().await {
             self.gather().await;
@@ -113,7 +118,8 @@ impl Destination {
         }
     }
 
-    /// Waits until an exchange is due. Returns `false` once the worker is stopping and there will be nothing more to exchange.
+    /// Waits until there are finished jobs to complete, or the source should be asked for messages. Returns `false` once the
+    /// worker is stopping and all jobs have ended.
     async fn wait(&mut self) -> bool {
         let mut phase = self.worker.status.subscribe();
         loop {
@@ -125,8 +131,9 @@ impl Destination {
             {
                 return false;
             }
-            // The waiters for permits and the pause are read before `room`, which reads them again. In the other order, a change
-            // between the two reads would leave the loop without room, and with nothing to wake it.
+            // `room()` is zero while jobs wait for a permit to use a connection, and during the pause after an error. Both
+            // conditions are read here first, to choose what wakes the `select!` below. If they were read after `room()`, one
+            // could end in between, and the loop would have no room and nothing to wake it.
             let (permits, is_paused) = (&self.worker.transactions.permits, Instant::now() < self.resume_at);
             let has_waiters = permits.has_waiters(self.name);
             let (room, capacity) = (self.room(), self.worker.status.capacity.as_ref());
@@ -156,8 +163,9 @@ impl Destination {
         }
     }
 
-    /// Waits briefly for more jobs to end, since short jobs that started together also end together. Once the last
-    /// exchange's jobs have ended and most slots are vacant, waiting would save few statements.
+    /// Waits briefly for more jobs to end, so that one statement can complete and replace them all. Short jobs that started
+    /// together also end together. The wait stops early once as many jobs have ended as the last fetch took, and at most a
+    /// quarter of the concurrency is in use, since few jobs are then left to wait for.
     async fn gather(&mut self) {
         let end = Instant::now() + GATHER_TIME;
         while self.vacated > 0
@@ -190,8 +198,9 @@ impl Destination {
         }
     }
 
-    /// Runs the exchange, and meanwhile starts the jobs whose claims return. They must not pile up behind a slow exchange and
-    /// then start together, because a rate limit already counts them as started.
+    /// Has the source complete the jobs in `done` and fetch new messages. While that call runs, this function starts the jobs
+    /// that background tasks have claimed. A rate limit counts a job as started before it is claimed, so if those jobs piled up
+    /// behind a slow call and then started together, they would exceed the rate.
     async fn exchange_while_starting(&mut self, done: &[Done], room: Room) -> Result<Exchanged, Failed> {
         let (mut exchange, mut started) = (self.source.exchange(done, room), Vec::new());
         let exchanged = loop {
@@ -222,7 +231,8 @@ impl Destination {
         if unclaimed.is_empty() {
             return self.recover();
         }
-        // The claims run in a task, so that a slow one delays no completion.
+        // The remaining jobs are claimed in a background task, so that a slow claim does not keep this loop from completing
+        // finished jobs.
         let runner = Arc::clone(&self.runner);
         self.claims.spawn(async move {
             let taken = runner.claims.claim(&unclaimed).await;
@@ -246,8 +256,8 @@ impl Destination {
         self.jobs.spawn(Arc::clone(&self.runner).handle_message(slot, taken));
     }
 
-    /// Returns how many more jobs the destination can take. While any of its jobs waits for a permit it takes none, which
-    /// leaves the backlog to other workers.
+    /// Returns how many more jobs the destination can take. While any of its jobs waits for a permit to use a connection, it
+    /// takes none, which leaves the backlog to other workers.
     fn room(&self) -> Room {
         if !self.worker.status.is_running() || Instant::now() < self.resume_at {
             Room::Closed
@@ -262,8 +272,8 @@ impl Destination {
         }
     }
 
-    /// Handles the claims, tasks and reports that are ready, without waiting. The reports come last, so that a task that has
-    /// ended leaves none unread.
+    /// Handles all finished claim tasks, finished job tasks and reports from jobs, without waiting. The reports are read last, so
+    /// that every report of a task that was seen to end has been handled.
     fn catch_up(&mut self) {
         while let Some(Ok(claimed)) = self.claims.try_join_next() {
             self.start_claimed(claimed);
@@ -307,7 +317,8 @@ impl Destination {
     }
 }
 
-/// Starts a task for each message. If their claim has failed, the messages are delivered again instead.
+/// Starts a task for each message. If the statement that claims their jobs has failed, it starts none, and has the messages
+/// delivered again after a few seconds.
 fn start_all(jobs: &mut JoinSet<()>, runner: &Arc<Runner>, (slots, taken): Claimed) -> Result<(), Error> {
     if taken.is_err() {
         for slot in &slots {

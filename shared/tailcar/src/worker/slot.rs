@@ -15,17 +15,18 @@ use crate::attempt::finish::Completion;
 use crate::consumer::delivery::Delivery;
 
 pub(super) enum Report {
-    /// A job that writes no rows has done its work, and the next exchange should complete it. If the exchange fails, the loop
-    /// drops the sender.
+    /// A job that writes no rows has done its work. The destination's loop should complete it with the next statement that
+    /// fetches jobs, and reply through the sender. If that statement fails, the loop drops the sender.
     Complete(Box<Done>, oneshot::Sender<Completion>),
-    /// What to do with the message that has this receipt.
+    /// The message with this receipt should be deleted or hidden, as the action says.
     Settle(String, MessageAction),
-    /// The job's row is locked. The fields are the message's receipt and the number of its deliveries.
+    /// Another transaction has locked the job's row, so its message should be postponed. The fields are the message's receipt and
+    /// the number of its deliveries.
     Locked(String, u32),
-    /// There is room for another message.
+    /// The job no longer counts towards its destination's concurrency, so the loop may take another message.
     Vacant,
-    /// The slot is occupied again, because its job's completion has failed. Taking more jobs now would add to the work that a
-    /// crash repeats.
+    /// Undoes `Vacant`: the job counts towards the concurrency again, because its completion could not be written. If the loop
+    /// took more jobs instead, finished but unrecorded work would pile up, and a crash would repeat all of it.
     Occupied,
 }
 
@@ -33,7 +34,7 @@ pub(super) struct Slot {
     pub delivery: Delivery,
     reports: mpsc::UnboundedSender<Report>,
     is_vacant: AtomicBool,
-    /// Whether the exchange that completed the job has deleted the message too.
+    /// Whether the statement that completed the job has also deleted its message, so that nothing is left to do for the message.
     is_deleted: AtomicBool,
 }
 
@@ -44,7 +45,8 @@ impl Slot {
 
     /// Asks the destination's loop to complete the job with its next statement. Returns `None` if that statement fails.
     ///
-    /// The slot is vacated at once, so that the same statement can claim the next job for it.
+    /// The job stops counting towards the destination's concurrency at once, so that the same statement can claim a job to
+    /// replace it.
     pub async fn complete(&self, claim: &Claim) -> Option<Completion> {
         let (reply, completion) = oneshot::channel();
         let done = Done { claim: claim.clone(), receipt: self.delivery.receipt_handle.clone()? };
@@ -73,8 +75,8 @@ impl Slot {
         }
     }
 
-    /// Keeps the message hidden while its job runs. If that fails, no harm is done: whoever gets the message finds the job
-    /// held.
+    /// Keeps the message hidden from other workers while its job runs, by hiding it for another lease again and again. If that
+    /// fails, no harm is done: a worker that receives the message finds that the job is still claimed, and does not run it.
     pub async fn keep_hidden(&self, leases: &Leases) -> Infallible {
         loop {
             sleep(leases.until_hiding()).await;
@@ -88,8 +90,8 @@ impl Slot {
         }
     }
 
-    /// Sends a report to the loop. That fails only if the whole worker was dropped, since the loop otherwise outlives its
-    /// tasks.
+    /// Sends a report to the destination's loop. An error is ignored: the loop waits for all its jobs' tasks, so it can be gone
+    /// only if the whole worker was dropped.
     fn send(&self, report: Report) {
         drop(self.reports.send(report));
     }

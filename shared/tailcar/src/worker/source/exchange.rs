@@ -1,8 +1,9 @@
-//! The *exchange* is the statement that lets a worker do without a relay. In one round trip it completes finished jobs, settles
-//! their events, and receives the next events.
+//! The *exchange* is the SQL statement that lets a worker do without a relay. In one round trip it completes finished jobs, marks
+//! their outbox events PUBLISHED, postpones the events of jobs that have to wait, and fetches the next events.
 //!
-//! A received event stays NEW, and only its due time moves a lease ahead, much as SQS hides a message. So no message exists
-//! only in a process's memory, a worker takes no more than it can start, and a stack's relay can take over at any moment.
+//! A fetched event keeps the status NEW. Only its due time moves ahead by the length of a lease, much as SQS hides a message. So
+//! no message exists only in a process's memory, a worker takes no more than it can start, and a relay can take over at any
+//! moment.
 
 use std::time::Duration;
 
@@ -16,13 +17,14 @@ use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::relay::outbox::{Cursor, EventKey};
 
-/// The arguments of one exchange. The statement waits for no row: an event that is locked stays as it is, and a job that is
-/// locked is reported.
+/// The arguments of one *exchange*, the statement that completes finished jobs and fetches the next events. The statement never
+/// waits for a row lock: it leaves a locked event as it is, and reports a locked job as such.
 pub struct Exchange<'a> {
     pub destination: &'a str,
     /// The jobs to complete, each with the event that is marked PUBLISHED if the job is completed.
     pub done: Vec<(&'a Claim, EventKey)>,
-    /// Other events to settle. One with a wait is due again after that wait, and one without is marked PUBLISHED.
+    /// Events to update without completing a job. An event with a wait becomes due again after that wait, and one without is
+    /// marked PUBLISHED.
     pub settled: Vec<(EventKey, Option<Duration>)>,
     /// How many events to receive.
     pub most: usize,
@@ -44,12 +46,13 @@ pub struct Exchanged {
 
 pub enum Content {
     Claimed(Box<ClaimedJob>),
-    /// The body of an event whose job the exchange has not claimed, for example because the job has run before.
+    /// The body of an event whose job the statement has not claimed, for example because the job has run before. The worker
+    /// claims that job with a separate statement.
     Message(String),
 }
 
 impl<'a> Exchange<'a> {
-    /// An exchange that does nothing yet.
+    /// Returns arguments with which the statement completes no job and fetches no event. The caller then fills in the fields.
     pub fn new(destination: &'a str, lease: Duration) -> Self {
         Self {
             destination,
@@ -126,8 +129,8 @@ impl<'a> Exchange<'a> {
         Ok(exchanged)
     }
 
-    /// Returns the ids, rounds and waits of all events to settle. Those of the completions come first, as `tailcar_exchange`
-    /// expects.
+    /// Returns the ids, send rounds and waits of all events that the statement updates, as three parallel arrays. The events of
+    /// the jobs in `done` come first, as the SQL function `tailcar_exchange` expects.
     fn events(&self) -> (Vec<&str>, Vec<i32>, Vec<Option<PgInterval>>) {
         let of_done = self.done.iter().map(|(_, key)| (key, None));
         let all = of_done.chain(self.settled.iter().map(|(key, wait)| (key, wait.map(interval))));

@@ -1,7 +1,8 @@
-//! Where a worker gets its messages: from the outbox itself, or from the queue of a stack.
+//! Where a worker gets its messages: from the outbox table itself, or from the SQS queue of a deployed AWS stack.
 //!
-//! A destination's loop sees either as a `Source`. `outbox` implements that with the statement in `exchange`, and relies on the
-//! `poller` to wake it and on `reorder` for locked and crashed jobs. `sqs` implements it with long polls.
+//! A destination's loop uses both through the trait `Source`. The module `outbox` implements it with the SQL statement in
+//! `exchange`, which completes finished jobs and fetches the next ones. `poller` wakes that source when there is work, and
+//! `reorder` moves locked and crashed jobs within it. The module `sqs` implements the trait with long polls.
 //!
 //! To *settle* a message is to delete it, or to hide it until its job is due again.
 
@@ -27,19 +28,21 @@ use crate::process::Failed;
 
 /// A queue that hides a received message for a lease, and delivers it again unless it was deleted by then.
 pub(super) trait Source: Send + Sync {
-    /// Returns when the source wants an exchange. Dropping the future loses nothing.
+    /// Waits until the caller should call [`exchange`](Self::exchange), for example because messages may have arrived. The future
+    /// is cancel safe.
     fn until_due(&mut self, room: Room) -> BoxFuture<'_, ()>;
 
     /// Completes the jobs that are `done`, deletes their messages, and returns as many new messages as there is `room` for.
     fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>>;
 
-    /// Has a message deleted or hidden soon. If that fails, the message comes back when its lease ends.
+    /// Queues a request to delete or hide a message, as `action` says. If the request later fails, the message is delivered again
+    /// when its lease ends.
     fn settle(&mut self, receipt: String, action: MessageAction);
 
-    /// Hides a message whose job somebody has locked, each time for longer.
+    /// Hides a message whose job's row is locked by another transaction. The wait grows with each delivery of the message.
     fn postpone_locked(&mut self, receipt: String, receives: u32);
 
-    /// Settles the messages that are left.
+    /// Carries out the queued requests to delete or hide messages, and closes the source.
     fn close(self: Box<Self>) -> BoxFuture<'static, Result<(), Failed>>;
 }
 
@@ -48,7 +51,7 @@ pub(super) trait Source: Send + Sync {
 pub(super) enum Room {
     /// The destination can take this many messages, perhaps none.
     For(usize),
-    /// The worker stands by, stops, or pauses after an error.
+    /// The destination takes no messages at all, because the worker is on standby, is stopping, or is backing off after an error.
     Closed,
 }
 
@@ -69,14 +72,15 @@ pub(super) struct Done {
 }
 
 pub(super) struct Exchanged {
-    /// One completion for each job that was done, in the same order.
+    /// For each finished job that was passed to [`Source::exchange`], whether it could be completed. The order is that of the
+    /// jobs.
     pub completions: Vec<Completion>,
-    /// `None` if the queue was not asked.
+    /// The new messages, or `None` if the source has not read its queue in this call.
     pub received: Option<Vec<Received>>,
 }
 
 pub(super) struct Received {
     pub delivery: Delivery,
-    /// The message's job, if the same statement has claimed it.
+    /// The message's job, if the statement that fetched the message has also claimed the job.
     pub job: Option<ClaimedJob>,
 }

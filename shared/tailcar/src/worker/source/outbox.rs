@@ -2,9 +2,10 @@
 //!
 //! An *exchange* is the statement that completes finished jobs and claims new ones.
 //!
-//! Events are read after a cursor. While an old snapshot is open, the index keeps the entries of all finished events, and a
-//! read from the start would have to pass them. But a writer may commit an event behind the cursor. So an exchange that has
-//! caught up reads the last few seconds again, and the poller finds older events.
+//! Each read of events begins at a cursor, where the last one ended. A read from the start could be slow: while an old snapshot
+//! is open, the index keeps the entries of all finished events. But a slow writer may commit an event at a position that the
+//! cursor has passed. So once there is no backlog, each read also covers the few seconds before the cursor, and the `poller`
+//! searches for older events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,13 +32,16 @@ use crate::worker::context::Context;
 /// The most jobs that one statement claims. None of them starts before the statement has ended, so a larger batch would delay
 /// them noticeably.
 const TAKEN_MAX: usize = 500;
-/// While all slots are taken, acknowledging messages and admitting jobs are put off for this long. A slot may become free
-/// meanwhile, and one exchange can then do all of it.
+/// While a destination runs as many jobs as it may, it waits this long before it runs a statement only to acknowledge messages or
+/// to apply group and rate limits. A job may end meanwhile, and the statement that fetches its replacement then does that work
+/// too.
 const CHORE_DELAY: Duration = Duration::from_millis(100);
-/// The time between two runs of admission while all slots are taken. Admission has to go on even then, so that the retries and
-/// scheduled jobs of the destination's groups keep their turns.
+/// How often a destination runs *admission* while it has no room for more jobs. Admission decides which jobs their group or rate
+/// limits allow to run. It has to go on even then, or retries and scheduled jobs that become due meanwhile would lose their place
+/// in line.
 const ADMISSION_SPACING: Duration = Duration::from_secs(1);
-/// Begins an exchange's transaction. The idle timeout frees its locks if the worker freezes before its commit.
+/// Begins a transaction for the statement that completes and fetches jobs. If the worker freezes before its commit, the idle
+/// timeout ends the transaction and so frees its row locks.
 const BEGIN: &str =
     "begin isolation level read committed; set local idle_in_transaction_session_timeout = '10s'";
 
@@ -47,8 +51,8 @@ pub(in crate::worker) struct Outbox {
     reorder: Reorder,
     gate: Gate,
     cursor: Option<Cursor>,
-    /// What the next exchange has to do with each message. The key is the receipt, since only the last action for a message
-    /// counts.
+    /// The messages that the next statement has to delete or hide. They are keyed by receipt, so that a later action for a
+    /// message replaces an earlier one.
     unsettled: BTreeMap<String, MessageAction>,
     exchanged_at: Instant,
     has_failed: bool,
@@ -68,8 +72,8 @@ impl Outbox {
         }
     }
 
-    /// Runs an exchange at read committed, whatever the server's default. At a higher isolation level, the exchanges of
-    /// different workers would fail each other.
+    /// Runs the statement that completes finished jobs and fetches new ones at read committed, whatever the server's default. At
+    /// a higher isolation level, workers that run it at the same time would cause each other serialization failures.
     async fn exchange_read_committed(
         &mut self,
         db: &mut PgConnection,
@@ -101,7 +105,8 @@ impl Outbox {
         if room != Room::Closed && self.reorder.run(db).await? {
             self.cursor = None;
         }
-        // Under a rate limit the exchange claims nothing, because the gate must first hold back the jobs that have had no turn.
+        // Under a rate limit the statement only fetches events, and claims no job. Some of their jobs may not have been counted
+        // against the rate yet, and `gate.sift` below must first take those out.
         asked.may_claim = !self.gate.has_rate();
         asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
@@ -117,8 +122,9 @@ impl Outbox {
         Ok(Exchanged { completions: answer.completions, received })
     }
 
-    /// Returns where the next exchange begins to read. That is a few seconds before the cursor, to find events that committed
-    /// late. In a backlog it is the cursor itself, since many events may have the same due time.
+    /// Returns the position from which the next events are read. That is normally a few seconds before the cursor, to find events
+    /// that were committed late. In a backlog it is the cursor itself, since those few seconds may contain very many events that
+    /// every read would have to pass again.
     fn next_position(&mut self) -> Option<Cursor> {
         let first_due = self.worker.poller.take_first_due(self.destination);
         let cursor = self.cursor.as_mut()?;
@@ -127,14 +133,16 @@ impl Outbox {
         Some(if self.reorder.has_backlog { *cursor } else { overlap })
     }
 
-    /// Hands the destination to the poller, after an exchange that has taken all that was due.
+    /// Marks the destination as idle, so that the poller wakes it when it has work again. Call it after a statement that has
+    /// fetched all due events.
     fn hand_to_poller(&mut self, asked: &Exchange<'_>, has_taken: bool) {
         let is_active = has_taken || !asked.done.is_empty() || !asked.settled.is_empty();
         match self.gate.is_used() {
-            // The next jobs of a group can be admitted only now that these are completed, so another exchange follows at once.
+            // The destination has group or rate limits, and the jobs just completed may have made room for others. So it is not
+            // marked as idle, and fetches again at once.
             true if !asked.done.is_empty() => return,
-            // The destination was woken, but found no event. It may have got its first group, so the gate is reset, and the
-            // next exchange runs admission.
+            // The destination was woken, but found no event. The cause may be its first job with a group, which gets no due event
+            // until the gate has checked the group's limits. Resetting the gate makes the next fetch run that check.
             false if !is_active => self.gate = Gate::default(),
             _ => {}
         }
@@ -146,7 +154,8 @@ impl Source for Outbox {
     fn until_due(&mut self, room: Room) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let spacing = match (room, self.unsettled.is_empty()) {
-                // A job has ended, and may have enqueued the next.
+                // A message waits to be deleted or hidden, which usually means that its job has ended. That job may have enqueued
+                // another, so the next fetch is due at once.
                 (Room::For(1..), false) => return,
                 (Room::For(1..), true) => {
                     return drop(

@@ -1,11 +1,12 @@
 //! Polls all of a worker's idle destinations with one statement, and wakes those that have work.
 //!
-//! An ordinary poll, or *look*, sees only the events that became due in the last few seconds. A *rescan* reads further back, and
-//! so finds the events that committed behind a destination's cursor. It reads from the very start whenever that is cheap. While
-//! an old snapshot makes that slow, most rescans begin two minutes back, or at an older event that is known to be due.
+//! An ordinary poll sees only the events that became due in the last few seconds. A *rescan* reads further back, and so finds
+//! events that were committed late, at a position which the destination's cursor has already passed. A rescan reads from the very
+//! start of the index whenever that is cheap. While an old snapshot keeps vacuum from removing dead rows, it is slow. Most
+//! rescans then begin two minutes back, or at an older event that is known to be due.
 //!
-//! The poller only wakes destinations and moves their cursors back. After an error it does so for all of them, and each then
-//! reports its own error.
+//! The poller takes no jobs itself: it only wakes destinations and moves their cursors back. If its statement fails, it does both
+//! for every destination. Each destination then runs its own statement, and reports the error if that fails too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -26,26 +27,32 @@ use crate::relay::outbox::Cursor;
 use crate::relay::rhythm::Rhythm;
 use crate::worker::throttle::Throttle;
 
-/// The pause before the first look after an enqueue in this process, whose commit is still to come. Each further pause is twice
-/// as long.
+/// The pause before the first poll after this process has enqueued a job. The enqueuing transaction has yet to commit, so that
+/// poll may find nothing. Each further pause is twice as long.
 const HINTED: Duration = Duration::from_millis(1);
-/// The pause before the first look after a destination has been active.
+/// The pause before the first poll after a destination has taken or finished a job.
 const ACTIVE: Duration = Duration::from_millis(10);
-/// The pause between two rescans while they are cheap, which sets the pace of an idle worker.
+/// The pause between two rescans, which search for events that were committed late. It applies while they are cheap. Each rescan
+/// also polls for new events, so this is how often an idle worker polls.
 const IDLE: Duration = Duration::from_millis(300);
-/// If no rescan has ended for this long, the idle destinations are polled without one. The time is longer than [`IDLE`], so that
-/// frequent rescans, which poll them too, make those polls unnecessary.
+/// If no rescan (a search for events that were committed late) has ended for this long, the idle destinations get a separate
+/// poll. The time is longer than [`IDLE`], so that no separate poll runs while rescans, which include a poll, keep their usual
+/// pace.
 const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
-/// How far back a look reads. An event is due from the start of its writer's transaction, so a look finds the events of
-/// transactions that took no longer than this. A rescan finds the others.
+/// How far back an ordinary poll reads. An event's due time is the start of the transaction that wrote it, so the poll finds the
+/// events of transactions that took no longer than this. Events of longer transactions are found by a rescan, which reads further
+/// back.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
-/// How far back every rescan reads. The events of a transaction that took longer wait for a rescan from the very start.
+/// How far back a rescan, which searches for events that were committed late, reads at least. The events of a transaction that
+/// took longer than this are found only when a rescan reads the index from its very start.
 const RESCAN_REACH: Duration = Duration::from_mins(2);
 
-/// The destinations that have work. After a rescan, each comes with the position at which its due events begin.
+/// The names of the destinations that have due events. If a destination was searched for older events too, its name comes with
+/// the position at which its due events begin.
 type Found = Vec<(String, Option<Cursor>)>;
 
-/// The destinations to rescan, each with the time from which to read it. `None` stands for the very start.
+/// The destinations to search for events that were committed late, each with the due time at which its search begins. `None`
+/// stands for the very start of the index.
 type Starts = BTreeMap<String, Option<DateTime<Utc>>>;
 
 #[derive(Default)]
@@ -53,15 +60,17 @@ pub(in crate::worker) struct Poller {
     idle: watch::Sender<BTreeSet<&'static str>>,
     activity: Notify,
     rescanned: Notify,
-    /// Every destination, with the first due event that a rescan has found since the destination last asked.
+    /// For each destination, the position of its earliest due event, as found by a search for events that were committed late. It
+    /// is `None` if no search has found one since the destination last called `take_first_due`.
     first_due: Mutex<BTreeMap<&'static str, Option<Cursor>>>,
 }
 
 impl Poller {
     /// Runs the poller's three loops.
     ///
-    /// `db` has the few connections for the worker's own statements, and `upkeep` is the part of them that background work
-    /// may use. Rescans can be slow, so they keep to that part, which leaves a connection for claiming and completing jobs.
+    /// `db` has the few connections for the worker's own statements, and `upkeep` is the part of them that background work may
+    /// use. `rescan` searches far back for events that were committed late, which can be slow. So it uses only `upkeep`, which
+    /// leaves a connection for claiming and completing jobs.
     pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool) -> Infallible {
         tokio::select! {
             never = self.rescan(upkeep) => never,
@@ -70,8 +79,9 @@ impl Poller {
         }
     }
 
-    /// Searches again and again for events that have committed behind the destinations' cursors. The longer a search takes, the
-    /// longer the pause after it. Each search also polls the idle destinations, which saves a statement.
+    /// Searches again and again for events that were committed late, at a position which their destination's cursor has already
+    /// passed. The longer a search takes, the longer the pause after it. Each search also polls the idle destinations, which
+    /// saves a statement.
     async fn rescan(&self, db: &BoundedPool) -> Infallible {
         let (mut rhythm, mut from_start, mut starts) = (Rhythm::new(), Throttle::default(), Starts::new());
         loop {
@@ -92,7 +102,8 @@ impl Poller {
         }
     }
 
-    /// Goes on polling the idle destinations while rescans are too slow or too seldom to do that.
+    /// Polls the idle destinations whenever [`rescan`](Self::rescan) has not done so for a while. That loop normally polls them
+    /// as part of its search for events that were committed late, but it runs seldom while the search is slow.
     async fn poll_between_rescans(&self, db: &BoundedPool) -> Infallible {
         loop {
             if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
@@ -101,8 +112,9 @@ impl Poller {
         }
     }
 
-    /// Polls within milliseconds after a job or an enqueue, since more work is likely then. The pause doubles until it reaches
-    /// [`IDLE`], from where the other two loops take over.
+    /// Polls within milliseconds after this process has run or enqueued a job, since more work is likely then. The pause doubles
+    /// after each poll until it reaches [`IDLE`]. This loop then rests, and leaves the polling to `rescan` and
+    /// `poll_between_rescans`.
     async fn poll_after_activity(&self, db: &BoundedPool) -> Infallible {
         let mut hints = hint::subscribe();
         let (mut pause, mut poll_at) = (IDLE, Instant::now() + IDLE);
@@ -126,8 +138,8 @@ impl Poller {
         }
     }
 
-    /// Returns where the due events of `destination` began at the last rescan. Each such position is returned only once. The
-    /// first call registers the destination for rescans.
+    /// Returns the position of the earliest due event of `destination`, if the background search for events that were committed
+    /// late has found one since the last call. The first call adds the destination to that search.
     pub(super) fn take_first_due(&self, destination: &'static str) -> Option<Cursor> {
         self.first_due().entry(destination).or_default().take()
     }
@@ -143,7 +155,7 @@ impl Poller {
         self.change_quietly(|idle| idle.remove(destination));
     }
 
-    /// Waits until a look finds work for `destination`. Returns at once if the destination is not watched.
+    /// Waits until a poll finds work for `destination`. Returns at once unless [`watch`](Self::watch) has marked it as idle.
     pub(super) async fn until_due(&self, destination: &str) {
         drop(self.idle.subscribe().wait_for(|idle| !idle.contains(destination)).await);
     }
@@ -152,8 +164,8 @@ impl Poller {
         self.first_due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the set of idle destinations without waking those that wait on it. A destination changes only its own entry,
-    /// which concerns no other.
+    /// Changes the set of idle destinations without waking the tasks that wait in `until_due`. A destination adds or removes only
+    /// its own name, and each task waits only for its own name to go, so there is nobody to wake.
     fn change_quietly(&self, change: impl FnOnce(&mut BTreeSet<&'static str>) -> bool) {
         self.idle.send_if_modified(|idle| {
             change(idle);
@@ -161,12 +173,14 @@ impl Poller {
         });
     }
 
-    /// Looks at the idle destinations. Returns whether any has work.
+    /// Polls the idle destinations, and wakes those that have work. Returns whether any has.
     async fn poll(&self, db: &BoundedPool) -> bool {
         self.poll_and_rescan(db, &mut Starts::new(), false).await
     }
 
-    /// Like [`poll`](Self::poll), but also rescans each destination in `starts`, and stores there where its next rescan begins.
+    /// Polls the idle destinations and wakes those that have work. The same statement searches each destination in `starts` for
+    /// older due events, which its cursor may have passed. `starts` is updated with the time at which each next search should
+    /// begin. Returns whether any destination has work.
     async fn poll_and_rescan(&self, db: &BoundedPool, starts: &mut Starts, is_from_start: bool) -> bool {
         let idle: Vec<_> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
         if idle.is_empty() && starts.is_empty() {
@@ -174,8 +188,9 @@ impl Poller {
         }
         let found =
             db.run(async |db| ask(db, &idle, starts, is_from_start).await).await.unwrap_or_else(|_| {
-                // Each cursor goes back only to the time in `starts`. If reading the whole index has just timed out, the statement
-                // that takes the jobs would time out on it too.
+                // After an error, every destination is treated as having work. Its cursor goes back only to its time in `starts`,
+                // and not to the start of the index. The error may be a timeout from reading the whole index, and the statement
+                // that takes the jobs would then time out too.
                 let at = |next_attempt_at| Cursor { next_attempt_at, sequence: 0 };
                 let rewound =
                     starts.iter().map(|(name, start)| (name.clone(), Some(start.map_or(Cursor::START, at))));
@@ -222,7 +237,8 @@ async fn ask(
         if is_rescan {
             starts.insert(row.destination.clone(), row.next_start);
         }
-        // The rescan has a row for every destination, and the look only for those that have work.
+        // The first half of the query returns a row for each destination in `starts`, even if it has no due event. The second
+        // half returns rows only for destinations that have work.
         if first.is_some() || !is_rescan {
             found.push((row.destination, first));
         }

@@ -1,6 +1,7 @@
-//! The two exceptions to the order of a destination's events: locked jobs move back, and a crashed worker's jobs move forward.
+//! A worker takes a destination's events in the order of their due times, with two exceptions. The events of jobs whose rows are
+//! locked are postponed, and those of a crashed worker's jobs move to the front.
 //!
-//! Each takes a statement of its own, so that the usual exchange pays for neither.
+//! Each exception has a statement of its own, so that neither slows down the frequent statement that fetches jobs.
 
 use std::mem;
 use std::time::{Duration, Instant};
@@ -13,18 +14,19 @@ use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::values::interval;
 
-/// The backoff of a job that somebody has locked. It grows with the number of times that the job's event was received.
+/// The backoff of a job whose row another transaction has locked. It grows with the number of times that the job's event was
+/// received.
 const LOCKED: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
 
 pub(super) struct Reorder {
     destination: &'static str,
-    /// The time between two searches for crashed jobs. A search also leaves out the events that became due within this time,
-    /// since others before them may not be committed yet.
+    /// The time between two searches for the jobs of crashed workers. A search reads each event only once, so it leaves the
+    /// events that became due within this time to the next search. Otherwise it could pass over an earlier event that is not
+    /// committed yet.
     spacing: Duration,
     expedite_at: Instant,
     has_met_lock: bool,
-    /// Whether the last exchange that asked for events got all that it asked for, so that more may be due. It is true at the
-    /// start.
+    /// Whether the last fetch got as many events as it asked for, so that more may be due. It is true before the first fetch.
     pub has_backlog: bool,
 }
 
@@ -39,14 +41,15 @@ impl Reorder {
         }
     }
 
-    /// Records that a job was locked, and returns how long its event waits. Whoever has locked one job has often locked many,
-    /// so the next exchange first postpones all locked jobs at the front.
+    /// Records that a job's row was locked, and returns how long to postpone its event. A transaction that has locked one job has
+    /// often locked many. So the next call of `run` postpones all locked jobs at the front of the queue with one statement.
     pub fn record_lock(&mut self, send_round: i32) -> Duration {
         self.has_met_lock = true;
         LOCKED.delay(send_round.unsigned_abs(), 1.0)
     }
 
-    /// Runs the statements that are due. Returns whether events have moved to the front, and so behind any cursor.
+    /// Postpones locked jobs, and moves the jobs of crashed workers to the front, if either is due. Returns whether events have
+    /// moved to the front. The caller must then reset its cursor, which has already passed their new position.
     pub async fn run(&mut self, db: &mut PgConnection) -> Result<bool, Error> {
         if mem::take(&mut self.has_met_lock) {
             self.pass_over_locked(db).await?;

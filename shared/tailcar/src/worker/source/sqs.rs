@@ -1,5 +1,5 @@
-//! The SQS queue of a stack as a worker's source. The calls to SQS run in tasks of their own, so that no completion waits for a
-//! long poll.
+//! Lets a worker take its messages from the SQS queue of a deployed AWS stack. The calls to SQS run in tasks of their own, so
+//! that completing a job never waits for a long poll.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -23,7 +23,8 @@ use crate::process::Failed;
 use crate::process::telemetry::Chain;
 use crate::worker::context::Context;
 
-/// How long a stop waits for messages that are on their way, which would otherwise stay hidden for a lease.
+/// How long a stopping worker waits for its last long poll to return. The worker makes the messages of that poll visible again,
+/// which would otherwise stay hidden from other workers for a whole lease.
 const LAST_CALL_TIME: Duration = Duration::from_secs(1);
 const SETTLED_AT_ONCE: usize = 500;
 
@@ -33,7 +34,7 @@ pub(in crate::worker) struct Sqs {
     worker: Arc<Context>,
     destination: &'static str,
     queue: Arc<Receiver>,
-    /// At most one poll runs, and none while messages wait in `polled`.
+    /// The long poll of SQS that is in progress. At most one runs, and none while messages wait in `polled`.
     poll: JoinSet<Polled>,
     polled: Option<Polled>,
     settler: UnboundedSender<(String, MessageAction)>,
@@ -68,8 +69,8 @@ impl Sqs {
         Ok(completions)
     }
 
-    /// Takes as many polled messages as there is room for, which may have shrunk during the poll. The rest wait here, and SQS
-    /// delivers them to other workers too if that takes longer than a lease.
+    /// Takes as many of the messages from the last long poll as there is room for. The room may have shrunk during the poll, and
+    /// the rest then stay in `polled`. If they stay for longer than a lease, SQS delivers them to other workers too.
     fn take_polled(&mut self, room: Room) -> Option<Vec<Delivery>> {
         let mut polled = self.polled.take()?.ok()?;
         if polled.len() > room.size() {
@@ -112,7 +113,8 @@ impl Source for Sqs {
 
     fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>> {
         Box::pin(async move {
-            // The poll is driven here too, because the loop never calls `until_due` while jobs keep ending.
+            // This starts the next long poll, or collects the result of the last one. The destination's loop normally does that
+            // through `until_due`, but it skips that call for as long as it has finished jobs to complete.
             self.until_due(room).now_or_never();
             if room == Room::Closed {
                 self.give_back();
@@ -148,7 +150,8 @@ impl Source for Sqs {
     }
 }
 
-/// Makes one call after the other, so that the last action for a message is the one that counts.
+/// Sends the requests to delete or hide messages to SQS, one batch after the other. If calls overlapped, an earlier request for a
+/// message could overwrite a later one.
 async fn settle_in_order(
     queue: Arc<Receiver>,
     destination: &'static str,
