@@ -17,10 +17,11 @@ pub(super) struct History {
     pub job_type: String,
     /// The state of the job's lease, or `None` if the job is not claimed.
     pub lease: Option<Lease>,
-    /// How many attempts in a row have never ended, including the current one if the job is claimed.
+    /// How many attempts in a row were started and never recorded an outcome, as happens when their process dies. If the job is
+    /// claimed, the current attempt counts too.
     pub crashes: u32,
     pub attempts_left: u32,
-    /// The size of its payload if that is large, and otherwise zero.
+    /// The size of the job's payload if that is over 128 KiB, and otherwise zero.
     pub payload_bytes: u32,
 }
 
@@ -30,7 +31,7 @@ pub(super) enum Lease {
     Lasts(Duration),
     /// The lease ended this long ago.
     Ended(Duration),
-    /// The lease has ended, but a lock on the job may have kept its holder from renewing it.
+    /// The lease has ended, but a lock on the job's row may have kept the worker that runs the job from renewing it.
     Locked,
 }
 
@@ -70,8 +71,8 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
     Ok(histories.collect())
 }
 
-/// Replaces the error of a job that has died because it kept killing its process. Otherwise it would have the same error as the
-/// jobs that merely crashed with it.
+/// Sets the last error of a DEAD job to say that the job kept killing its process. Otherwise it would have the same error as a
+/// job that only happened to run in a process that crashed.
 pub(super) async fn blame(db: &mut PgConnection, culprit: &JobRef) -> Result<(), Error> {
     tracing::warn!(job.id = %culprit.job_id, "{CULPRIT}");
     sqlx::query!(

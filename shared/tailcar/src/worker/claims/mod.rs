@@ -1,9 +1,9 @@
-//! Claims the jobs of messages that came without a claim. Those are all messages from SQS, and those from the outbox whose job
-//! the exchange could not claim, such as a retry.
+//! Claims the jobs of messages that came without a claim. That applies to all messages from SQS. The statement that fetches
+//! messages from the outbox claims most new jobs itself, but leaves others, such as retries, to this module.
 //!
-//! Most such jobs are claimed in a batch, by [`Claims::claim`]. A job that may have crashed a worker, or that has one attempt
+//! Most of these jobs are claimed in a batch, by [`Claims::claim`]. A job that may have crashed a worker, or that has one attempt
 //! left, is claimed later in its own task, by [`Claims::claim_alone`]. `history` reads what has happened to a job so far, and
-//! `suspects` decides from that how long the job waits, and beside which others it may run.
+//! `suspects` decides from that how long the job waits, and beside which other jobs it may run.
 
 mod history;
 mod suspects;
@@ -30,8 +30,8 @@ use crate::attempt::claim::{self, Answered, ClaimedJob, JobRef};
 use crate::consumer::delivery::{Delivery, Next};
 use crate::pipeline::router::Router;
 
-/// The most bytes of large payloads that a destination holds at once. The default concurrency never reaches it, even if each
-/// payload is as long as one can be.
+/// The most bytes of large payloads (over 128 KiB each) that a destination keeps in memory at once. With the default concurrency
+/// this limit is never reached, even if each payload has the maximum size.
 const LARGE_BYTES_MAX: usize = 32 << 20;
 
 /// Claims the jobs of one destination.
@@ -39,24 +39,28 @@ pub(super) struct Claims {
     worker: Arc<Context>,
     destination: &'static str,
     router: Arc<Router>,
-    /// The slots in which crashed jobs may wait until a worker that has just started may take them over. That is half of the
-    /// slots, and new jobs get the rest.
+    /// Limits how much of the destination's concurrency the jobs of crashed workers may occupy while they wait. A worker that has
+    /// just started may not take such jobs over yet, and keeps room for them until it may. They get at most half of the
+    /// concurrency, so that new jobs still run.
     takeover_slots: Semaphore,
-    /// The bytes that are left of [`LARGE_BYTES_MAX`]. The database gives a large job only to a claim for it alone.
+    /// The bytes that are left of [`LARGE_BYTES_MAX`]. A job with a large payload is never claimed in a batch, so its task can
+    /// wait here for memory before it claims the job.
     large_bytes: Semaphore,
 }
 
-/// What is to be done about a message.
+/// What a worker does with a message after it has tried to claim the message's job.
 pub(super) enum Taken {
     Answered(MessageAction),
     Claimed(Box<ClaimedJob>, Arc<Hold>),
-    /// Somebody has locked the job, and nobody knows for how long.
+    /// Another transaction has locked the job's row, and it is not known for how long.
     Locked,
-    /// The job is to be claimed in its own task, since it may have to wait for its last holder, or for other jobs to end.
+    /// The job is to be claimed later, in its own task. It may first have to wait until its previous worker can be presumed dead,
+    /// or until other jobs have ended.
     Unclaimed(JobRef),
 }
 
-/// The locks and the permit that a job has waited for before its claim, and keeps while it runs.
+/// What a job has waited for before its claim, and keeps while it runs: the locks that keep possible causes of a crash apart from
+/// other jobs, the permit to use a connection, and memory for a large payload.
 #[derive(Default)]
 pub(super) struct Reserved<'a> {
     pub exclusion: ExclusionGuard<'a>,
@@ -75,13 +79,15 @@ impl Claims {
         }
     }
 
-    /// Registers a claimed job. Its lease is renewed from now on, however late its task first runs.
+    /// Registers a claimed job with the thread that renews leases. Its lease is renewed from now on, even if the job's task is
+    /// slow to start.
     pub fn hold(&self, job: ClaimedJob, since: Instant) -> Taken {
         let hold = Hold::new(&self.worker, self.destination, &job, since);
         Taken::Claimed(Box::new(job), Arc::new(hold))
     }
 
-    /// Claims the jobs that may start at once.
+    /// Claims the jobs of these messages as a batch, except those that have to wait or to run alone. Returns what to do with each
+    /// message.
     pub async fn claim(&self, slots: &[Slot]) -> Result<Vec<Taken>, Error> {
         let deliveries = || slots.iter().map(|slot| &slot.delivery);
         let asked: Vec<JobRef> = deliveries().flat_map(|delivery| &delivery.asked).cloned().collect();
@@ -98,10 +104,11 @@ impl Claims {
         claim::fill_in(won, others)
     }
 
-    /// Answers the messages whose jobs are not new.
+    /// Tries to claim the jobs that `claim_new` has left, such as retries, and returns the result for each message.
     ///
-    /// The general claim statement takes a job over, or makes it DEAD, as soon as its lease has ended. A worker must first give
-    /// the holder time to renew. So jobs that are still claimed are kept from that statement, and so are suspects.
+    /// `claim_batch` takes a job over, or makes it DEAD, as soon as its lease has ended. But the worker that has the job may be
+    /// alive, and must first get time to renew the lease. So jobs that are still claimed are not passed to `claim_batch`. Nor are
+    /// jobs that have crashed repeatedly, which are claimed one by one later.
     async fn answer_others(&self, db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<Answered>, Error> {
         let set_aside = |history: History| {
             let is_aside = history.lease.is_some() || suspects::is_suspect(&history);
@@ -130,7 +137,8 @@ impl Claims {
         }
     }
 
-    /// Returns the answer for a job that may not be taken over yet, and `None` for any other job.
+    /// Returns [`Answer::Held`], with the time to wait if that is known, for a job that another worker has claimed and that may
+    /// not be taken over yet. Returns `None` for any other job.
     fn held(&self, history: &History) -> Option<Answered> {
         let wait = match history.lease {
             Some(Lease::Locked) => None,
@@ -139,7 +147,8 @@ impl Claims {
         (wait != Some(Duration::ZERO)).then_some(Answered { answer: Answer::Held, wait, job: None })
     }
 
-    /// Claims a job that was left [unclaimed](Taken::Unclaimed), once it has all that it needs to start.
+    /// Claims a job that the batch has left [unclaimed](Taken::Unclaimed). It first waits for what the job needs to start, such
+    /// as memory for its payload, or the end of jobs that it must not run beside.
     pub async fn claim_alone(
         &self,
         delivery: &Delivery,
@@ -157,14 +166,15 @@ impl Claims {
             reserved = self.reserve(asked, &history) => reserved,
         };
         let Some(reserved) = reserved else {
-            // The wait is random, so that jobs which were turned away together come back one by one.
+            // The job did not get what it needs in time, so its message is postponed. The wait is random, so that jobs which gave
+            // up together come back one by one.
             let spread = (leases.length / 3).mul_f64(0.5 + fastrand::f64());
             return later(MessageAction::next_turn(delivery.receives).wait().unwrap_or_default().max(spread));
         };
         let since = Instant::now();
         let claim = async |db: &mut PgConnection| {
-            // If the job has waited for a while, its history is read again. Meanwhile the database may have stalled, or another
-            // worker may have claimed the job.
+            // If the job has waited for a while, its history is read again, because it may no longer be free to take. Another
+            // worker may have claimed it, or a stall of the database may have kept its previous worker from renewing the lease.
             if read_at.elapsed() > leases.interval()
                 && let Some(held) = self.held(&history_of(db, asked).await?)
             {
@@ -175,8 +185,10 @@ impl Claims {
         Ok((self.taken(delivery, statements.run(claim).await?, since), reserved))
     }
 
-    /// Reads the job's history, and returns it with the time of reading. A crashed job may [keep its
-    /// slot](suspects::wait_in_slot) until it can be taken over.
+    /// Reads the job's lease, crashes and remaining attempts, and returns them with the time of reading.
+    ///
+    /// If the job's previous worker has crashed, and this worker has [started too recently](suspects::wait_in_slot) to take it
+    /// over, this function waits until the takeover is allowed. It does not wait if too many other jobs already do.
     async fn history_after_wait(&self, asked: &JobRef) -> Result<(History, Instant), Error> {
         let (leases, mut slot) = (&self.worker.leases, None);
         loop {
@@ -192,11 +204,12 @@ impl Claims {
 
     /// Waits for what the job needs before its claim, and returns `None` if that takes too long.
     ///
-    /// A last attempt gets its permit for a transaction before its claim. Otherwise a crash during the wait would use the
-    /// attempt up before it has started.
+    /// A job with one attempt left gets its permit to use a connection before it is claimed. The claim counts the attempt, so a
+    /// crash while the claimed job waited for the permit would make the job DEAD without running it.
     async fn reserve(&self, asked: &JobRef, history: &History) -> Option<Reserved<'_>> {
         let lease = self.worker.leases.length;
-        // This comes first, since no other job should wait for one that only waits for memory.
+        // Memory is reserved before the locks below are taken. Otherwise a job that only waits for memory would hold those locks,
+        // and block other jobs.
         let payload_bytes =
             timeout(lease, self.large_bytes.acquire_many(history.payload_bytes)).await.ok()?.ok();
         let exclusion = self.worker.exclusion.enter(&asked.job_id, history, lease / 3).await?;

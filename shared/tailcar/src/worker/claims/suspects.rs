@@ -16,39 +16,42 @@ use super::history::{History, Lease};
 use crate::job::{Backoff, JobId};
 use crate::worker::leases::Leases;
 
-/// How many crashes in a row make a job a suspect. One is not enough, since a single crash is usually due to the machine or a
-/// deploy.
+/// After this many crashes in a row a job is a *suspect*: it may be what kills its process, so it is kept apart from other
+/// suspects. One crash is not enough, since a single crash is usually due to the machine or a deploy.
 const SUSPECT_CRASHES: u32 = 2;
-/// For how many leases a running suspect holds back last attempts, and a last attempt holds back suspects. There has to be a
-/// limit, since a job may run for ever.
+/// A job that has crashed repeatedly (a *suspect*) does not run beside a job that is on its last attempt. Whichever runs first
+/// blocks the other for at most this many lease lengths. There has to be a limit, since a job may run for ever.
 pub(super) const LAST_ATTEMPTS_LEASES: u32 = 10;
-/// A suspect holds the next suspect back for at most this many leases.
+/// Jobs that have crashed repeatedly (*suspects*) run one at a time, but one blocks the next for at most this many lease lengths.
 const SUSPECTS_LEASES: u32 = 120;
-/// The longest wait before a culprit is taken over, in leases.
+/// The longest backoff, in lease lengths, before a worker takes over a job that has crashed even while it ran apart from other
+/// crashed jobs.
 const WAIT_LEASES: u32 = 120;
-/// How many suspects may wait for their turn in a slot. Crashed jobs go before a backlog, so without a limit they could occupy
-/// every slot.
+/// How many jobs that have crashed repeatedly may wait in a worker while another such job runs. Each of them uses up some of its
+/// destination's concurrency. Crashed jobs are fetched before all others, so without a limit they could use all of it.
 const WAITING_MAX: usize = 3;
 
-/// The locks that keep a worker's suspects apart from each other and from last attempts.
+/// The locks that isolate *suspects*, which are jobs that have crashed repeatedly. A worker runs one suspect at a time, and never
+/// beside a job that is on its last attempt.
 pub(crate) struct Exclusion {
-    /// The lock that the running suspect holds.
+    /// A job that has crashed repeatedly holds this lock while it runs, so that only one such job runs at a time.
     suspect: Mutex<()>,
     waiting_suspects: Semaphore,
-    /// Last attempts share this lock, and a suspect holds it alone.
+    /// Jobs on their last attempt hold this lock for reading, and a job that has crashed repeatedly holds it for writing. So
+    /// another crash of that job cannot use up anybody's last attempt.
     last_attempts: RwLock<()>,
     waits: std::sync::Mutex<Waits>,
 }
 
-/// Which suspect runs, and whether it holds other jobs back. The heartbeat stores this, so that the console can say why those
-/// jobs wait.
+/// Records which *suspect* (a job that has crashed repeatedly) is running, and whether other jobs have had to wait for it. The
+/// heartbeat stores this, so that the console can say why those jobs wait.
 #[derive(Default)]
 struct Waits {
-    /// The last suspect that got its turn, and when.
+    /// The job that most recently took the lock for repeatedly crashed jobs, and when it did.
     suspect: Option<(JobId, Instant)>,
-    /// When a suspect last had to give up waiting for its turn.
+    /// When a repeatedly crashed job last gave up waiting for another such job to end.
     of_suspect: Option<Instant>,
-    /// When a job's last attempt last had to give up waiting for a suspect.
+    /// When a job on its last attempt last gave up waiting for a repeatedly crashed job to end.
     of_last_attempt: Option<Instant>,
 }
 
@@ -64,7 +67,9 @@ impl Default for Exclusion {
 }
 
 impl Exclusion {
-    /// Waits until the job may run. Returns `None` if it is turned away, usually after `patience`, so that it frees its slot.
+    /// Waits until the job may run, and returns the locks that it must keep meanwhile. Only jobs that have crashed repeatedly,
+    /// and jobs on their last attempt, ever wait. Returns `None` if the job gives up, usually after `patience`, so that the
+    /// worker can run another job in its place.
     pub(super) async fn enter(
         &self,
         job_id: &JobId,
@@ -85,12 +90,13 @@ impl Exclusion {
         }
     }
 
-    /// Returns the suspect that other jobs are waiting for, and how much longer it can hold them back.
+    /// If other jobs are waiting for a running job that has crashed repeatedly (a *suspect*), returns that job's id, and how much
+    /// longer it can block them.
     pub(in crate::worker) fn awaited_suspect(&self, lease: Duration) -> Option<(JobId, Duration)> {
         let waits = self.waits();
         let (job_id, since) = waits.suspect.clone().filter(|_| self.suspect.try_lock().is_err())?;
-        // A job that was turned away up to a lease before this suspect's turn counts as waiting too, since it may not have come
-        // back yet.
+        // A job that gives up waiting is postponed, and tries again later. So a job that gave up less than a lease before this
+        // suspect started still counts as waiting, since it may not have tried again yet.
         let left = |gave_up_at: Option<Instant>, leases: u32| {
             gave_up_at.filter(|at| *at + lease > since).and((lease * leases).checked_sub(since.elapsed()))
         };
@@ -104,7 +110,8 @@ impl Exclusion {
         let suspect = timeout(patience, self.suspect.lock()).await.ok()?;
         self.waits().suspect = Some((job_id.clone(), Instant::now()));
         let last_attempts = self.last_attempts.write().await;
-        // The time is set again, because `ExclusionGuard::expire` counts from here, and not from the wait for last attempts.
+        // The wait for the lock above may have been long. The time is set again, because it is used to report when the locks will
+        // be released, and `ExclusionGuard::expire` starts its timer only after that wait.
         self.waits().suspect = Some((job_id.clone(), Instant::now()));
         Some(ExclusionGuard::Suspect(suspect, last_attempts))
     }
@@ -128,7 +135,8 @@ pub(in crate::worker) enum ExclusionGuard<'a> {
 }
 
 impl ExclusionGuard<'_> {
-    /// Releases each lock when the job has held it for as long as it may.
+    /// Releases each of the job's locks once its time limit has passed, so that a job that runs for very long does not block
+    /// other jobs for ever. It never returns, and is dropped when the job ends.
     pub async fn expire(self, lease: Duration) -> Infallible {
         sleep(lease * LAST_ATTEMPTS_LEASES).await;
         match self {
@@ -151,10 +159,11 @@ pub(super) fn is_culprit(history: &History) -> bool {
     history.lease.is_some() && history.crashes > SUSPECT_CRASHES
 }
 
-/// Returns how long a crashed job waits in its slot, if this worker has started too recently to take it over.
+/// Returns how long to wait for the job of a crashed worker, if this worker has started too recently to take it over. The caller
+/// keeps part of the destination's concurrency free for the job during that wait.
 ///
-/// The worker would otherwise fill every slot with new jobs. If those run for long, or if this worker crashes too, the crashed
-/// job would never get its turn.
+/// The worker would otherwise use all its concurrency for new jobs. If those run for long, or if this worker crashes too, the
+/// crashed job would never run.
 pub(super) fn wait_in_slot(history: &History, leases: &Leases) -> Option<Duration> {
     let has_crashed = matches!(history.lease, Some(Lease::Ended(_))) && !is_culprit(history);
     Some(wait(history, leases)).filter(|wait| has_crashed && leases.is_new() && !wait.is_zero())
@@ -162,7 +171,7 @@ pub(super) fn wait_in_slot(history: &History, leases: &Leases) -> Option<Duratio
 
 /// Returns the time until the job may be taken over or made DEAD; zero if that may happen now.
 ///
-/// A lease that has ended does not prove that its holder is dead. Two more conditions give a live holder time to renew it:
+/// A lease that has ended does not prove that the job's worker is dead. Two more conditions give a live worker time to renew it:
 ///
 /// - The lease has been over for three renewal intervals.
 /// - This worker has itself been able to renew leases for half a lease. Otherwise an outage or a stall may have kept both
@@ -175,7 +184,8 @@ pub(super) fn wait(history: &History, leases: &Leases) -> Duration {
         Some(Lease::Locked) => Duration::ZERO,
     };
     let (ended_min, renewable_min) = if is_culprit(history) && history.attempts_left > 0 {
-        // A culprit waits longer, so that jobs with fewer crashes go first.
+        // A *culprit* has crashed even while it ran apart from other crashed jobs, so it will probably kill this worker too. It
+        // waits longer, so that jobs with fewer crashes can finish first.
         let backoff = Backoff { base: leases.length, cap: leases.length * WAIT_LEASES };
         (backoff.delay(history.crashes - SUSPECT_CRASHES, 1.0), leases.length)
     } else {

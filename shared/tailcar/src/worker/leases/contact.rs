@@ -1,7 +1,7 @@
 //! Records for how long this worker's [heartbeats](super::heartbeat) have gone on without a break.
 //!
-//! Another worker that is silent may be dead, or may have met the same outage or stall. So its silence counts only while
-//! this worker could renew and commit.
+//! A worker that has not renewed its leases may be dead, or may only be cut off by an outage of the database. So this worker
+//! counts another as dead only if its own heartbeats have been succeeding for a while.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Default)]
 pub(crate) struct Contact(Mutex<Vec<Beat>>);
 
-/// A heartbeat, with the gap since the one before it. A beat is kept only while its gap is longer than that of every later
-/// beat, since no other can be the end of the most recent break.
+/// A successful heartbeat, with the gap since the one before it. The list of beats serves to find the most recent gap above a
+/// given length. So a beat is dropped once a later one has a gap that is at least as long, which keeps the list short.
 #[derive(Clone, Copy, Debug)]
 struct Beat {
     at: Instant,
@@ -29,8 +29,8 @@ impl Contact {
         self.beats().last().map_or(Duration::MAX, |last| last.at.elapsed())
     }
 
-    /// Returns the time from the end of the last break to the last heartbeat. A break is a gap of more than `gap_max`, and
-    /// during one the result is zero.
+    /// Returns for how long heartbeats have succeeded without a break, up to the last one. A break is a gap of more than
+    /// `gap_max` between heartbeats. The result is zero if the last heartbeat is itself older than `gap_max`.
     pub fn uninterrupted_for(&self, gap_max: Duration) -> Duration {
         let beats = self.beats();
         let last = beats.last().filter(|last| last.at.elapsed() <= gap_max);

@@ -1,8 +1,8 @@
 //! The heartbeat: a worker's regular update of its own row in `tailcar_worker`.
 //!
-//! The row is only there to be shown to people, but the worker needs the write itself. Its commit waits for the disk or a
-//! standby, as that of a renewal would. So a heartbeat that succeeds after a renewal proves that leases can be renewed, even if
-//! none was due. `contact` keeps that record.
+//! The row's content is only shown to people, but the worker learns something from writing it. The commit waits for the disk or a
+//! standby, just as the commit of a lease renewal would. So a successful heartbeat proves that leases can be renewed, even while
+//! this worker has none to renew. The module `contact` records for how long heartbeats have succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,11 +28,12 @@ use crate::worker::status::Status;
 
 /// The longest time between two heartbeats. However long the lease, people should soon see that a worker has gone.
 const PERIOD_MAX: Duration = Duration::from_secs(5);
-/// The most job ids in the row. With more, PostgreSQL would store the row in pieces (TOAST).
+/// The most ids of running jobs that a heartbeat stores in the worker's row. With more, PostgreSQL would store the row in pieces
+/// (TOAST).
 const JOBS_MAX: usize = 20;
-/// The most characters of the service's version, which also keeps the row small.
+/// The most characters of the service's version that a heartbeat stores, so that the worker's row stays small.
 const VERSION_MAX: usize = 100;
-/// The most characters of the health check's line, which can quote any error.
+/// The most characters of the health check's text that a heartbeat stores. The text can quote an error of any length.
 const HEALTH_MAX: usize = 300;
 
 pub(in crate::worker) struct Heartbeat {
@@ -44,7 +45,8 @@ pub(in crate::worker) struct Heartbeat {
     exclusion: Arc<Exclusion>,
     status: Arc<Status>,
     started_at: Instant,
-    /// The start time of the server that gave the last response, and when that response came.
+    /// The start time of the PostgreSQL server that answered the last heartbeat, and when that answer came. A different start
+    /// time in the next answer reveals a restart or a failover.
     server: (DateTime<Utc>, Instant),
     is_locked: bool,
     written_state: Option<WorkerState>,
@@ -72,14 +74,15 @@ impl Heartbeat {
         }
     }
 
-    /// Whether it is time for a heartbeat. A change of state is written at once, or a worker that has just started would seem
-    /// to take no jobs.
+    /// Whether it is time for a heartbeat. A change of the worker's state makes one due at once. Otherwise the console would go
+    /// on showing a worker as starting for some seconds after it has begun to take jobs.
     pub(super) fn is_due(&self, leases: &Leases) -> bool {
         leases.contact.since_last() >= (leases.length / 6).min(PERIOD_MAX)
             || self.written_state != Some(self.status.state().0)
     }
 
-    /// Writes the heartbeat. Call it right after a renewal on the same connection, unless the worker `has_stopped`.
+    /// Writes the heartbeat. Unless the worker `has_stopped`, call it right after renewing the leases on the same connection,
+    /// because a successful heartbeat is recorded as proof that renewals work.
     pub(super) async fn write(
         &mut self,
         db: &mut PgConnection,
@@ -145,8 +148,9 @@ impl Heartbeat {
             .collect()
     }
 
-    /// Returns when the server has restarted or failed over, if it has since the last heartbeat. A promoted standby started
-    /// long before its promotion, so a failover counts as happening now.
+    /// If the database has restarted or failed over since the last heartbeat, returns the time at which it did. After a failover
+    /// the server's uptime does not tell that time, since a standby starts long before its promotion. The present time is then
+    /// returned.
     fn change_of_server(&mut self, started_at: DateTime<Utc>, uptime: Duration) -> Option<Instant> {
         let now = Instant::now();
         let (last_started_at, last_seen_at) = std::mem::replace(&mut self.server, (started_at, now));

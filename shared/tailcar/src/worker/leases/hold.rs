@@ -1,7 +1,7 @@
-//! A worker's handle on one claim, which is also the [`Host`] of the job's attempt.
+//! [`Hold`] is a worker's handle on one claim. It also implements [`Host`], through which the job's attempt uses the worker.
 //!
-//! It makes sure that no work starts on a lease that may have ended. It interrupts the attempt if the claim is lost, if the
-//! transaction's backend has gone, or if the grace time of a shutdown is over.
+//! A `Hold` makes sure that no work starts on a lease that may have ended. It interrupts the attempt if the claim is lost, if the
+//! server no longer has the connection of the job's transaction, or if the grace time of a shutdown is over.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,33 +21,36 @@ use crate::process::telemetry::Chain;
 use crate::worker::context::Context;
 use crate::{Error, Failure, FinishMode};
 
-/// The time limit of a transaction above read committed, in leases. A renewal during such a transaction would make its
-/// completion fail with a serialization error. So the lease is extended for this long before the transaction begins.
+/// The time limit, in lease lengths, of a job's transaction at repeatable read or serializable. Renewing the lease updates the
+/// job's row, which would make such a transaction fail with a serialization error when it completes the job. So the lease is
+/// extended to cover this whole time before the transaction begins.
 const ISOLATED_LEASES: u32 = 10;
 
 const TOO_LONG: &str =
     "above read committed it may take ten leases; run the finish statement first, or raise `Worker::lease`";
 const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
 
-/// A claim that is renewed until this is dropped.
+/// A handle on a claimed job. The worker renews the job's lease until the handle is dropped.
 pub(in crate::worker) struct Hold {
     worker: Arc<Context>,
     claim: Claim,
     destination: &'static str,
     job_type: String,
     since: Instant,
-    /// When the claim's response came. The check before the handler counts the claim's age from here. Otherwise each slow claim
-    /// would cause one more statement.
+    /// When the response to the claim statement arrived. If the handler starts long after this time, the worker first checks that
+    /// the job has not been cancelled or paused. Counting from `since`, when the statement was sent, would add that check to
+    /// every slow claim.
     won_at: Instant,
-    /// Becomes true if the transaction's backend has gone. The channel closes when the claim is lost.
+    /// Becomes true if the server no longer has the connection of the job's transaction. The channel closes when the claim is
+    /// lost.
     is_backend_gone: watch::Receiver<bool>,
-    /// Notified when the attempt is over, but a lock keeps its outcome from being recorded.
+    /// Notified when the attempt is over, but its outcome cannot be recorded yet because the job's row is locked.
     pub found_locked: Arc<Notify>,
 }
 
 impl Hold {
-    /// Registers the claim for renewal. `since` must be from before the claim statement was sent, and so no later than the
-    /// start of the lease.
+    /// Registers the claim with the thread that renews leases. `since` must be a time before the claim statement was sent, so
+    /// that the worker never overestimates how much of the lease is left.
     pub fn new(worker: &Arc<Context>, destination: &'static str, job: &ClaimedJob, since: Instant) -> Self {
         let (claim, (sender, is_backend_gone)) = (job.claim.clone(), watch::channel(false));
         let held = Held {
@@ -80,8 +83,9 @@ impl Hold {
         self.worker.leases.length
     }
 
-    /// Treats a transient failure during a shutdown as an interruption, if the handler has asked for its stop signal. The
-    /// handler has then probably failed because it was told to stop, which should not cost the job an attempt.
+    /// Turns a handler's transient failure into an interruption, if the worker is shutting down and the handler has subscribed to
+    /// the signal that asks it to stop. The handler has then probably failed because of that signal, which should not cost the
+    /// job an attempt.
     pub fn attribute_to_shutdown(&self, unfinished: Unfinished) -> Unfinished {
         match unfinished {
             Unfinished::Failed(_, Failure::Transient(source))
@@ -110,7 +114,8 @@ impl Hold {
         mode.isolates().unwrap_or(self.worker.leases.server.isolates)
     }
 
-    /// Extends the lease if the transaction needs that. Returns how long the transaction may take.
+    /// Extends the lease if it may be about to end, or if the transaction's isolation level allows no renewal while it runs.
+    /// Returns how long the transaction may take.
     pub async fn before_transaction(&self, mode: FinishMode) -> Result<Duration, Unfinished> {
         self.ensure_lease(self.isolates(mode)).await
     }
@@ -121,7 +126,8 @@ impl Hold {
         claim::may_start(self, &self.claim, self.won_at.elapsed()).await
     }
 
-    /// Waits for something that the handler needs. Fails if the job was cancelled or paused meanwhile, or the worker stops.
+    /// Waits for `needed`, which is something that the handler cannot start without, such as a permit to use a connection. Fails
+    /// if the job was cancelled or paused during the wait, or if the worker begins to stop.
     pub async fn before_start<T>(
         &self,
         needed: impl Future<Output = Result<T, Unfinished>>,
@@ -135,7 +141,8 @@ impl Hold {
         claim::may_start(self, &self.claim, began.elapsed()).await.map(|()| needed)
     }
 
-    /// Has the renewer interrupt the attempt if `backend` ends. `None` ends that watch.
+    /// Tells the thread that renews leases which PostgreSQL server process runs the job's transaction. That thread interrupts the
+    /// attempt if the process disappears. Pass `None` once the transaction has ended.
     pub fn watch(&self, backend: Option<Backend>) {
         if let Some(held) = self.worker.leases.held().get_mut(&self.claim.claimed_by()) {
             held.backend = backend;
@@ -143,7 +150,10 @@ impl Hold {
         }
     }
 
-    /// Makes sure that nothing starts on a lease that has ended. Returns how long the work may take.
+    /// Extends the lease if needed, so that no work starts on a lease that has ended. Returns how long the work may take.
+    ///
+    /// `isolates` says that the work runs above read committed, where a renewal would cause a serialization failure. The work
+    /// then gets a time limit, and the lease is extended beyond that limit in advance.
     async fn ensure_lease(&self, isolates: bool) -> Result<Duration, Unfinished> {
         if isolates {
             let limit = self.lease() * ISOLATED_LEASES;
@@ -191,7 +201,9 @@ impl Host for Hold {
         Box::pin(self.worker.recorder.record(claim, end, why, &self.found_locked))
     }
 
-    /// If a renewal can have caused the conflict, jobs of this type get a long lease beforehand from now on.
+    /// Called after a serialization failure in a handler's own transaction. If the job has run for long enough to have its lease
+    /// renewed, that update of its row may be the cause. Later jobs of this type then get a long lease in advance, which needs no
+    /// renewal. Returns an error if the job has taken longer than even that lease would allow.
     fn avoid_conflict(&self) -> Result<(), &'static str> {
         let lasted = self.since.elapsed();
         if lasted >= self.lease() / 3 {

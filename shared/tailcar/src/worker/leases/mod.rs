@@ -31,14 +31,16 @@ use crate::database::backend::Backend;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// The shortest idle timeout of a job's transaction. However short the lease, a transaction may be idle for as long as in a
-/// stack.
+/// The lower bound of `idle_in_transaction_session_timeout` for a job's transaction. The timeout is normally the length of the
+/// lease. With this bound, a short lease does not break a handler that works in Lambda, where the timeout is 30 s.
 const IDLE_MIN: Duration = Duration::from_secs(30);
-/// After a restart or a failover of the server, a handler with a transaction of its own gets this many leases to end by itself.
+/// After the database has restarted or failed over, a handler that runs its own transaction may hang on a dead connection. It
+/// gets this many lease lengths to end by itself, and is then stopped.
 const AFTER_RESTART_LEASES: u32 = 3;
 
-/// Extends each claim to `lease` from now, if it ends within `if_less_than`. Returns the `claimed_by` of those that
-/// still hold their job, also if their lease had ended.
+/// Extends the lease of each claim to `lease` from now, if less than `if_less_than` is left of it. Returns the `claimed_by`
+/// tokens of the claims that still hold their job. A claim whose lease has ended still holds its job until somebody takes the job
+/// over.
 pub async fn renew(
     db: impl PgExecutor<'_>,
     claims: &[Claim],
@@ -63,7 +65,7 @@ pub async fn renew(
     Ok(held)
 }
 
-/// What a worker's transactions have to know of their server.
+/// The facts about the PostgreSQL server that a worker reads at its start, and on which its transactions depend.
 #[derive(Clone, Copy)]
 pub(crate) struct Server {
     pub started_at: DateTime<Utc>,
@@ -74,8 +76,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Returns the settings of a job's transaction. They make the server end the transaction, and so free its locks, if this
-    /// worker freezes, dies or stops the handler.
+    /// Returns the `SET LOCAL` statements for a job's transaction. They make the server end the transaction, and so free its
+    /// locks, if this worker freezes, dies or stops the handler.
     fn settings(self, lease: Duration) -> String {
         let idle_max = lease.max(IDLE_MIN).as_millis();
         let check =
@@ -86,41 +88,45 @@ impl Server {
 
 pub(crate) struct Leases {
     pub length: Duration,
-    /// The record of this worker's heartbeats. While this worker could renew leases, so could the others.
+    /// Tells for how long this worker's heartbeats have succeeded without a break. Other workers could renew their leases during
+    /// that time too, so one that has not done so is probably dead.
     pub contact: Arc<Contact>,
     created_at: Instant,
     pub server: Server,
     /// The statements with which each job's transaction begins.
     settings: String,
     held: Mutex<HashMap<Uuid, Held>>,
-    /// The job types whose handlers' own transactions have failed because of a renewal. Such handlers declare no isolation
-    /// level, so the worker learns from the failure that they need a long lease.
+    /// The job types whose handlers run their own transaction, and have had a serialization failure that a lease renewal may have
+    /// caused. The worker cannot see those handlers' isolation level, so it learns from the failure. Later jobs of these types
+    /// get a long lease before they start, which needs no renewal while they run.
     isolating: Mutex<HashSet<String>>,
     /// Set when the worker begins to stop.
     is_closing: watch::Sender<bool>,
-    /// Set when the grace time is over.
+    /// Set when the grace time of a shutdown is over, so that the handlers which still run have to be stopped.
     is_over: watch::Sender<bool>,
 }
 
-/// What the renewer knows about one claim.
+/// What the thread that renews leases knows about one claim.
 struct Held {
     claim: Claim,
     since: Instant,
-    /// Until this time a good part of the lease is certainly left.
+    /// Until this time, at least a third of the lease is known to be left, so work may start without extending the lease first.
     certain_until: Instant,
     /// Whether the handler has completed the job itself. It may then run to its end, although the claim is gone.
     is_completed: bool,
-    /// The backend that has the job's transaction, while there is one.
+    /// The PostgreSQL server process that runs the job's transaction, while there is one.
     backend: Option<Backend>,
-    /// When to stop a handler whose own transaction may be waiting for a server that has gone.
+    /// The time at which to stop the handler. It is set if the database has restarted or failed over while the handler may have
+    /// been in a transaction of its own, since the handler may then hang on a dead connection.
     stop_at: Option<Instant>,
-    /// Tells the attempt that its transaction's backend has gone. Dropping this sender tells it that its claim is lost.
+    /// Sending `true` tells the job's task that the server no longer has the connection of its transaction. Dropping this sender
+    /// tells the task that its claim is lost.
     is_backend_gone: watch::Sender<bool>,
 }
 
 impl Held {
-    /// Sets the handler's stop signal. A job with a single attempt is not asked to stop, since that would make it DEAD. It gets
-    /// the whole grace time.
+    /// Sets the signal that asks the handler to stop early, because the worker is shutting down. A job that is allowed only one
+    /// attempt is not asked, since stopping would make it DEAD. It may run until the shutdown's grace time is over.
     fn ask_to_stop(&self) {
         if !self.claim.is_only_attempt() {
             self.claim.stop().set();
@@ -154,8 +160,9 @@ impl Leases {
         (self.length / 6).min(Duration::from_secs(1))
     }
 
-    /// Returns for how long this worker has seen that leases can be renewed. A gap of under half a lease does not count as a
-    /// break: leases are renewed after a third of their time, so such a gap lets none expire.
+    /// Returns for how long this worker's heartbeats have succeeded without a break, which shows that workers could renew their
+    /// leases. A gap of under half a lease does not count as a break: leases are renewed after a third of their time, so such a
+    /// gap lets none expire.
     pub fn renewable_for(&self) -> Duration {
         self.contact.uninterrupted_for(self.length / 2)
     }
@@ -165,14 +172,15 @@ impl Leases {
         self.created_at.elapsed() < self.length
     }
 
-    /// Returns the time until a running job's message is hidden again, which is about a third of a lease. The times of all jobs
-    /// fall on the same instants, so that they share a statement.
+    /// Returns how long to wait before a running job's message is hidden from other workers for another lease. The wait is about
+    /// a third of a lease. It ends at the same instants for all jobs, so that one statement hides all their messages.
     pub fn until_hiding(&self) -> Duration {
         let (period, least) = (self.length / 3, self.length / 6);
         least + period.mul_f64(1.0 - (self.created_at.elapsed() + least).div_duration_f64(period).fract())
     }
 
-    /// Returns the claims that are old enough for [`renew`](Self::renew) to check, oldest first. Most jobs end before that.
+    /// Returns the claims that have been held for at least one renewal interval, oldest first. Only these need to be passed to
+    /// [`renew`](Self::renew). Most jobs end sooner, and so cost no renewal.
     pub fn long_running(&self) -> Vec<Claim> {
         let held = self.held();
         let mut long_running: Vec<_> = held
@@ -191,8 +199,9 @@ impl Leases {
             self.held().entry(*holder).and_modify(|held| held.certain_until = certain_until);
         }
 
-        // A claim also ends when its handler commits the finish statement. That handler is not stopped, so the database is
-        // asked which of the ended claims have completed their job.
+        // A claim that was not renewed is usually lost, and removing it from `held` stops its handler. But a claim also ends when
+        // its handler completes the job in a transaction of its own, and that handler may run on. So the database is asked which
+        // of the ended claims have completed their job.
         let ended = || claims.iter().filter(|claim| !kept.contains(&claim.claimed_by()));
         let delegated: Vec<_> = ended().filter(|claim| claim.delegation().is_taken()).collect();
         let done = if delegated.is_empty() { Vec::new() } else { confirm(&mut *db, &delegated).await? };
@@ -208,10 +217,11 @@ impl Leases {
         self.check_backends(db, &kept).await
     }
 
-    /// Sets a deadline for each handler that took the finish statement before the server restarted or failed over.
+    /// Sets a deadline for each handler that may have been in a transaction of its own when the database restarted or failed
+    /// over. Those are the handlers that had asked for the SQL statement which completes their job.
     ///
-    /// Such a handler may be waiting on a connection that is lost. The worker cannot see that connection, so it goes by the
-    /// time. A job with a single attempt is left alone, since stopping it would make it DEAD.
+    /// Such a handler may hang on a dead connection. The worker cannot inspect the handler's connection, so it can only limit the
+    /// time. A job that is allowed only one attempt gets no deadline, since stopping it would make it DEAD.
     fn set_deadlines_after_restart(&self, server_changed_at: Instant) {
         for held in self.held().values_mut().filter(|held| !held.claim.is_only_attempt()) {
             if held.claim.delegation().taken_at().is_some_and(|at| at < server_changed_at) {
@@ -228,8 +238,8 @@ impl Leases {
         }
     }
 
-    /// Interrupts the attempts whose transactions the server no longer has. Their tasks cannot tell, because a lost connection
-    /// is as silent as a slow statement.
+    /// Interrupts each attempt whose transaction ran in a PostgreSQL server process that no longer exists. The attempt's own task
+    /// cannot detect that, because to the client a lost connection looks the same as a slow statement.
     async fn check_backends(&self, db: &mut PgConnection, holders: &HashSet<Uuid>) -> Result<(), Error> {
         let backends: Vec<_> = holders.iter().filter_map(|holder| self.held().get(holder)?.backend).collect();
         if backends.is_empty() {
@@ -258,7 +268,7 @@ impl Leases {
         drop(self.is_closing.subscribe().wait_for(|is_closing| *is_closing).await);
     }
 
-    /// Stops every handler, and has its job given back.
+    /// Ends the grace time of a shutdown: every handler that still runs is stopped, and its job is released for another worker.
     pub fn end(&self) {
         self.is_over.send_replace(true);
     }

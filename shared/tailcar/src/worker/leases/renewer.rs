@@ -1,7 +1,7 @@
 //! The thread that renews a worker's leases and writes its heartbeat.
 //!
-//! It has a runtime and a connection of its own, so that a handler which blocks a thread, or a service that takes every
-//! connection, costs no job its lease.
+//! The thread has a tokio runtime and a connection of its own. So leases are still renewed if a handler blocks a thread of the
+//! service's runtime, or if the service takes every connection of its pool.
 
 use std::convert::Infallible;
 use std::io;
@@ -19,14 +19,16 @@ use crate::database::watchdog::Watchdog;
 use crate::process::telemetry::Chain;
 use crate::worker::leases::{Heartbeat, Leases};
 
-/// The time to connect, and how long a connection may be silent before the watchdog asks about it.
+/// The timeout for connecting. It is also how long a statement may go unanswered before the watchdog checks whether the server
+/// still has its connection.
 const TRY_TIME: Duration = Duration::from_secs(4);
-/// How long a stop waits for the last heartbeat.
+/// How long a stopping worker waits for its last heartbeat to be written.
 const STOP_TIME: Duration = Duration::from_millis(500);
 
-/// The thread ends when this is dropped.
+/// The handle of the thread that renews leases. The thread ends when the handle is dropped.
 pub(in crate::worker) struct Renewer {
-    /// The thread drops the inner sender once it has written the last heartbeat.
+    /// Tells the thread to stop. The value sent is itself a sender, which the thread drops once it has written the last
+    /// heartbeat, so that `stop` can wait for that.
     stop: oneshot::Sender<oneshot::Sender<Infallible>>,
 }
 
@@ -54,7 +56,7 @@ impl Renewer {
         failure.recv().map_or(Ok(Self { stop }), Err)
     }
 
-    /// Records that the worker has stopped cleanly.
+    /// Stops the thread, and waits briefly for its last heartbeat, which records that the worker has stopped cleanly.
     pub async fn stop(self) {
         let (is_writing, written) = oneshot::channel();
         drop(self.stop.send(is_writing));
@@ -62,8 +64,8 @@ impl Renewer {
     }
 }
 
-/// Returns a pool of one connection, with the options of `pool`. The connection stays open, since the server may have none left
-/// when it is needed.
+/// Returns a separate pool of one connection, with the options of `pool`. The connection stays open while idle, since the server
+/// may have reached `max_connections` by the time that a lease needs renewing.
 fn dedicated_pool(pool: &PgPool) -> PgPool {
     let like_pool = pool.options().clone().min_connections(1).max_connections(1);
     like_pool.acquire_timeout(TRY_TIME).connect_lazy_with((*pool.connect_options()).clone())
@@ -76,7 +78,7 @@ async fn keep_renewing(
     heartbeat: &mut Heartbeat,
 ) -> Infallible {
     loop {
-        // The service may have given its pool a new password.
+        // The login is copied in each round, since the service may have given its own pool a new password.
         own.db().set_connect_options(pools.share_login());
         let (claims, is_due) = (leases.long_running(), heartbeat.is_due(leases));
         let round = async |db: &mut PgConnection| {
