@@ -16,16 +16,16 @@ struct State {
     processes: FairShare,
     /// How many processes there are once all have started.
     size: usize,
-    /// Why the last process has failed to start, unless another has become ready since.
+    /// Why the most recent start of a child process has failed. It is cleared when a process becomes ready.
     trouble: Option<String>,
 }
 
-/// What a destination should do while it has no job to complete.
+/// What a destination's loop should do next about child processes, while it has no finished job to complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextStep {
-    /// Poll for this many messages, perhaps none.
+    /// Wait for up to this many messages, perhaps none, before reserving processes for them.
     Poll(usize),
-    /// Reserve processes now: the destination has waited, and is next.
+    /// Reserve processes now. The destination has been waiting for one, and a free process is available to it.
     Reserve,
 }
 
@@ -39,7 +39,8 @@ impl Capacity {
         self.0.borrow().size
     }
 
-    /// Adds a process that is ready. Keep the result until the process has ended its job.
+    /// Adds a child process that is ready for a job. It counts until the returned guard is dropped, so keep the guard until the
+    /// process has ended its job.
     pub fn add(&self) -> CapacityGuard {
         self.0.send_modify(|state| {
             state.processes.total += 1;
@@ -67,8 +68,8 @@ impl Capacity {
         self.0.send_modify(|state| state.processes.usage_mut(destination).held = 0);
     }
 
-    /// Returns what a destination should do that uses `occupied` processes and has room for `wanted` more jobs. Any other
-    /// processes that it has reserved are freed.
+    /// Returns whether a destination should wait for messages or reserve child processes. Its jobs use `occupied` processes, and
+    /// it has room for `wanted` more jobs. Any processes that it has reserved beyond `occupied` are freed.
     pub(super) fn next_step(&self, destination: &'static str, occupied: usize, wanted: usize) -> NextStep {
         self.0.send_if_modified(|state| {
             let usage = state.processes.usage_mut(destination);
@@ -83,7 +84,8 @@ impl Capacity {
         drop(self.0.subscribe().wait_for(|state| state.next_step(destination, wanted) != step).await);
     }
 
-    /// Reserves up to `wanted` processes for the destination, and returns how many. If it gets none, it counts as waiting.
+    /// Reserves up to `wanted` more child processes for a destination that already uses `occupied`, and returns how many it got.
+    /// If it gets none, it is recorded as waiting, and so competes for the next process that becomes free.
     pub(super) fn reserve(&self, destination: &'static str, occupied: usize, wanted: usize) -> usize {
         let mut granted = 0;
         self.0.send_modify(|State { processes, .. }| {
@@ -101,7 +103,8 @@ impl State {
         match (self.processes.available(destination, wanted), is_waiting) {
             (0, true) => NextStep::Poll(0),
             (_, true) => NextStep::Reserve,
-            // The next free process could go to this destination, so it has to find out whether it has work.
+            // No process is available, but this destination uses fewer than another, and so could get the next free one. It polls
+            // for one message, to find out whether it has work and should join the wait.
             (0, false) if self.processes.holds_fewer_than_another(destination) => {
                 NextStep::Poll(wanted.min(1))
             }

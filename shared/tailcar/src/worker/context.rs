@@ -19,7 +19,8 @@ pub(super) struct Context {
     pub exclusion: Arc<Exclusion>,
     pub poller: Poller,
     pub recorder: Recorder,
-    /// The connections for all of the worker's own statements, apart from its renewals.
+    /// The share of the pool for the worker's own statements, such as claims and completions. Only the renewal of leases has a
+    /// separate connection.
     pub statements: BoundedPool,
 }
 

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 pub(super) struct FairShare {
     pub total: usize,
     usage: BTreeMap<&'static str, Usage>,
-    /// How often units have been granted so far. The count also serves as the sequence number of the newest grant.
+    /// How many calls of `grant` have handed out anything so far. The count also serves as the sequence number of the newest
+    /// grant.
     grants: u64,
 }
 
@@ -19,7 +20,8 @@ pub(super) struct FairShare {
 pub(super) struct Usage {
     pub held: usize,
     pub waiting: usize,
-    /// The sequence number of the grant from which the destination last got a unit.
+    /// The value of `FairShare::grants` when this destination last got a connection or a process. Among destinations that hold
+    /// equally many, the one with the lowest value is served first.
     last_grant: u64,
 }
 
@@ -28,12 +30,13 @@ impl FairShare {
         self.usage.get(destination).copied().unwrap_or_default()
     }
 
-    /// Returns the usage of `destination`. From the first call on, that destination competes with the others.
+    /// Returns how much `destination` holds and waits for. The first call registers the destination, so that the last free
+    /// connection or process is from then on kept for a destination that holds none.
     pub fn usage_mut(&mut self, destination: &'static str) -> &mut Usage {
         self.usage.entry(destination).or_default()
     }
 
-    /// The most units that one destination can hold.
+    /// The most connections or processes that one destination can hold.
     pub fn share_max(&self) -> usize {
         self.total.saturating_sub(self.reserve()).max(1)
     }
@@ -43,7 +46,7 @@ impl FairShare {
         self.usage.values().any(|other| other.held > held)
     }
 
-    /// How many of the `wanted` units `destination` could take now.
+    /// How many of the `wanted` connections or processes `destination` could take now.
     pub fn available(&self, destination: &str, wanted: usize) -> usize {
         let own = self.usage(destination);
         let free = self.total.saturating_sub(self.usage.values().map(|each| each.held).sum());
@@ -57,7 +60,8 @@ impl FairShare {
         (0..free.min(wanted)).take_while(may_take).count()
     }
 
-    /// Gives `destination` the units that are [available](Self::available), and returns how many.
+    /// Gives `destination` as many of the `wanted` connections or processes as are [available](Self::available) to it, and
+    /// returns how many.
     pub fn grant(&mut self, destination: &'static str, wanted: usize) -> usize {
         let granted = self.available(destination, wanted);
         if granted > 0 {
@@ -68,7 +72,8 @@ impl FairShare {
         granted
     }
 
-    /// Returns how many units are kept for destinations that hold none.
+    /// Returns how many connections or processes are kept for destinations that hold none: one, unless there is only one
+    /// destination.
     fn reserve(&self) -> usize {
         usize::from(self.usage.len() > 1)
     }

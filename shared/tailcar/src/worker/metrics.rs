@@ -22,7 +22,7 @@ use crate::monitor::survey::{Phase, Survey};
 /// The upper bounds of the histogram of run times, in seconds.
 const BUCKETS: [f64; 11] = [0.01, 0.05, 0.25, 1.0, 2.5, 10.0, 30.0, 120.0, 600.0, 3_600.0, f64::INFINITY];
 
-/// The attempts of one job type that have ended.
+/// The counts and run times of one job type's finished attempts in this worker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Attempts {
     by_outcome: BTreeMap<&'static str, u64>,
@@ -48,14 +48,15 @@ impl Attempts {
 pub(super) struct Metrics {
     pub is_healthy: bool,
     pub activities: BTreeMap<&'static str, Activity>,
-    /// `None` if the database did not answer.
+    /// The metrics that were read from the database, or `None` if it did not answer.
     pub outbox: Option<Outbox>,
 }
 
 /// What a scrape has read from the outbox.
 pub(super) struct Outbox {
     gauges: Gauges,
-    /// The measured size of each backlog that is larger than the gauges count.
+    /// The gauges stop counting at [`COUNT_MAX`] jobs. For each destination with a larger backlog, this is the size that
+    /// background maintenance has last measured.
     large_backlogs: BTreeMap<String, u64>,
     survey: Survey,
     read_at: DateTime<Utc>,

@@ -1,11 +1,11 @@
 //! A worker: runs a pipeline in the service's own process, with PostgreSQL as its queue.
 //!
-//! Its work is spread over three places:
+//! A worker's work is spread over three places:
 //!
 //! ```text
 //! the service's runtime   has a loop for each destination, and runs each job as a task
-//! a thread                has the pipeline, which is not Send: makes its handlers, then repairs and schedules
-//! another thread          renews the leases and writes the heartbeat on a connection of its own, whatever blocks the others
+//! a thread                has the pipeline, which is not Send: builds its handlers, then runs background maintenance
+//! another thread          renews the leases and writes the heartbeat on its own connection, so that no handler can delay it
 //! ```
 //!
 //! # The parts
@@ -16,30 +16,31 @@
 //! | `destination` | a destination's loop. Each round is an *exchange*: it completes finished jobs and takes new ones |
 //! | `source` | where that loop gets its messages: the outbox, or an SQS queue |
 //! | `slot`, `runner` | the task of one job, which occupies a *slot* of its destination's concurrency |
-//! | `claims` | claims the jobs that the exchange has not, and takes over those of crashed workers |
+//! | `claims` | claims the jobs that the exchange has left, such as retries, and takes over those of crashed workers |
 //! | `transactions` | runs the jobs' transactions on a limited share of the pool |
-//! | `recorder` | records failures, and any other outcomes that the exchange does not |
+//! | `recorder` | records failures, and any other outcomes that the exchange has not written |
 //! | `leases` | renews the claims of running jobs, and writes the heartbeat |
 //! | `supervisor`, `upkeep` | own the pipeline, and run the reconciler, the schedules and the janitor |
-//! | `throttle` | spaces out the scans that an old snapshot makes slow |
+//! | `throttle` | spaces out scans while an old snapshot blocks vacuum and makes them slow |
 //! | `status`, `routes`, `metrics` | the health check, the console and the metrics |
 //! | `context` | what the destinations share |
 //!
 //! # What limits a destination
 //!
-//! Before each exchange, these limits decide in turn how many jobs the destination takes:
+//! A destination's loop completes finished jobs and takes new ones with one statement, the *exchange*. Before each exchange,
+//! these limits decide one after the other how many jobs the destination takes:
 //!
 //! | limit | effect | where |
 //! |---|---|---|
-//! | the worker's phase | none while it stands by or stops, and for a moment after an error | `status` |
-//! | permits for transactions | none while any of its jobs waits for one | `transactions::permits` |
-//! | concurrency | one for each vacant slot | `slot` |
+//! | the worker's phase | none while the worker is on standby or stopping, and for a moment after an error | `status` |
+//! | permits for transactions | none while any of its jobs waits to use a connection | `transactions::permits` |
+//! | concurrency | as many as fit beside the jobs that it already has | `slot` |
 //! | prefetch | if all its handlers are transactions, only as many as will start in a moment | `transactions::prefetch` |
 //! | processes | if its handlers run in other processes, one for each that it can reserve | `capacity` |
-//! | pauses, groups and rates | only the jobs that the database has admitted | `tailcar_admit` |
+//! | pauses, groups and rates | only the jobs that the database allows to run | `tailcar_admit` |
 //!
-//! After that, a job that may have killed a worker is kept from running beside any job's last attempt (`claims::suspects`).
-//! Destinations share permits and processes by the same rule (`fair_share`).
+//! Once a job is taken, one more rule applies: a job that may have killed a worker does not run beside any job's last attempt
+//! (`claims::suspects`). The rule by which destinations share permits and child processes is in `fair_share`.
 
 pub(crate) mod capacity;
 mod claims;
@@ -82,7 +83,8 @@ use crate::Pipeline;
 use crate::database::bounded_pool::BoundedPool;
 use crate::process::telemetry::Chain;
 
-/// How long after the grace time it may take to give jobs back. After that they wait for their leases to end.
+/// How long a stopping worker may take to release the jobs that were still running when its grace time ended. A job that is not
+/// released by then stays claimed until its lease ends, and loses an attempt.
 const GIVE_BACK_TIME: Duration = Duration::from_secs(5);
 
 /// Runs the jobs of a [`Pipeline`] in your own process, on your own pool.
@@ -103,19 +105,20 @@ const GIVE_BACK_TIME: Duration = Duration::from_secs(5);
 /// # Ok(()) }
 /// ```
 ///
-/// Any number of workers can share an outbox, also of different versions. They repair, schedule and remove old jobs too, so
-/// they need nothing but PostgreSQL. While the relay of a stack runs on the same outbox, they stand by.
+/// Any number of workers can share an outbox, even if they have different versions. They also recover lost jobs, enqueue periodic
+/// jobs and remove old ones, so they need nothing but PostgreSQL. While the relay of a deployed AWS stack runs on the same
+/// outbox, workers take no jobs.
 #[must_use = "a worker does nothing until it is run"]
 pub struct Worker {
     db: PgPool,
-    /// The connections for the console and the metrics.
+    /// The share of `db` that the HTTP routes of the console and the metrics may use.
     readers: BoundedPool,
     pipeline: Box<dyn FnOnce() -> Pipeline + Send>,
     options: Options,
     status: Arc<Status>,
 }
 
-/// What [`Worker::new`] takes.
+/// A function that builds a [`Pipeline`]. [`Worker::new`] takes one, and calls it on a thread of its own.
 #[diagnostic::on_unimplemented(
     message = "a worker takes a function that makes the pipeline",
     label = "write `move || Pipeline::new().…`, or name a function that returns one",
@@ -140,8 +143,9 @@ impl Worker {
     /// of a function. It cannot be the [`Pipeline`] itself, which is not `Send`. The worker calls it once, on a thread of
     /// its own, when it starts to run.
     ///
-    /// The transactions of its jobs take at most half of `pool`, and its own statements up to three more connections, but
-    /// never the last. The pool needs at least three. The worker opens one beyond it to renew its leases.
+    /// The jobs' transactions take at most half of `pool`. The worker's own statements take up to three more connections, but
+    /// always leave one to your service. So the pool needs at least three connections. The worker also opens one connection
+    /// outside the pool, to renew its leases.
     pub fn new(pool: PgPool, pipeline: impl MakePipeline) -> Self {
         Self {
             readers: routes::readers(&pool),
@@ -152,8 +156,9 @@ impl Worker {
         }
     }
 
-    /// For a worker whose handlers run in child processes: it then runs as many jobs at once as those processes have `capacity`
-    /// for, and the default concurrency of a destination no longer applies.
+    /// Configures a worker whose handlers run in child processes. The worker then runs as many jobs at once as those processes
+    /// have `capacity` for, and the default concurrency of a destination does not apply. At a shutdown, the processes get
+    /// `stop_time` to stop after the grace time.
     pub(crate) fn within(mut self, capacity: Capacity, stop_time: Duration) -> Self {
         self.options.stop_time = stop_time;
         self.options.default_concurrency = options::CONCURRENCY_MAX;
@@ -184,33 +189,35 @@ impl Worker {
     /// How long a claim lasts without renewal, after which another worker may take the job over.
     /// By default 30 s; from a second to an hour.
     ///
-    /// It does not limit a job, whose lease is renewed for as long as it runs.
+    /// The lease does not limit how long a job may run, because the worker keeps renewing it.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.options.lease = lease;
         self
     }
 
-    /// How long finished jobs are kept, and so how long their keys are known. By default 35 days; at least one.
+    /// How long finished jobs are kept. While a job is kept, enqueuing another with the same type and key does nothing. By
+    /// default 35 days; at least one day.
     pub fn retention(mut self, retention: Duration) -> Self {
         self.options.retention = retention;
         self
     }
 
-    /// Makes the worker run beside a stack: it takes the jobs of `destination` from the SQS queue at `url`, which the stack
-    /// [leaves to workers](Pipeline::leave_to_workers).
+    /// Makes the worker run beside a deployed AWS stack: the worker takes the jobs of `destination` from the stack's SQS queue at
+    /// `url`. The pipeline must [leave that destination to workers](Pipeline::leave_to_workers).
     ///
-    /// Such a worker runs only the destinations that it has a queue for, and leaves all repair to the stack.
+    /// A worker that has been given a queue runs only the destinations that it has a queue for. It leaves all maintenance, such
+    /// as recovering lost jobs, to the stack.
     #[cfg(feature = "lambda")]
     pub fn queue(mut self, destination: &str, url: impl Into<String>) -> Self {
         self.options.queues.insert(destination.to_owned(), url.into());
         self
     }
 
-    /// The console at `/pipeline` with its JSON, and the routes of [`monitoring`](Self::monitoring). Merge or nest it into
-    /// your router, or serve it by itself.
+    /// Returns a router with the web console at `/pipeline`, its JSON API, and the routes of [`monitoring`](Self::monitoring).
+    /// Merge or nest it into your router, or serve it by itself.
     ///
-    /// **It checks no login**, and can show payloads and cancel jobs. Put it behind your own, and have that add an
-    /// [`api::Caller`](crate::api::Caller) to the request for the audit log.
+    /// **It checks no login**, and can show payloads and cancel jobs. Put it behind your own authentication, and have your
+    /// middleware add an [`api::Caller`](crate::api::Caller) to the request for the audit log.
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
         routes::console(&self.readers).merge(self.monitoring()).with_state(())
     }
@@ -223,20 +230,21 @@ impl Worker {
         routes::read_only_console(&self.readers).merge(self.monitoring()).with_state(())
     }
 
-    /// Only `/pipeline/health`, which is 503 while this worker takes no jobs that it should, and `/pipeline/metrics` for
-    /// Prometheus.
+    /// Returns a router with only two routes. `/pipeline/health` responds with 503 while this worker should be taking jobs and is
+    /// not. `/pipeline/metrics` is for Prometheus.
     pub fn monitoring<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
         routes::monitoring(&self.readers, &self.status).with_state(())
     }
 
-    /// Runs until `shutdown` is ready, whatever it returns. Then it takes no more jobs, lets the running ones go on for the
-    /// [grace time](Self::grace), and gives back the rest. Wait for it before your process ends.
+    /// Runs until the future `shutdown` completes, whatever its output. The worker then takes no more jobs, lets the running ones
+    /// go on for the [grace time](Self::grace), and releases those that have not finished. Await this call before your process
+    /// ends.
     ///
-    /// It waits for a database that is unavailable, at its start too.
+    /// While the database is unavailable, the worker waits for it, even at startup.
     ///
     /// # Errors
     ///
-    /// Only when it refuses to start. The error, which is also logged, says what to do.
+    /// Fails only if the worker refuses to start. The error, which is also logged, says what to do.
     pub async fn run_until(self, shutdown: impl Future) -> Result<(), StartError> {
         let Self { db, pipeline, options, status, .. } = self;
         let Options { grace, stop_time, .. } = options;

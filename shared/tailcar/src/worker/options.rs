@@ -19,10 +19,10 @@ pub(super) struct Options {
     pub chosen: Option<Vec<String>>,
     pub concurrency: BTreeMap<String, usize>,
     pub default_concurrency: usize,
-    /// The URL of each destination's queue, if the worker runs beside a stack.
+    /// The URL of each destination's SQS queue, if the worker takes its jobs from a deployed AWS stack. Otherwise it is empty.
     pub queues: BTreeMap<String, String>,
     pub grace: Duration,
-    /// How long handlers in other processes get to stop, after the grace time.
+    /// How long handlers that run in child processes get to stop, once the `grace` time of a shutdown is over.
     pub stop_time: Duration,
     pub lease: Duration,
     pub retention: Duration,
@@ -35,7 +35,8 @@ impl Default for Options {
             concurrency: BTreeMap::new(),
             default_concurrency: CONCURRENCY,
             queues: BTreeMap::new(),
-            // Kubernetes and ECS kill a process 30 s after they have asked it to stop.
+            // Kubernetes and ECS kill a process 30 s after they have asked it to stop. This leaves 10 s to release the unfinished
+            // jobs.
             grace: Duration::from_secs(20),
             stop_time: Duration::ZERO,
             lease: Duration::from_secs(30),

@@ -1,7 +1,8 @@
-//! Records the outcomes that no exchange records: failures, releases, and completions that have met a lock or an error.
+//! Records failed attempts and released jobs in the database. A success is normally written by the job's own transaction, or by
+//! the statement that fetches the next jobs. The recorder steps in if that statement has failed, or found the job's row locked.
 //!
-//! One statement at a time ends the claims of many jobs, and waits for none of their rows. So neither a thousand failures
-//! nor a thousand locks take more than one connection. A job's lease is renewed until its outcome is recorded.
+//! The recorder runs one statement at a time, which ends the claims of many jobs and skips those whose rows are locked. So it
+//! needs only one connection, even for a thousand failed or locked jobs. A job's lease is renewed until its outcome is recorded.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -25,13 +26,14 @@ use crate::job::Backoff;
 use crate::job::values::{error_text, interval};
 use crate::process::telemetry::Chain;
 
-/// The most claims that one statement ends. With errors of 2,000 characters, the statement then has about a megabyte.
+/// The most outcomes that one statement records. If each has an error text of 2,000 characters, the statement is about a megabyte
+/// long.
 const BATCH_MAX: usize = 500;
-/// How long outcomes wait for each other during a shutdown, when many jobs end at once. At other times a batch simply holds the
-/// outcomes that arrived during the last statement.
+/// During a shutdown many jobs end at once, so the recorder waits this long to collect their outcomes into one statement. At
+/// other times it does not wait, and a batch has the outcomes that arrived during the previous statement.
 const GATHER_TIME: Duration = Duration::from_millis(100);
-/// The backoff between tries for jobs whose rows are locked. The longest wait fits twice into the time that a shutdown has for
-/// releasing jobs.
+/// The backoff between tries to record the outcome of a job whose row is locked. A stopping worker has 5 s to release its jobs,
+/// so the cap leaves time for two tries.
 const LOCKED: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration::from_secs(2) };
 
 struct Request {
@@ -49,8 +51,8 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Queues an outcome, and returns once it is recorded, however long a lock or an outage delays that. `found_locked` is
-    /// notified if the job's row is locked.
+    /// Queues the outcome of an attempt, and returns once the database has recorded it, however long a lock or an outage delays
+    /// that. `found_locked` is notified if the job's row is locked.
     pub async fn record(
         &self,
         claim: &Claim,
@@ -70,8 +72,8 @@ impl Recorder {
         recorded.await.map_err(|_| sqlx::Error::PoolClosed)?
     }
 
-    /// Records the queued outcomes for as long as the worker runs. All locked jobs share one backoff and are tried again
-    /// together, so that their number does not multiply the statements.
+    /// Records the queued outcomes for as long as the worker runs. Jobs whose rows are locked share one backoff and are tried
+    /// again together, so that many locked jobs cause no more statements than one.
     pub async fn run(&self, db: &BoundedPool, leases: &Leases, status: &Status) -> Infallible {
         let (mut locked, mut rounds, mut retry_at) = (Vec::new(), 0, None);
         let mut batches = Batches::new();
@@ -108,8 +110,8 @@ impl Recorder {
     }
 }
 
-/// The size of the next batch, and the backoff after errors. Each error halves the size, so that a job which makes the
-/// statement fail ends up alone, and fails no other job.
+/// The size of the next batch of outcomes, and the backoff after errors. Each error halves the size. So an outcome that makes the
+/// statement fail ends up in a batch of its own, and the other outcomes are still recorded.
 struct Batches {
     size: usize,
     retries: Retries,
@@ -120,14 +122,16 @@ impl Batches {
         Self { size: BATCH_MAX, retries: Retries::lasting(Duration::MAX) }
     }
 
-    /// Runs one statement, and returns the requests whose jobs are locked.
+    /// Records the next batch of outcomes with one statement. Returns the requests that were skipped because their jobs' rows are
+    /// locked.
     async fn record_next(&mut self, recorder: &Recorder, db: &BoundedPool, status: &Status) -> Vec<Request> {
         let mut batch = recorder.take(self.size);
         if batch.is_empty() {
             return batch;
         }
         let outcomes = db.run(async |db| end_claims(db, &batch).await).await;
-        // The health check reports only transient errors. Those are tried again, so a later success is sure to clear them.
+        // Only a transient error is shown in the health check, because the statement is then repeated, and its success clears the
+        // error. After a permanent error no further statement may come, and the worker would seem unhealthy for ever.
         let lasting = outcomes.as_ref().err().filter(|error| error.is_transient());
         status.set_recording_error(lasting.map(|error| Chain(error).to_string()));
         let error = match outcomes {
@@ -179,8 +183,8 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
         &reasons as &[Option<&str>],
     );
     let rows = rows.fetch_all(db).fault_point("recorder::end_claims").await?;
-    // The job's event has to be sent again. A relay that runs on demand does not stay for a worker's job, so it needs a
-    // wake-up.
+    // The outcome `in_outbox` means that the relay has to send the job's message again. A relay that runs on demand may have
+    // exited while this worker ran the job, so it is woken.
     if rows.iter().any(|row| row.outcome == "in_outbox") {
         crate::job::wake::wake_in_background();
     }

@@ -22,14 +22,14 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
-/// How long a request waits for the database: half of what Prometheus gives a scrape by default.
+/// How long a request waits for the database. It is half of the default scrape timeout of Prometheus.
 const READ_TIME: Duration = Duration::from_secs(5);
 const PING_TIME: Duration = Duration::from_secs(2);
 const NO_CONNECTION: &str =
     "cannot reach the database: it is unavailable, or the pool has no free connection";
 
-/// Returns the share of the pool for the console and the metrics, which is a tenth. Behind a locked table their requests would
-/// otherwise pile up, and take every connection.
+/// Returns the share of the pool for the console and the metrics, which is a tenth. Without that limit, their requests would pile
+/// up while a table is locked, and take every connection.
 pub(super) fn readers(db: &PgPool) -> BoundedPool {
     BoundedPool::whole(db).part(db.options().get_max_connections().div_ceil(10).try_into().unwrap_or(1))
 }
@@ -40,7 +40,8 @@ pub(super) fn console(readers: &BoundedPool) -> Router {
         .route("/pipeline/", get(async || api::to_pipeline()));
     let pages =
         api::framed(routes.route_layer(from_fn_with_state(readers.clone(), needs_database)), db.clone());
-    // The fallback is reset, because the layers would otherwise also answer the service's own unknown paths.
+    // `layer` also wraps the router's fallback. The fallback is reset, because after a merge these layers would otherwise also
+    // handle requests for paths that the service does not know.
     pages
         .layer(from_fn(outlast_client))
         .layer(from_fn_with_state(Caller::of_pool(db), admit))
@@ -61,8 +62,8 @@ pub(super) fn monitoring(readers: &BoundedPool, status: &Arc<Status>) -> Router 
 async fn health(State((readers, status)): State<(BoundedPool, Arc<Status>)>) -> (StatusCode, String) {
     let health = async {
         let line = status.health()?;
-        // The status alone would miss an outage. A worker without a free slot runs no statement, and one that waits for a
-        // connection has no error yet. So the check also pings the database.
+        // The worker's status alone could miss an outage. A worker that has no room for more jobs runs no statement that could
+        // fail, and one that waits for a connection has no error yet. So the check also pings the database.
         match timeout(PING_TIME, async { readers.db().acquire().await?.ping().await }).await {
             Ok(Ok(())) => Ok(line),
             Ok(Err(error)) => Err(format!("cannot reach the database: {}", Chain(&error))),
@@ -77,7 +78,8 @@ async fn metrics(State((readers, status)): State<(BoundedPool, Arc<Status>)>) ->
     let destinations = activities.keys().map(|name| (*name).to_owned()).collect();
     let read = async {
         let permits = readers.reserve().await;
-        // The task keeps its permit after the timeout, for as long as its statement keeps a connection.
+        // The permits limit how many connections the console and the metrics use. The read runs in a task that owns them, so that
+        // they stay taken while its statement still runs, even if the timeout below has fired.
         let task = tokio::spawn(async move {
             let _permits = permits;
             readers.watchdog.watch(Box::pin(Outbox::read(readers.db(), destinations))).await?
@@ -113,14 +115,14 @@ async fn needs_database(
     Ok(if only_reads { readers.watchdog.watch(next.run(request)).await? } else { next.run(request).await })
 }
 
-/// Runs the request in a task of its own, so that it keeps its permit if the client goes away. Its statement would still occupy
-/// a connection then.
+/// Runs the request in a task of its own, so that it is not dropped if the client disconnects. A dropped request would stop
+/// counting towards the console's limit on connections, although its statement still occupies one.
 async fn outlast_client(request: Request, next: Next) -> Result<Response, StatusCode> {
     tokio::spawn(next.run(request).in_current_span()).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// Refuses forms that are posted from other sites (CSRF), which a browser would send with the cookie of the service's login.
-/// Also names the caller for the audit log, unless the service has.
+/// Refuses forms that are posted from other sites (CSRF), which a browser would send with the cookie of the service's login. It
+/// also adds a default `Caller` to the request for the audit log, unless the service's middleware has added one.
 async fn admit(State(user): State<Caller>, mut request: Request, next: Next) -> Response {
     if !request.method().is_safe() && is_from_elsewhere(request.headers()) {
         return (StatusCode::FORBIDDEN, "This form belongs to another site.").into_response();
@@ -131,7 +133,8 @@ async fn admit(State(user): State<Caller>, mut request: Request, next: Next) -> 
 
 fn is_from_elsewhere(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost, so `Origin` is the fallback. Other clients send neither.
+    // Browsers send `Sec-Fetch-Site` only over HTTPS or to localhost, so `Origin` is the fallback. Clients that are not browsers
+    // send neither header, and are allowed.
     match (text("sec-fetch-site"), text("origin")) {
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
         (None, Some(origin)) => origin.split_once("://").is_none_or(|(_, host)| Some(host) != text("host")),

@@ -64,8 +64,8 @@ impl Runner {
             Taken::Unclaimed(_) => return,
         };
         let (status, destination) = (&self.worker.status, self.router.destination);
-        // Unknown types share one label. Writers can name any type, and the number of time series would otherwise have no
-        // limit.
+        // In the metrics, all job types that the pipeline does not know share one label. Whoever enqueues a job can name any
+        // type, so the number of time series would otherwise have no limit.
         let job_type = self.router.known(&job.job_type).unwrap_or("(other)");
         let (run_time, began) = (job.claim.run_time().clone(), Instant::now());
         status.update(destination, |activity| activity.running += 1);
@@ -107,8 +107,8 @@ impl Runner {
     }
 }
 
-/// Completes a job that writes no rows. The next exchange does that, unless it fails or finds the job locked. The recorder then
-/// takes over.
+/// Completes a job that writes no rows. The destination's loop normally does that in the statement that fetches its next jobs. If
+/// that statement fails or finds the job's row locked, `finish::record` keeps trying with separate statements.
 async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinished> {
     match slot.complete(claim).await {
         Some(Completion::Done) => Ok(()),
@@ -117,8 +117,9 @@ async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinis
     }
 }
 
-/// Waits for `recording`, and frees the job's slot if the job's row turns out to be locked. Otherwise a few locked jobs would
-/// stop their destination.
+/// Waits for `recording`, which writes a job's outcome. If the job's row turns out to be locked, the job stops counting towards
+/// its destination's concurrency for the rest of the wait. Otherwise a few locked jobs could use up the concurrency, and stop the
+/// destination.
 async fn free_slot_if_locked<T>(slot: &Slot, hold: &Hold, recording: impl Future<Output = T>) -> T {
     let mut recording = std::pin::pin!(recording);
     tokio::select! {

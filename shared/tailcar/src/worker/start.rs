@@ -26,20 +26,23 @@ use crate::process::telemetry::Chain;
 use crate::relay::lease;
 use crate::{Error, Pipeline};
 
-/// The function timeout that handlers are told in a worker. A worker has none, but a handler may ask for it.
+/// The value that stands in for the Lambda function's timeout when a handler is built. A worker has no such timeout, but a
+/// handler's setup may read the setting.
 const NO_TIMEOUT: Duration = Duration::from_hours(365 * 24);
 /// The most connections for the worker's own statements. More would add little, since each statement serves many jobs.
 const STATEMENTS_MAX: usize = 3;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The components whose work a worker does, and whose permissions it needs. Beside a stack it is only a consumer.
+/// The components of Tailcar whose work a worker does, and whose database permissions it therefore needs. A worker that takes its
+/// jobs from the SQS queues of an AWS stack needs only the first.
 const COMPONENTS: [&str; 4] = ["consumer", "relay", "reconciler", "janitor"];
 
-/// The parts of a started worker, which the supervisor's thread hands over to the service's runtime.
+/// The parts of a started worker. They are built on the thread that owns the pipeline, and then handed to the service's runtime.
 pub(super) struct Started {
     pub destinations: Vec<Destination>,
     pub context: Arc<Context>,
     pub renewer: Renewer,
-    /// The connections for upkeep. If the worker has several for its own statements, one of them is left to the jobs.
+    /// The connections for background maintenance, such as the reconciler and the janitor. They are some of those for the
+    /// worker's own statements. If there are several of those, one is left for claiming and completing jobs.
     pub upkeep_pool: BoundedPool,
 }
 
@@ -70,7 +73,8 @@ pub(super) async fn start(
     for &name in &names {
         start.settings.queue_url = options.queues.get(name).cloned().unwrap_or_default();
         let router = pipeline.router(name, &start).await;
-        // The console's verdict shows the stored error. A failure to store it must not hide the error itself.
+        // If the handlers could not be built, the error is stored, so that the console can list it as a problem. A failure to
+        // store it is ignored, so that the caller gets the original error.
         let _ = match &router {
             Ok(_) => start_failure::clear(db, name).await,
             Err(error) => start_failure::record(db, name, &Chain(&**error).to_string()).await,
@@ -103,8 +107,8 @@ pub(super) async fn start(
     })
 }
 
-/// Returns the part of the pool for the worker's own statements, and the part of that for upkeep. At least one connection is
-/// left to the service.
+/// Returns two shares of the pool: the connections for the worker's own statements, and those among them that background
+/// maintenance may use. At least one connection of the pool is left to the service.
 fn own_connections(db: &PgPool, has_transactions: bool) -> Result<(BoundedPool, BoundedPool), Failed> {
     let size = usize::try_from(db.options().get_max_connections())?;
     let for_transactions = if has_transactions { size / 2 } else { 0 };
@@ -165,7 +169,8 @@ async fn ask_server(db: &PgPool) -> Result<Server, Error> {
         "#
     );
     let checks_clients = match check.fetch_one(db).fault_point("start::checks_clients").await {
-        // PostgreSQL cannot check its clients on Windows, nor on macOS before version 15.
+        // PostgreSQL refuses this setting where it cannot detect a closed connection during a statement: on Windows, and on macOS
+        // before PostgreSQL 15.
         Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(INVALID_VALUE) => false,
         checked => checked.map(|_| true)?,
     };

@@ -13,10 +13,10 @@ use crate::database::login;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// The text says what the worker waits for, if anything.
+    /// The worker is starting. The text is the error that delays its start, or is empty.
     Starting(String),
     Running,
-    /// The worker takes no jobs, because the relay of a stack runs on its outbox.
+    /// The worker takes no jobs, because the relay of a deployed AWS stack is sending the events of the same outbox.
     StandingBy,
     Stopping,
     Stopped,
@@ -52,19 +52,20 @@ impl Activity {
         self.full_since = is_full.then(|| self.full_since.unwrap_or_else(Instant::now));
     }
 
-    /// Whether the destination has had no room at some time within `span`. With short jobs, a check of the present moment would
-    /// often find a slot that is just being filled again.
+    /// Whether the destination has had no room for another job at some time within the last `span`. Checking only the present
+    /// moment would mislead: with short jobs, even a saturated destination often has room between the end of one job and the
+    /// start of the next.
     pub fn was_full_within(&self, span: Duration) -> bool {
         self.full_since.is_some() || self.last_full_at.is_some_and(|at| at.elapsed() < span)
     }
 }
 
 pub(super) struct Status {
-    /// Set if the worker's handlers run in other processes.
+    /// The count of the worker's child processes. It is `None` if the handlers run in the worker's own process.
     pub capacity: Option<Capacity>,
     phase: watch::Sender<Phase>,
     activities: Mutex<BTreeMap<&'static str, Activity>>,
-    /// Why the outcomes of finished attempts cannot be written, for as long as that lasts.
+    /// The error that currently keeps the outcomes of finished attempts from being written, if there is one.
     recording_error: Mutex<Option<String>>,
 }
 
@@ -84,8 +85,8 @@ impl Status {
         Self { capacity: Some(capacity), ..Self::default() }
     }
 
-    /// Changes the phase, unless the worker is ending. A worker that stops must not resume, and the reason for a refusal has to
-    /// stay readable.
+    /// Changes the phase. Once the worker is stopping, it can only become stopped, so that it never takes jobs again. A refusal
+    /// to start is never replaced, so that the health check goes on showing its reason.
     pub fn set(&self, next: Phase) {
         self.phase.send_if_modified(|phase| {
             let may_change = !phase.is_ending() || *phase == Phase::Stopping && next == Phase::Stopped;
@@ -126,7 +127,7 @@ impl Status {
         *self.recording_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
     }
 
-    /// One line for the health check; an error if the worker takes no jobs that it should.
+    /// Returns the health check's line of text. It is an `Err` if the worker should be taking jobs and is not.
     pub fn health(&self) -> Result<String, String> {
         let (state, sentence) = self.state();
         if state == WorkerState::Running { Ok(sentence) } else { Err(sentence) }

@@ -1,5 +1,6 @@
-//! The thread that owns a worker's pipeline, which is not `Send`. It starts the worker, and then runs the maintenance that a
-//! stack does on schedules (`upkeep`). It also makes the worker stand by while a stack runs on the same outbox.
+//! The thread that owns a worker's pipeline, which is not `Send`. The thread starts the worker, and then runs the periodic
+//! maintenance in `upkeep`, such as the reconciler and the janitor. While a deployed AWS stack uses the same outbox, the thread
+//! keeps the worker from taking jobs.
 //!
 //! The thread uses the service's runtime, so that the clients and connections which it opens outlive it.
 
@@ -35,17 +36,19 @@ use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 
 const TICK: Duration = Duration::from_secs(3);
-/// A stack counts as running for this long after its relay was last seen. The relay starts each minute.
+/// A deployed AWS stack counts as running for this long after its relay was last seen, and the worker takes no jobs meanwhile.
+/// The relay of a running stack starts each minute.
 const STAND_BY: Duration = Duration::from_mins(5);
-/// The worker's janitor waits this long after a stack's relay was last seen. The stack may only be out of order, and may have a
-/// longer retention than the worker.
+/// The worker removes no old jobs until this long after the relay of an AWS stack was last seen. The stack may only be down for a
+/// while, and may be configured to keep finished jobs for longer than the worker does.
 const STACK_GONE: Duration = Duration::from_hours(24);
-/// The thread's stack is as large as that of a main thread, on which `main` would have made the handlers.
+/// The size of the supervisor thread's call stack. It equals that of a main thread, so that code which builds the user's handlers
+/// does not overflow here if it works in `main`.
 const THREAD_STACK_BYTES: usize = 8 << 20;
 const OTHER_RETENTION: &str = "another worker has another retention, and the shortest wins. Unless that is a deploy, \
                                give all workers the same";
 
-/// The handle of the thread. Dropping it stops the thread too, but does not wait for that.
+/// The handle of the thread that owns the pipeline. Dropping the handle stops the thread, but does not wait for it to end.
 pub(super) struct Supervisor {
     stop: oneshot::Sender<Infallible>,
     stopped: oneshot::Receiver<Infallible>,
@@ -65,8 +68,8 @@ impl Supervisor {
             std::thread::Builder::new().name("tailcar-pipeline".to_owned()).stack_size(THREAD_STACK_BYTES);
         let thread = thread.spawn(move || {
             let work = Box::pin(start_and_maintain(Pools::of(db), pipeline, &options, &status, report));
-            // The signal to stop is polled first. A runtime that shuts down drops the signal's sender before its timers begin
-            // to panic.
+            // `stopping` is polled before `work`. If the service's runtime shuts down, it drops the sender of `stopping` before
+            // its timers begin to panic. So this thread ends before `work` can poll one of those timers.
             runtime.block_on(select(stopping, work).map(drop));
             drop(is_running);
         });
@@ -121,7 +124,7 @@ async fn start_and_maintain(
     }
 }
 
-/// Whether a stack runs on the worker's outbox, judging by when its relay was last seen.
+/// Whether a deployed AWS stack uses the worker's outbox, judging by when the stack's relay was last seen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stack {
     Running,
@@ -177,12 +180,16 @@ async fn maintain(upkeep: &Upkeep, options: &Options, status: &Status, mut stack
     }
 }
 
-/// Runs the reconciler whenever this worker is the one chosen for that. A worker itself loses no message, so its reconciler is
-/// for events that were deleted, or that a stack sent before it was removed.
+/// Runs the reconciler, which recovers jobs whose message was lost. The workers on an outbox choose one of them for that, and
+/// this loop runs it only while this worker is the chosen one.
+///
+/// A worker itself loses no message. Messages are missing only if somebody has deleted events, or if an AWS stack sent them to
+/// SQS and was then removed.
 async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
     let (pause, position, mut throttle) = (options.lease.min(STEP), Mutex::default(), Throttle::default());
-    // The retention is rounded as the database stores it, so that equal settings compare equal.
+    // This worker's retention is compared below with another worker's, which is read from the database. It is rounded as the
+    // database would store it, so that equal settings compare equal.
     let own_s = interval(options.retention).microseconds.unsigned_abs() / 1_000_000;
     let mut known = BTreeSet::from([own_s]);
     loop {
@@ -191,10 +198,12 @@ async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: 
         let chosen = step("choice of a reconciler", volunteer).await;
         is_reconciler.set(chosen == Some(Reconciler::This));
         match chosen {
-            // While this worker rests it goes on volunteering, or another one would make the same slow scan.
+            // The throttle delays only the scan, and not the call of `volunteer` above. If this worker gave up its role while it
+            // waits after a slow scan, another worker would take the role and repeat that scan at once.
             Some(Reconciler::This) if throttle.is_due() => {
                 let began = Instant::now();
-                // A run that has repaired something was slow for a good reason, and may have left more to do.
+                // Only a run that has requeued no job counts towards the throttle. A run that has requeued some was slow for a
+                // good reason, and may have left more to do.
                 if upkeep.reconcile(&pace, &position).await.is_some_and(|report| report.requeued == 0) {
                     throttle.record(began.elapsed());
                 }

@@ -6,9 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-/// The rest after a scan is this many times as long as the scan.
+/// The pause after a scan lasts this many times as long as the scan took.
 const REST_FACTOR: u32 = 20;
-/// The longest rest, so that the scan is back at its usual pace soon after the snapshot has ended.
+/// The longest pause after a scan. Scans are slow while an old snapshot keeps vacuum from removing dead rows, and this limit
+/// brings them back to their usual pace soon after that snapshot has ended.
 const REST_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Default)]
@@ -22,8 +23,8 @@ impl Throttle {
         self.rest_until.is_none_or(|until| until <= Instant::now())
     }
 
-    /// Records a scan that has just ended. The shorter of the last two counts, since a single slow one has probably only waited
-    /// for a lock or an outage.
+    /// Records how long a scan has just taken, and sets the pause before the next. The pause follows from the shorter of the last
+    /// two scans, since a single slow one has probably only waited for a lock or an outage.
     pub fn record(&mut self, took: Duration) {
         let cost = took.min(std::mem::replace(&mut self.last_took, took));
         self.rest_until = Some(Instant::now() + (cost * REST_FACTOR).min(REST_MAX));

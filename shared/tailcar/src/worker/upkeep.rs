@@ -1,5 +1,6 @@
-//! The maintenance that a stack does on schedules, as loops for a worker and for a local run: the reconciler, periodic jobs,
-//! the record of job types and limits, the counts for the charts, and the janitor.
+//! Background maintenance, as loops for a worker and for a local run. A deployed AWS stack does the same in scheduled functions.
+//! The loops recover lost jobs (the reconciler), enqueue periodic jobs, store the pipeline's job types and limits, record the
+//! counts for the console's charts, and remove old rows (the janitor).
 //!
 //! An error is logged and the loop goes on, so that the process outlasts a restart of its database.
 
@@ -24,7 +25,8 @@ use crate::repair::reconciler::{self, Pace, Position, ReconcilerReport};
 
 /// The time limit of one round of the reconciler or the janitor. No further statement begins after it.
 pub(crate) const STEP: Duration = Duration::from_mins(1);
-/// How long a newer version gets to come back after an outage, before this one restores its own limits and types.
+/// After an outage, workers of a newer release get this long to reconnect. Only then does this worker assume that their release
+/// was rolled back, and replace their job types and limits with its own.
 const ROLLBACK_TIME: Duration = Duration::from_secs(30);
 
 const DECLARING: &str = "record of job types and limits";
@@ -36,9 +38,11 @@ pub(crate) struct Upkeep {
     pub db: BoundedPool,
     pub periodic: PeriodicJobs,
     pub declarations: Declarations,
-    /// The pause of the quickest loop. Most of the others wait a multiple of it.
+    /// The pause between two rounds of the loop that enqueues periodic jobs. Most other maintenance loops wait for a multiple of
+    /// it.
     pub tick: Duration,
-    /// The record of the worker's heartbeats. It is `None` in a local run, which waits for no newer version.
+    /// Tells for how long the worker's heartbeats have succeeded without a break. It is `None` in a local run, which has no
+    /// heartbeat, and so does not wait for workers of a newer release to reconnect after an outage.
     pub contact: Option<Arc<Contact>>,
 }
 
@@ -55,7 +59,8 @@ impl Upkeep {
         }
     }
 
-    /// Returns once the database has the job types and limits, so that no job starts without its limit.
+    /// Stores the pipeline's job types and limits in the database, and retries until that succeeds. The caller takes no jobs
+    /// before this returns, so that no job starts without its limit.
     pub async fn declare(&self) {
         let declare = async || {
             self.db.run(async |db| self.declarations.add_missing_on(db).await).await?;
@@ -74,21 +79,23 @@ impl Upkeep {
         }
     }
 
-    /// Writes this version's job types and limits.
+    /// Writes the job types and limits of this release of the pipeline to the database.
     ///
-    /// If a newer version has replaced them, they are restored only after this worker has been in contact with the database for
-    /// [`ROLLBACK_TIME`], counted from `since` at the earliest. Otherwise an outage that silenced the newer version would look
-    /// like a rollback.
+    /// If a newer release has replaced them and then gone silent, it may have been rolled back, and they are restored. But an
+    /// outage silences the newer release too. So they are restored only after this worker's heartbeats have succeeded for
+    /// [`ROLLBACK_TIME`] without a break, counted from `since` at the earliest.
     async fn write_declarations(&self, since: Instant) -> Result<(), crate::Error> {
         let has_had_contact = |contact: &Contact| {
             contact.uninterrupted_for(3 * self.tick).min(since.elapsed()) >= ROLLBACK_TIME
         };
-        // The contact is read only once there is a connection: the wait for one may span a whole outage.
+        // The heartbeats are checked only after a connection has been acquired. The wait for one may span a whole outage, which
+        // an earlier check would miss.
         let may_return = || self.contact.as_deref().is_none_or(has_had_contact);
         self.db.run(async |db| self.declarations.write(db, 5 * self.tick, may_return()).await).await
     }
 
-    /// Warns of another pipeline on this outbox, since the two would remove each other's schedules.
+    /// Logs a warning if workers with a different pipeline use this outbox, since the two pipelines would remove each other's
+    /// schedules.
     pub async fn watch_for_other_pipeline(&self) -> Infallible {
         let mut known = Vec::new();
         loop {

@@ -1,7 +1,7 @@
 //! Passes a connection from one job's transaction to the next, which saves most of their round trips.
 //!
-//! The round trip that commits one job also begins the next transaction. So a pooler never sees the connection outside a
-//! transaction, and keeps it on the same backend.
+//! The round trip that commits one job also begins the next transaction. So a connection pooler never sees the connection outside
+//! a transaction, and keeps it on the same server process.
 
 use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,9 +17,10 @@ use crate::attempt::transaction::Transaction;
 use crate::database::pool;
 use crate::worker::leases::Hold;
 
-/// How long a connection waits for another job.
+/// How long the connection of a finished job is kept for another job, before it goes back to the pool.
 const SPARE_TIME: Duration = Duration::from_millis(20);
-/// After this time a connection goes back to the pool, which has its own checks and lifetimes.
+/// A connection is passed from job to job for at most this long. Then it goes back to the pool, so that the pool's health checks
+/// and maximum lifetime still apply to it.
 const LOAN_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Connection {
@@ -27,7 +28,8 @@ pub(super) struct Connection {
     acquired_at: Instant,
 }
 
-/// Only a job with a permit takes a connection or passes one on, so there are never more connections than permits.
+/// The connections that finished jobs have left for the next ones. A job takes or leaves a connection only while it holds one of
+/// the worker's permits to run a transaction, so there are never more connections than permits.
 #[derive(Default)]
 pub(in crate::worker) struct Connections {
     /// The connections that wait for a job, each with the start of its wait.
@@ -40,15 +42,18 @@ impl Connections {
     pub async fn return_spare(&self) -> Infallible {
         loop {
             self.passed_on.notified().await;
-            // `spare` itself drops the connections that have waited for too long.
+            // Each call of `spare()` drops the connections that have waited for too long, which returns them to the pool.
             while !self.spare().is_empty() {
                 sleep(SPARE_TIME).await;
             }
         }
     }
 
-    /// Returns a connection with a transaction for the job. A spare one is restarted if its transaction has other settings, or
-    /// began before `ready_at`. Otherwise the handler's `now()` could be from before its job.
+    /// Returns a connection with an open transaction for a job that became ready at `ready_at`.
+    ///
+    /// A connection that another job has left already has an open transaction. That transaction is restarted if it has the wrong
+    /// settings. It is also restarted if it began before `ready_at`, or the handler's `now()` could be earlier than its job's
+    /// creation.
     pub(super) async fn begin(
         &self,
         transaction: &Transaction<'_, '_>,

@@ -41,10 +41,11 @@ impl Transactions {
 
     /// Applies and completes a job in a transaction of its own.
     ///
-    /// If the job's `prepare` has done external work, a transient error must not waste it. The transaction is then repeated for
-    /// as long as an outage or a lock on the outbox lasts, and for one lease if other locks block it.
+    /// If the handler's `prepare` has done external work, a transient error must not waste that work, so the transaction is
+    /// repeated. During an outage, or while the outbox's own rows are locked, there is no limit to that. If other locks block the
+    /// transaction, it is repeated for the length of one lease.
     ///
-    /// `permit` is a permit that was taken before the claim, if any.
+    /// `permit` is the job's permit to use a connection, if it took one before its claim. Otherwise this function waits for one.
     pub async fn finish(
         &self,
         ready: &Ready<'_>,
@@ -83,8 +84,9 @@ impl Transactions {
         };
         let transaction = || Transaction::of([ready]).with_settings(hold.settings()).chained(true);
         let mut done = self.run(transaction(), hold, ready_at).await;
-        // If the claim was lost within the transaction but is back after the rollback, the handler has cancelled its own job.
-        // The second try names the claim, so that the database refuses that cancellation.
+        // If the transaction found its claim gone, but the claim is back after the rollback, then the handler has cancelled its
+        // own job within the transaction. The second try tells the database which claim is running, so that the database refuses
+        // that cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
             && claim::is_held(hold, &ready.attempt.claim).await
         {

@@ -1,6 +1,8 @@
-//! Permits for jobs' transactions, which keep them from taking all of the service's connections.
+//! A job needs a *permit* to run a transaction. The number of permits is limited, so that jobs cannot take all of the service's
+//! connections.
 //!
-//! The destinations share the permits [fairly](crate::worker::fair_share), and each serves its own jobs in order.
+//! The destinations share the permits [fairly](crate::worker::fair_share). Within a destination, jobs get them in the order in
+//! which they asked.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,8 @@ use tokio::sync::{Mutex, watch};
 use crate::worker::fair_share::FairShare;
 
 pub(in crate::worker) struct Permits {
-    /// A lock for each destination, at which its jobs queue. Only the job that holds it competes with the other destinations.
+    /// A lock for each destination, at which its jobs queue for a permit. Only the job that holds the lock competes with the jobs
+    /// of other destinations.
     queues: BTreeMap<&'static str, Mutex<()>>,
     share: watch::Sender<FairShare>,
 }

@@ -1,8 +1,9 @@
-//! Limits how many jobs a destination claims, if none of them can start without a permit for its transaction.
+//! Limits how many jobs a destination claims if all its handlers run in transactions. Each of its jobs then has to wait for a
+//! *permit*, which is the right to use one of a limited number of connections.
 //!
-//! A claim costs an attempt in a crash, counts against a rate, and keeps its job from other workers. So the destination claims
-//! one job for each permit that it can hold. It claims more only if its jobs are short: as many as have recently ended within
-//! 200 ms.
+//! A job should not wait while it is claimed: it would lose an attempt in a crash, it already counts against a rate limit, and no
+//! other worker can run it. So the destination claims one job for each permit that it can hold. It claims more only if its jobs
+//! are short: as many as have recently ended within 200 ms.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ const MOMENT: Duration = Duration::from_millis(200);
 
 pub(in crate::worker) struct Prefetch {
     permits: usize,
-    /// How many jobs have ended in the [`MOMENT`] before `since`, and in the one after.
+    /// Two counts of jobs that have ended: in the period of [`MOMENT`] before `since`, and in the period that began at `since`.
     ended: [usize; 2],
     since: Instant,
 }

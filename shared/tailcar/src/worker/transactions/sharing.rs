@@ -1,7 +1,8 @@
-//! Runs several jobs in one transaction, if their handler allows that. The task of the first job to be ready waits for a
-//! permit, and then runs the transaction for all jobs that are ready by then.
+//! Runs several jobs in one transaction, if their handler allows that. The task of the first job to be ready waits until it may
+//! use a connection, and then runs the transaction for all jobs that are ready by then.
 //!
-//! A job that the shared transaction does not finish gets one of its own, so only a job's own failure is held against it.
+//! A job that the shared transaction does not finish is run again in a transaction of its own. So a job never loses an attempt
+//! because another job has failed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,10 +18,11 @@ use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
 use crate::attempt::{Ready, Unfinished};
 use crate::worker::leases::Hold;
 
-/// How long the first job waits for others: enough for the tasks of jobs that were claimed together.
+/// How long the first job of a shared transaction waits for others to join. It is enough for the tasks of jobs that were claimed
+/// together.
 const GATHER_TIME: Duration = Duration::from_millis(1);
 
-/// Jobs share a transaction only within their destination and mode.
+/// A destination and a transaction mode. Jobs share a transaction only if both are the same.
 type Kind = (&'static str, FinishMode);
 
 struct Member {
@@ -34,7 +36,8 @@ struct Member {
 pub(super) struct Members(Mutex<Vec<Member>>);
 
 impl Members {
-    /// Returns whether `member` is the first of its kind.
+    /// Adds a job to those that wait for a shared transaction. Returns whether no other job of the same destination and mode was
+    /// waiting, in which case the caller has to run the transaction.
     fn add(&self, member: Member) -> bool {
         let mut waiting = self.waiting();
         let is_first = waiting.iter().all(|other| other.kind != member.kind);
@@ -44,9 +47,11 @@ impl Members {
 
     fn take(&self, kind: Kind) -> Vec<Member> {
         let mut members: Vec<_> = self.waiting().extract_if(.., |member| member.kind == kind).collect();
-        // A job whose lease may be ending is left out. Its own transaction will extend the lease first.
+        // A job whose lease may be about to end is left out. It then runs in a transaction of its own, which extends the lease
+        // first.
         members.retain(|member| member.hold.is_certain());
-        // Earlier windows go first, because the work on a later one may build on them.
+        // A job may belong to a time window of a dataset. Jobs of earlier windows go first, because the work on a later window
+        // may build on theirs.
         members.sort_by(|one, other| one.ready.window.cmp(&other.ready.window));
         members
     }
@@ -85,7 +90,8 @@ impl Transactions {
         let done = transaction.run(&mut connection.open, SHARED_TIME_MAX, &**hold).await;
         match done.inspect_err(|aborted| aborted.dispose_of(connection.open)) {
             Ok(done) => members.drain(..done).for_each(|member| drop(member.reply.send(Ok(())))),
-            // This job's rows may be committed, so it must not be applied again.
+            // The handler of the job at `position` has itself committed or rolled back the transaction. That job's rows may be
+            // committed, so it gets an error instead of a second try.
             Err(Aborted::EndedBy(position)) => {
                 drop(members.remove(position).reply.send(Err(Unfinished::TransactionEnded)));
             }
