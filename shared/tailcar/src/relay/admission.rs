@@ -1,8 +1,8 @@
 //! Admits parked jobs, as far as the limits of their destination allow.
 //!
-//! A job is *parked* while a concurrency or rate limit may hold it back, and its event is then not due. Admitting the job makes
-//! its event due, and the event is then sent like any other. The rules are in `tailcar_look_at_groups`. This module calls the
-//! SQL functions, and its `Gate` decides how often.
+//! A job is *parked* while a concurrency or rate limit may hold it back, and its outbox event is then not due. Admitting the
+//! job makes its event due, and the event is then sent like any other. The SQL function `tailcar_look_at_groups` decides which
+//! jobs may run. This module calls the SQL, and its `Gate` decides how often.
 
 use std::time::{Duration, Instant};
 
@@ -13,26 +13,28 @@ use crate::fault::FaultPoint;
 use crate::job::EventId;
 use crate::job::values::{milliseconds, unsigned};
 
-/// How often admission runs for a destination that uses neither groups nor limits, to find out whether that has changed.
+/// How often [`admit`] is called for a destination that uses neither job groups nor limits, to notice when it begins to.
 const UNUSED_SPACING: Duration = Duration::from_secs(1);
-/// How long a destination still counts as using groups or limits after admission last saw it do so.
+/// A destination counts as using job groups or limits for this long after [`admit`] last reported that it does.
 const USE_LASTS: Duration = Duration::from_secs(10);
 
 /// The result of one call of [`admit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admission {
     pub admitted: u64,
-    /// The time after which admission has more to do, even if no job changes meanwhile.
+    /// The time after which [`admit`] should be called again even if no job changes, such as at a rate limit's next period.
     pub wait: Option<Duration>,
-    /// `false` while jobs that a limit has to hold back still have due events.
+    /// Whether the destination's events may be read and sent. It is `false` while some jobs that a limit has to hold back still
+    /// have due events, because sending those would exceed the limit.
     pub may_send: bool,
     /// Whether the destination has a rate limit. If so, events must pass [`hold_back`] before they are sent.
     pub has_rate: bool,
-    /// Whether the destination has a limit, or groups that have changed.
+    /// Whether the destination has a concurrency or rate limit, or a group of jobs that has changed and must be evaluated.
     pub is_used: bool,
 }
 
-/// Runs one bounded round of admission for `destination`. If several calls overlap, only one of them does anything.
+/// Makes a bounded number of `destination`'s waiting jobs due, as far as its concurrency and rate limits allow. If several
+/// calls overlap, only one of them does anything.
 pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admission, Error> {
     let row = sqlx::query!(
         r#"
@@ -55,8 +57,8 @@ pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admissi
     })
 }
 
-/// Parks the jobs of these events that have not yet waited for their destination's rate limit. Returns the events of those
-/// jobs, which must not be sent.
+/// Makes the jobs of these events wait for their destination's rate limit, unless the limit has already allowed them to run.
+/// Returns the ids of the events whose jobs have to wait. The caller must not send those events.
 pub async fn hold_back(db: impl PgExecutor<'_>, event_ids: &[&str]) -> Result<Vec<EventId>, Error> {
     let held = sqlx::query_scalar!(
         r#"
@@ -68,8 +70,8 @@ pub async fn hold_back(db: impl PgExecutor<'_>, event_ids: &[&str]) -> Result<Ve
     Ok(held.fetch_one(db).fault_point("admission::hold_back").await?)
 }
 
-/// Admits the parked jobs of destinations that are not `configured`. Their events then become due, and are made DEAD like any
-/// other event that no relay can send. Otherwise these jobs would stay parked for ever.
+/// Admits the jobs that wait for a concurrency or rate limit in destinations that are not `configured`. Their events then
+/// become due, and are made DEAD like any other event that no relay can send. Otherwise these jobs would wait for ever.
 pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -93,19 +95,20 @@ pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) ->
     Ok(())
 }
 
-/// Runs admission before each read of a destination's events. For a destination without groups or limits it does so only once a
-/// second, so that such a destination pays next to nothing.
+/// Calls [`admit`] before each read of a destination's events, so that jobs which a limit has held back become due. For a
+/// destination without job groups or limits it does so only once a second, which costs next to nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Gate {
     asked_at: Option<Instant>,
     used_at: Option<Instant>,
-    /// When admission has more to do, even if no job changes.
+    /// When [`admit`] has to be called again, even if no job changes.
     due_at: Option<Instant>,
     has_rate: bool,
 }
 
 impl Gate {
-    /// Runs admission unless it can be skipped. Returns whether events may be read.
+    /// Calls [`admit`], unless a recent call has shown that the destination uses no limits. Returns whether the destination's
+    /// events may be read and sent.
     pub async fn open(&mut self, db: impl PgExecutor<'_>, destination: &str) -> Result<bool, Error> {
         let is_fresh = self.asked_at.is_some_and(|at| at.elapsed() < UNUSED_SPACING);
         if is_fresh && !self.is_used() && !self.has_work() {
@@ -148,7 +151,7 @@ impl Gate {
         self.wait().is_zero()
     }
 
-    /// Returns the time until there is more to admit, unless a job changes before then.
+    /// Returns the time until [`admit`] has to be called again, unless a job changes before then.
     pub fn wait(&self) -> Duration {
         self.due_at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }

@@ -1,5 +1,5 @@
-//! Makes events DEAD that can never be sent, which is called *burying* them. Also finds events whose destination no relay
-//! drains.
+//! Makes events DEAD that can never be sent, which is called *burying* them. Also finds events for a destination that the relay
+//! has no queue for.
 
 use std::time::Duration;
 
@@ -28,17 +28,16 @@ pub struct Burial {
     pub dead: u64,
     /// The number of jobs that have died with their events.
     pub jobs: u64,
-    /// The number of events whose job a consumer holds. They are still NEW, and are due again when the job's lease ends.
+    /// The number of events that stay NEW because a consumer has claimed their job. They are due again when its lease ends.
     pub deferred: u64,
 }
 
 /// Makes events DEAD together with their jobs, so that no job waits for a message that cannot come.
 ///
-/// A job becomes DEAD if it has the event's generation and is not finished. While a consumer holds the job, both
-/// wait until its lease ends. Body, reason and error are kept for whoever redrives the job.
+/// A job becomes DEAD unless it has finished, or has been redriven since the event was written. While a consumer has claimed
+/// the job, neither job nor event changes until the lease ends. Body, reason and error are kept for whoever redrives the job.
 ///
-/// The SQL function `tailcar_bury` does it with its owner's permissions, so the relay's role needs none on
-/// jobs.
+/// The SQL function `tailcar_bury` runs with its owner's permissions, so the relay's database role needs no permission on jobs.
 ///
 /// # Errors
 ///
@@ -72,7 +71,7 @@ pub async fn bury(db: impl PgExecutor<'_>, unsendable: &[Unsendable]) -> Result<
     })
 }
 
-/// An event whose destination no relay drains.
+/// An event for a destination that the relay has no queue for.
 #[derive(Clone, Debug)]
 pub struct Unroutable {
     pub key: EventKey,

@@ -1,8 +1,8 @@
-//! Makes one call to SQS, and decides for each event whether it was sent, is tried again later, or can never be sent. An error
-//! that concerns the whole queue stops the pass instead, and the lane backs off.
+//! Makes one call to SQS, and decides for each event whether it was sent, is tried again later, or can never be sent. After an
+//! error that concerns the whole queue, the relay instead stops sending to that queue, and backs off.
 //!
-//! Entries are matched by id. An entry that is missing from the response was not sent. A call that is too
-//! long although each entry fits is split in two and repeated.
+//! The results in a response are matched to the messages by entry id. A message without a result counts as not sent. A call
+//! that is too large, although each of its messages fits, is split in two and repeated.
 
 use std::collections::HashMap;
 
@@ -16,11 +16,12 @@ use super::lane::Stop;
 use super::outbox::{self, Postponed};
 use super::sender::{BatchEntry, Refused, SendError, SendReply, Sender};
 
-/// How often SQS may refuse an event for an unknown reason before the event is given up. That takes about an hour of backoff.
+/// How often SQS may refuse an event for an unknown reason before the event is made DEAD. That takes about an hour of backoff.
 const ATTEMPTS_MAX: u32 = 25;
 
 impl<S: Sender> Pass<'_, S> {
-    /// Sends `call`, split where necessary. Once the pass has stopped, nothing more is sent.
+    /// Sends the events in `call` with one SQS call, or with several smaller ones if SQS refuses it because of one event. No
+    /// further call is made once sending has been stopped, as by an error or the deadline.
     pub(super) async fn send(&self, call: Vec<Outgoing>) -> SendOutcome {
         let mut outcome = SendOutcome::default();
         let mut calls = vec![call];
@@ -49,8 +50,8 @@ impl<S: Sender> Pass<'_, S> {
         tokio::time::timeout(timeout, sent).await.unwrap_or_else(late)
     }
 
-    /// Handles a call that has failed as a whole. If one of its events is to blame, returns the call's two halves to be sent
-    /// again. The second half comes first, because the caller pops from the end.
+    /// Handles an SQS call that has failed as a whole. If one of several events is to blame, returns the call's two halves to
+    /// be sent again, which narrows that event down. The second half comes first, because the caller pops from the end.
     fn sort_failure(
         &self,
         mut call: Vec<Outgoing>,
@@ -74,12 +75,13 @@ impl<S: Sender> Pass<'_, S> {
                 error: error.to_string(),
             })),
             Blame::Unclear if is_single => {
-                // After the first refusal the queue may be at fault, so the lane backs off. If the same event is refused again,
-                // the event is the likelier cause, and the lane goes on.
+                // SQS has refused a single event for an unknown reason. The first time, the queue may be at fault, so the relay
+                // stops sending to it and backs off. If the same event is refused again, the event is the likelier cause, and
+                // the relay goes on with the other events.
                 if !call[0].was_postponed() {
                     self.stop(Stop::Unclear(error.to_string()));
                 }
-                // The event is postponed, so that the next probe sends a different one.
+                // Postpone the event, so that the relay tests the queue with a different event next time.
                 outcome
                     .postponed
                     .extend(call.into_iter().map(|event| self.postpone(event, error.to_string())));
@@ -89,11 +91,11 @@ impl<S: Sender> Pass<'_, S> {
         Vec::new()
     }
 
-    /// Whether an event that SQS refuses for an unknown reason is now made DEAD.
+    /// Whether an event that SQS has refused for an unknown reason has used up its attempts, and is made DEAD.
     ///
-    /// No event is given up during a probe, because the queue may be refusing everything, and an outage must not kill jobs. A
-    /// FIFO lane is the exception. It cannot wait for another event to show that the queue works, since all others may be
-    /// waiting behind this one.
+    /// While the relay is only testing a queue that has failed (`self.probes`), no event is made DEAD: the queue may be
+    /// refusing everything, and an outage must not kill jobs. A FIFO queue is the exception. There the relay cannot wait for
+    /// another event to show that the queue works, since all other events may be waiting behind this one.
     fn gives_up(&self, event: &Outgoing) -> bool {
         event.attempt_count >= ATTEMPTS_MAX - 1 && (!self.probes || self.lane.is_fifo())
     }
@@ -113,7 +115,8 @@ impl<S: Sender> Pass<'_, S> {
                     blame => self.stop_lane(blame, error),
                 }
             } else if answer.sent.contains(&event.entry.id) {
-                // Only an event's first send is measured. When it is sent again, its age includes its job's earlier waits.
+                // Measure the wait only at an event's first send. An event that is sent again, as for a retry of its job, is as
+                // old as the job, and its age says nothing about the relay's delay.
                 if event.key.send_round == 0 {
                     self.lane.update_report(|report| report.waits.add(event.age()));
                 }
@@ -139,7 +142,7 @@ impl<S: Sender> Pass<'_, S> {
         self.stop(Stop::BackOff(error));
     }
 
-    /// Writes the results to the database and counts them.
+    /// Records in the outbox which events were sent, postponed or found unsendable, and adds their numbers to the report.
     pub(super) async fn settle(&self, outcome: &SendOutcome) -> Result<(), crate::Error> {
         let (lane, db) = (self.lane, self.lane.db);
         if !outcome.sent.is_empty() {

@@ -1,8 +1,8 @@
 //! Decides what is to blame when SQS refuses a message or a call: the event, the queue as a whole, or the relay.
 //!
-//! The error code decides. The flag `SenderFault` counts only for unknown codes, because SQS also sets it for a missing
-//! permission or a disabled key, and neither must make an event DEAD. `docs/reference.md` has the table of codes, and a test
-//! checks that it lists every code here.
+//! The error code decides. SQS's flag `SenderFault` counts only for unknown codes, because SQS also sets it for a missing
+//! permission or a disabled KMS key, and neither must make an event DEAD. `docs/reference.md` has the table of codes, and a
+//! test checks that it lists every code in this module.
 
 /// What is to blame for a refusal, which decides what the relay does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,11 +12,11 @@ pub enum Blame {
     Event(&'static str),
     /// The event has failed for now. It is tried again later, and the failure counts as one of its attempts.
     Temporary,
-    /// The queue cannot be used. The whole lane backs off, and no event loses an attempt.
+    /// The queue cannot be used. The relay backs off from the whole destination, and no event loses an attempt.
     Lane,
     /// The queue has refused a whole call for an unknown reason, so either the queue or one event may be at fault.
     Unclear,
-    /// The relay has built an invalid request, which is a bug. The lane backs off.
+    /// The relay has built an invalid request, which is a bug. It backs off from the whole destination.
     Bug,
 }
 
@@ -25,14 +25,14 @@ pub const MESSAGE_TOO_LARGE: &str = "MESSAGE_TOO_LARGE";
 /// The message contains characters that SQS does not allow.
 pub const INVALID_CHARACTERS: &str = "INVALID_CHARACTERS";
 pub const EMPTY_BODY: &str = "EMPTY_BODY";
-/// SQS refuses something else about the message.
+/// SQS refuses the message because of an invalid parameter or attribute.
 pub const INVALID_MESSAGE: &str = "INVALID_MESSAGE";
 /// SQS blames the sender with a code that this release does not know.
 pub const REJECTED: &str = "REJECTED";
-/// No relay drains the event's destination.
+/// The relay has no queue for the event's destination.
 pub const UNKNOWN_DESTINATION: &str = "UNKNOWN_DESTINATION";
 
-/// Codes that are matched exactly.
+/// What is to blame for each of SQS's error codes. A code must match one of these exactly.
 const BY_CODE: [(&str, Blame); 12] = [
     ("BatchRequestTooLong", Blame::Event(MESSAGE_TOO_LARGE)),
     ("InvalidMessageContents", Blame::Event(INVALID_CHARACTERS)),
@@ -48,10 +48,11 @@ const BY_CODE: [(&str, Blame); 12] = [
     ("TooManyEntriesInBatchRequest", Blame::Bug),
 ];
 
-/// Prefixes of codes that concern the lane: permissions, keys, throttling, a missing queue.
+/// The prefixes of error codes that concern the whole queue and no single event: permissions, KMS keys, throttling, or a
+/// missing queue.
 ///
-/// SQS names an error twice, such as `KMS.DisabledException` in a header and `KmsDisabled` in the body. The SDK reports
-/// the second only if the first is missing.
+/// Some errors are listed in two spellings, because SQS names them twice: for example `KMS.DisabledException` in a header and
+/// `KmsDisabled` in the body. The SDK reports the body's name only if the header is missing.
 const LANE_PREFIXES: [&str; 23] = [
     "AccessDenied",
     "ExpiredToken",
@@ -83,10 +84,10 @@ pub fn entry(code: &str, sender_fault: bool) -> Blame {
     known(code).unwrap_or(if sender_fault { Blame::Event(REJECTED) } else { Blame::Temporary })
 }
 
-/// Classifies a call that failed as a whole; `None` is a call without a response.
+/// Classifies an SQS call that has failed as a whole. `code` is `None` if there was no response.
 ///
-/// A temporary error of a whole call makes the lane back off. An invalid parameter may be that of the call and
-/// not of an event, so neither that nor an unknown code makes an event DEAD here.
+/// A temporary error is blamed on the queue, so the relay backs off from it. An "invalid parameter" may be a parameter of the
+/// call and not of any event, so that code is `Unclear`, like an unknown one, and makes no event DEAD here.
 pub fn call(code: Option<&str>) -> Blame {
     match code.map(known) {
         Some(Some(blame @ (Blame::Event(MESSAGE_TOO_LARGE | INVALID_CHARACTERS) | Blame::Bug))) => blame,
@@ -98,7 +99,8 @@ pub fn call(code: Option<&str>) -> Blame {
 /// Returns the code by which a failed call is classified.
 ///
 /// Only the statuses 400 and 413 can be about the content of a call. With any other status, such as a proxy's 502, an unknown
-/// code gets the prefix `HTTP`, so that the lane backs off and no event is blamed.
+/// code gets the prefix `HTTP`. Codes with that prefix are blamed on the queue, so the relay backs off and no event is made
+/// DEAD.
 pub fn code_of(status: u16, code: Option<&str>) -> String {
     let code = code.unwrap_or("Unknown");
     if matches!(status, 400 | 413) || known(code).is_some() {

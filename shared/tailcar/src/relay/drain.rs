@@ -1,15 +1,15 @@
-//! One *pass* over a lane: reads the due events in batches, sends them, and records the results.
+//! One *pass* over a destination's outbox events: reads the due events in batches, sends them, and records the results.
 //!
-//! The next batch is read while calls are in flight. When a batch's last call has returned, the batch is *settled*: its events
-//! are marked in the database. A pass may have to stop because of an error, the deadline or a lost lease. It then starts
-//! nothing new, but waits for the calls in flight and settles them. So everything that was sent is marked, and no statement is
+//! The next batch is read while SQS calls are in flight. When a batch's last call has returned, its results are recorded in the
+//! database. A pass may have to stop because of an error, the deadline or a lost lease. It then starts nothing new, but waits
+//! for the calls in flight and records their results. So every event that was sent is marked as published, and no statement is
 //! cancelled.
 //!
-//! After a lane has backed off, its next pass is a *probe*, which sends a single event to find out whether the queue works
-//! again.
+//! After the relay has backed off from a failing queue, its next pass is a *probe*, which sends a single event to find out
+//! whether the queue works again.
 //!
-//! For a FIFO queue one batch follows the other, and one event of a key is in flight at a time. So whichever relay
-//! sends an event for the first time, the earlier ones of its key were accepted before, or are DEAD.
+//! For a FIFO queue, batches are sent one after another, and only one event of each ordering key is in flight at a time. So
+//! when any relay first sends an event, SQS has already accepted all earlier events of its key, except those that are DEAD.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,28 +28,31 @@ use super::outbox::{self, Bounds, Cursor, Event, EventKey, Postponed};
 use super::rhythm::PASS_MAX;
 use super::sender::Sender;
 
-/// The limits of one read. A lane needs up to ten times these bytes in memory, for its batches and their requests.
+/// The limits of one read from the outbox. Each destination needs up to ten times these bytes in memory, for its batches in
+/// progress and their SQS requests.
 const READ: Bounds = Bounds { events: 500, bytes: 2 * 1024 * 1024, body_bytes: CALL_BYTES_MAX };
-/// A probe sends one event, so that no other event can make it fail.
+/// The limits of a read that tests whether a failed queue works again. It takes a single event, so that no second, bad event
+/// can make the test fail.
 const PROBE: Bounds = Bounds { events: 1, ..READ };
-/// How many batches are in progress at the same time, so that the next is read while calls of the last are in flight.
+/// How many batches of events are in progress at once, so that the next batch is read while earlier ones are being sent.
 const BATCHES: usize = 3;
 
-/// How far the lane was read, kept from pass to pass.
+/// How far the relay has read a destination's events. It is kept for as long as the relay holds the destination's lease.
 pub(super) struct ReadPosition {
     cursor: Cursor,
     /// For a FIFO queue, the last ordering key that was read. The next read continues after this key, and starts over when it
     /// reaches the end.
     key: String,
-    /// When the lane's lease was last renewed.
+    /// When the relay last renewed its lease on the destination.
     renewed_at: Instant,
-    /// How long the first read of the last pass took.
+    /// How long the first read took in the latest call of [`pass`]. The slower it was, the less often the relay reads from the
+    /// start again.
     pub first_read: Duration,
     pub gate: Gate,
 }
 
 impl ReadPosition {
-    /// Returns the position for a lane that was just taken, which is the start.
+    /// Returns the position before a destination's first event, at which a relay begins when it has taken the lease.
     pub(super) fn new() -> Self {
         Self {
             cursor: Cursor::START,
@@ -65,8 +68,8 @@ impl ReadPosition {
     }
 }
 
-/// Makes one pass. Returns `None` if nothing was due, and otherwise whether the queue has answered a call. A pass that only
-/// finds events which can never be sent makes no call.
+/// Reads the destination's due events in batches, sends them, and records the results. Returns `None` if nothing was due, and
+/// otherwise whether SQS has answered a call. No call is made if all events turn out to be unsendable.
 pub(super) async fn pass<S: Sender>(
     lane: &Lane<'_, S>,
     lease: &Lease,
@@ -78,8 +81,8 @@ pub(super) async fn pass<S: Sender>(
     let pass = Pass { lane, lease, probes, started: Instant::now(), in_flight, state };
     let pass_ref = &pass;
 
-    // The stream is buffered only once. With a second buffer, a read might not be polled while it holds a connection, and a
-    // batch that needs that connection to settle would wait for ever.
+    // Keep to a single `buffer_unordered`. With a second buffer, a read might not be polled while it holds a database
+    // connection, and a batch that needs that connection to record its results would wait for ever.
     stream::unfold(true, |more| pass_ref.read(more))
         .map(|events| pass_ref.send_and_settle(events))
         .buffer_unordered(if lane.is_fifo() { 1 } else { BATCHES })
@@ -87,14 +90,15 @@ pub(super) async fn pass<S: Sender>(
         .await;
 
     let state = pass.state.into_inner().unwrap_or_else(PoisonError::into_inner);
-    // A probe moves the cursor past its event, which may not have been sent. So the next pass reads from the start.
+    // With `probes`, a single event was read to test a queue that had failed. The cursor has moved past that event even if it
+    // was not sent, so the next read has to begin at the start.
     if probes {
         state.position.rewind();
     }
     state.stop.map_or(Ok(state.found.then_some(state.answered)), Err)
 }
 
-/// What happened to some events. An event in none of the lists is unchanged.
+/// The results of trying to send some events. An event that is in none of the lists stays due, unchanged.
 #[derive(Debug, Default)]
 pub(super) struct SendOutcome {
     pub sent: Vec<EventKey>,
@@ -113,20 +117,20 @@ impl SendOutcome {
 pub(super) struct Pass<'a, S> {
     pub lane: &'a Lane<'a, S>,
     lease: &'a Lease,
-    /// Whether this pass is a probe, which sends only one event.
+    /// Whether the queue has failed before, so that only one event is sent, to test whether it works again.
     pub probes: bool,
     started: Instant,
-    /// Limits the calls in flight, over all batches of the pass.
+    /// Limits the SQS calls in flight for this destination, over all batches.
     in_flight: Semaphore,
     state: Mutex<PassState<'a>>,
 }
 
-/// The state that the reads and the batches of a pass share. Its lock is never held across an await.
+/// The state that the concurrent reads and sends for one destination share. Its lock is never held across an await.
 pub(super) struct PassState<'a> {
     position: &'a mut ReadPosition,
     /// Whether any read has returned an event.
     found: bool,
-    /// Whether any call has returned a result for each of its entries.
+    /// Whether any SQS call has succeeded as a whole, even if some of its entries were refused.
     pub answered: bool,
     stop: Option<Stop>,
 }
@@ -136,7 +140,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stops the pass. If it has stopped already, the first reason is kept.
+    /// Lets no further read or SQS call start. If this is called more than once, the first reason is kept.
     pub(super) fn stop(&self, stop: Stop) {
         self.state().stop.get_or_insert(stop);
     }
@@ -148,7 +152,8 @@ impl<'a, S: Sender> Pass<'a, S> {
         self.state().stop.is_some()
     }
 
-    /// Reads the next batch, and returns it with whether another read should follow. `None` ends the pass.
+    /// Reads the next batch of events, and returns it with whether another read should follow. Returns `None`, which ends the
+    /// stream of batches, if `more` is false, sending has been stopped, or the read fails.
     async fn read(&self, more: bool) -> Option<(Vec<Event>, bool)> {
         if !more || self.is_stopped() {
             return None;
@@ -184,12 +189,14 @@ impl<'a, S: Sender> Pass<'a, S> {
             state.position.key = last.ordering_key.clone().unwrap_or_default();
             state.found = true;
         }
-        // A probe that found nothing after the last key of a FIFO lane still has to try the first.
+        // A test of a failed queue (`probes`) reads no further once it has an event. But it goes on after an empty read: for a
+        // FIFO queue, that read began after some ordering key, and the keys before it may still have events.
         let goes_on = batch.more && (!self.probes || is_empty) && self.started.elapsed() < PASS_MAX;
         Ok((batch.events, goes_on))
     }
 
-    /// Admits parked jobs. Returns the lane's gate if events may be read now.
+    /// Makes waiting jobs due as far as the destination's concurrency and rate limits allow. Returns `None` if no events may be
+    /// read yet, and otherwise the `Gate`, which removes rate-limited events from a batch.
     async fn admit(&self) -> Result<Option<Gate>, crate::Error> {
         let mut gate = self.state().position.gate;
         // A FIFO queue carries only integration events, so it has no jobs to admit.
@@ -198,12 +205,12 @@ impl<'a, S: Sender> Pass<'a, S> {
         Ok(is_open.then_some(gate))
     }
 
-    /// Renews the lease when a third of it is over. Called before each read and each call, so that slow calls
-    /// do not outlast it.
+    /// Renews the relay's lease on the destination once a third of it is over. This is called before each read and each SQS
+    /// call, so that the lease does not end during a slow call.
     async fn keep_lane(&self) -> Result<(), Stop> {
         let lease = self.lane.settings.lease;
         {
-            // The time is set before the renewal, so that no concurrent caller renews too. If the renewal fails, the pass stops
+            // Set the time before the renewal, so that no concurrent caller renews too. If the renewal fails, sending stops
             // anyway.
             let position = &mut *self.state().position;
             if position.renewed_at.elapsed() < lease / 3 {
@@ -218,7 +225,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         }
     }
 
-    /// Sends a batch and settles it.
+    /// Sends a batch of events, and records the results in the outbox. An error stops all further reads and sends.
     async fn send_and_settle(&self, events: Vec<Event>) {
         if let Err(stop) = self.try_send_and_settle(events).await {
             self.stop(stop);

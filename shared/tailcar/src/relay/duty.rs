@@ -1,13 +1,13 @@
-//! Decides which invocation of the relay keeps running with `Profile=on-demand`, and when it may exit. That invocation is *on
-//! duty*: it holds the lease in the only row of `tailcar_wake_up`.
+//! With `Profile=on-demand`, the relay runs only while there is work. This module decides which of its invocations keeps
+//! running, and when that one may exit. That invocation is *on duty*: it holds the lease in the only row of `tailcar_wake_up`.
 //!
-//! A writer sends a wake-up between its statement and its commit. So whatever the writer commits, the relay on duty finds a
-//! sign of it in one of three places: a recent wake-up, an open transaction, or the outbox. The relay checks them in that
-//! order, which is the order in which a job passes them. A wake-up that arrives during the checks raises a counter, and the
-//! relay exits only if that counter has not changed.
+//! A service that enqueues a job sends a *wake-up*, an SQS message that invokes the relay, between its insert and its commit.
+//! So the relay on duty finds a sign of every such job in one of three places: a recent wake-up, an open transaction, or the
+//! outbox. A job shows in them in that order, and the relay checks them in the same order, so it cannot miss one. A wake-up
+//! that arrives during the checks raises a counter, and the relay exits only if that counter has not changed.
 //!
-//! Being on duty gives no right to send; the lease of a lane does that. So a fault here can only delay a job until the next
-//! scheduled run.
+//! Being on duty gives no right to send; each destination has a separate lease for that. So a fault in this module can only
+//! delay a job until the relay's next scheduled run.
 
 use std::time::Duration;
 
@@ -19,14 +19,16 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// A relay's next statement, or what it has decided. It begins with `Arrive`, which counts its wake-up and tries to take the
-/// duty. `received` is the count of wake-ups when its checks began.
+/// The next step in deciding whether this invocation of the relay keeps running, or else the decision.
+///
+/// The first step is `Arrive`. It counts the wake-up message that started the invocation, and tries to take the lease that says
+/// which invocation keeps running. `received` is the total of wake-up messages when the checks for work began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Arrive,
-    /// Renew the lease, and check for a recent wake-up.
+    /// Renew the lease, and check whether a wake-up message has arrived recently.
     Renew,
-    /// Check whether a writer has an open transaction.
+    /// Check whether a transaction that may have enqueued a job is still open.
     AskForWriters {
         received: i64,
     },
@@ -34,22 +36,23 @@ pub enum Step {
     AskForWork {
         received: i64,
     },
-    /// Give the duty up, unless another wake-up has arrived.
+    /// Release the lease in order to exit, unless another wake-up message has arrived since the checks began.
     Leave {
         received: i64,
     },
     /// The relay is still needed. It renews its lease after a pause.
     Stay,
-    /// The relay exits, because no work is expected or another relay is on duty.
+    /// The relay exits, because no work is expected or another invocation has the lease.
     Exit,
 }
 
-/// One invocation's claim to the duty.
+/// One invocation's side of the lease that says which invocation of an on-demand relay keeps running. The other invocations
+/// exit.
 #[derive(Debug)]
 pub struct Duty<'a> {
     settings: &'a OnDemand,
     destinations: &'a [String],
-    /// The ids of the messages that have started this invocation. A scheduled run has none.
+    /// The ids of the SQS messages that have started this invocation. An invocation by the schedule has none.
     wake_ups: Vec<String>,
     holder: String,
 }
@@ -60,7 +63,7 @@ impl<'a> Duty<'a> {
         Self { settings, destinations, wake_ups, holder }
     }
 
-    /// Runs the statement of `step`, and returns the next.
+    /// Runs the SQL statement of `step`, and returns the step that follows.
     pub async fn advance(&self, db: &mut PgConnection, step: Step, lease: Duration) -> Result<Step, Error> {
         let next = match step {
             Step::Arrive => self.arrive(db, lease).await,
@@ -70,16 +73,17 @@ impl<'a> Duty<'a> {
             Step::Leave { received } => self.leave(db, received).await,
             Step::Exit => Ok(Step::Exit),
         };
-        // If the database's default isolation is above read committed, and two relays update the row at once, the second is
-        // refused. It then repeats its step.
+        // If the database's default isolation is above read committed, and two relays update the lease's row at once, the
+        // second gets a serialization failure. That relay then repeats its step.
         next.or_else(|error| if is_serialization_failure(&error) { Ok(step) } else { Err(error) })
     }
 
-    /// Takes the duty if its lease has ended, and in two cases even if it has not:
+    /// Tries to take the lease that says which invocation of the relay keeps running. That succeeds if the lease has ended, and
+    /// in two cases even if it has not:
     ///
-    /// - A scheduled run always takes over. Otherwise a holder that has died would make it skip its minute.
-    /// - So does a run whose wake-up is the one that started the holder. SQS delivers that message again because the holder has
-    ///   died.
+    /// - An invocation by the schedule always takes over. Otherwise a holder that has died would make it exit without sending.
+    /// - An invocation takes over if it was started by the same SQS message as the holder. SQS delivers that message again
+    ///   because the holder has died.
     async fn arrive(&self, db: &mut PgConnection, lease: Duration) -> Result<Step, Error> {
         let is_woken = !self.wake_ups.is_empty();
         let is_ours = sqlx::query_scalar!(

@@ -1,6 +1,6 @@
-//! One destination as the relay sees it during one invocation: its queue, its limits and its report.
+//! A `Lane` is one destination as the relay sees it during one invocation: its queue, its limits and its report.
 //!
-//! The loop that works on a `Lane` is in `work`.
+//! The loop that sends a destination's events is in the module `work`.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -13,14 +13,14 @@ use super::run_time::RunTime;
 use super::sender::Sender;
 use super::settings::Settings;
 
-/// Why the work on a lane had to stop.
+/// Why the relay had to stop sending to a destination.
 pub(super) enum Stop {
     OutOfTime,
-    /// The queue has failed with this error, so the lane backs off.
+    /// The queue has failed with this error, so the relay backs off from it.
     BackOff(String),
-    /// The queue refused a single event for an unknown reason. The lane or the event may be at fault.
+    /// The queue has refused a single event for an unknown reason. Either the queue or the event may be at fault.
     Unclear(String),
-    /// Another relay has the lane.
+    /// Another relay has taken over the destination's lease.
     Lost,
     /// A statement failed.
     Database(crate::Error),
@@ -32,16 +32,16 @@ pub(super) struct Lane<'a, S> {
     pub settings: &'a Settings,
     pub destination: &'a str,
     pub queue_url: &'a str,
-    /// The time that the run has left. When it is over, nothing more is read or sent.
+    /// The time that this invocation of the relay has left. When it is over, nothing more is read or sent.
     pub time: &'a RunTime,
-    /// The longest message the queue takes; read once, before the first send.
+    /// The size of the longest message that the queue takes. SQS is asked for it once, before the first send.
     pub message_bytes_max: OnceLock<usize>,
     pub report: Mutex<LaneReport>,
 }
 
 impl<S: Sender> Lane<'_, S> {
-    /// Returns the size of the longest message that the queue takes. If the queue refuses to say, this is the maximum of SQS.
-    /// If the queue does not respond at all, the lane backs off.
+    /// Returns the size of the longest message that the queue takes. If SQS refuses the request, as for a missing permission,
+    /// its general maximum is assumed. If SQS does not respond at all, the error makes the relay back off from this queue.
     pub(super) async fn message_bytes_max(&self) -> Result<usize, Stop> {
         if let Some(&known) = self.message_bytes_max.get() {
             return Ok(known);
@@ -65,7 +65,7 @@ impl<S: Sender> Lane<'_, S> {
         self.destination.ends_with(".fifo")
     }
 
-    /// The pause after `failures` in a row, with jitter.
+    /// Returns the backoff after `failures` failures in a row, with jitter.
     pub(super) fn delay(&self, failures: u32) -> Duration {
         self.settings.backoff.delay(failures, fastrand::f64())
     }
@@ -78,7 +78,7 @@ impl<S: Sender> Lane<'_, S> {
         change(&mut self.report.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Whether the run ends as soon as nothing is due, and does not wait for new events.
+    /// Whether this invocation of the relay ends as soon as nothing is due, and does not wait for new events.
     pub(super) fn is_one_shot(&self) -> bool {
         self.settings.linger.is_zero()
     }

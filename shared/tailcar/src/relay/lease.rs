@@ -1,9 +1,9 @@
-//! The statements on lanes. A lane is a destination's row, which says which relay sends to that destination now, and whether
-//! its queue works.
+//! The SQL statements on the table `lane`. It has a row for each destination, which says which relay sends to that destination
+//! now, and whether its queue works.
 //!
-//! A relay holds a lane by a lease on the database's clock. Each of its writes compares the lease's token, so a relay that was
-//! frozen for longer than its lease cannot change a lane that another relay holds. If the queue fails, the lane backs off as a
-//! whole, and its events lose no attempts. Nothing here reads events.
+//! A relay leases a destination before it sends to it, by the database's clock. Each write to the row compares the lease's
+//! token, so a relay that was frozen for longer than its lease cannot change a row that another relay has leased since. If the
+//! queue fails, all relays back off from the destination, and its events lose no attempts. Nothing here reads events.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{error_text, interval, milliseconds};
 
-/// Proof that this process drains a lane, until another relay takes it after the lease.
+/// This relay's exclusive right to send a destination's events. Once the lease has expired, another relay may take it over.
 #[derive(Debug)]
 #[must_use = "a lease that is dropped keeps its lane from others until it expires"]
 pub struct Lease {
@@ -28,34 +28,34 @@ impl Lease {
         &self.destination
     }
 
-    /// Returns how often the queue had failed in a row when the lane was taken. If it had failed at all, the next send is a
-    /// probe: a single event that tests the queue.
+    /// Returns how often the queue had failed in a row when the lease was taken. If it had failed at all, the relay first sends
+    /// a single event, to test the queue.
     pub fn failures(&self) -> u32 {
         self.failures
     }
 }
 
-/// What happened when a relay tried to take a lane.
+/// What happened when a relay tried to lease a destination.
 #[derive(Debug)]
 pub enum Taken {
     Ours(Lease),
-    /// Another relay holds the lane.
+    /// Another relay holds the destination's lease.
     Held,
-    /// The lane is backing off after an error, and no relay may take it yet.
+    /// The destination's queue has failed, and no relay may take the lease until the backoff is over.
     BackingOff {
-        /// The time until the lane may be tried again.
+        /// The time until the backoff is over.
         wait: Duration,
-        /// The error of the last probe.
+        /// The error with which the queue last failed.
         last_error: String,
     },
 }
 
-/// What happened to a write to a lane.
+/// The result of a write to a destination's row that requires its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LaneWrite {
-    /// The lane was still ours; the write is done.
+    /// This relay still had the lease, and the row was written.
     Done,
-    /// Another relay took the lane after our lease ended; nothing was written.
+    /// The lease had ended, and another relay has taken it over. Nothing was written.
     LeaseLost,
 }
 
@@ -65,7 +65,7 @@ impl LaneWrite {
     }
 }
 
-/// Inserts the missing lanes of `destinations`.
+/// Inserts a row into the table `lane` for each of `destinations` that has none. A relay leases that row before it sends.
 pub async fn declare(db: impl PgExecutor<'_>, destinations: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -85,14 +85,15 @@ pub async fn declare(db: impl PgExecutor<'_>, destinations: &[String]) -> Result
     Ok(())
 }
 
-/// Takes the lane of `destination` for `lease`, unless it is held or backing off.
+/// Takes the exclusive right to send to `destination` for the time `lease`, unless another relay has it, or the destination is
+/// in backoff after an error of its queue.
 ///
-/// One statement decides, so only one of several relays gets the lane. The reason for a refusal is read
-/// afterwards and may be newer.
+/// One statement decides, so only one of several relays gets the lease. A second statement reads the reason for a refusal,
+/// which may have changed in between.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. The lane may have been taken all the same; it becomes free when the lease ends.
+/// [`Error::Database`]. The lease may have been taken all the same. Other relays then have to wait until it ends.
 pub async fn take(
     db: impl PgExecutor<'_> + Copy,
     destination: &str,
@@ -169,11 +170,11 @@ pub async fn renew(db: impl PgExecutor<'_>, held: &Lease, lease: Duration) -> Re
     Ok(LaneWrite::from_rows(done.rows_affected()))
 }
 
-/// Gives the lane back, so that the next relay can take it at once.
+/// Releases the lease on a destination, so that the next relay can take it at once.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. The lane becomes free when the lease ends.
+/// [`Error::Database`]. Other relays then have to wait until the lease ends.
 pub async fn release(db: impl PgExecutor<'_>, held: Lease) -> Result<LaneWrite, Error> {
     let done = sqlx::query!(
         r#"
@@ -193,11 +194,12 @@ pub async fn release(db: impl PgExecutor<'_>, held: Lease) -> Result<LaneWrite, 
     Ok(LaneWrite::from_rows(done.rows_affected()))
 }
 
-/// Gives up a lane whose queue fails: no relay takes it for `delay`, then one probe tries it.
+/// Releases the lease on a destination whose queue has failed, and keeps all relays from taking it for `delay`. The relay that
+/// takes it next first tests the queue with a single event.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. The next relay will meet the same error.
+/// [`Error::Database`]. The backoff is then not stored, so the next relay will try the failing queue as soon as the lease ends.
 pub async fn back_off(
     db: impl PgExecutor<'_>,
     held: Lease,
@@ -227,7 +229,8 @@ pub async fn back_off(
     Ok(LaneWrite::from_rows(done.rows_affected()))
 }
 
-/// Records that a probe succeeded. The lane stays ours, and everything due may be sent.
+/// Records that the destination's queue works again, by resetting its count of failures. This relay keeps the lease, and may
+/// send everything that is due.
 pub async fn recover(db: impl PgExecutor<'_>, held: &mut Lease) -> Result<LaneWrite, Error> {
     let done = sqlx::query!(
         r#"

@@ -1,28 +1,28 @@
 //! The relay: the only component that sends. It moves outbox events from NEW to PUBLISHED or DEAD.
 //!
-//! A *lane* is a destination's row in the database, which a relay leases before it sends to that destination. The relay drains
-//! all destinations concurrently. For each, it takes the lane, reads the events that are due, sends them with several calls in
-//! flight, and then marks them as published. Because it *sends first and marks after*, a relay that dies in between repeats a
-//! message but never loses one: the next relay takes the lane when the lease ends, and sends what is not marked. No transaction
-//! is open while it sends.
+//! The relay works on all destinations concurrently. For each, it leases the destination's *lane*, which is a row in the
+//! database, reads the events that are due, sends them with several calls in flight, and then marks them as published. Because
+//! it *sends first and marks after*, a relay that dies in between repeats a message but never loses one: the next relay takes
+//! over when the lease ends, and sends what is not marked. No transaction is open while it sends.
 //!
-//! [`Relay::run`] starts one loop for each lane, and one *watch* that wakes the loops whose lanes have work. All of them share
-//! a deadline (`run_time`) and the `settings`, and each loop fills in a `report`. The SQL statements are in `lease` (for
-//! lanes), `outbox` (for events) and `burial` (for events that can never be sent). These modules do the rest:
+//! [`Relay::run`] starts one loop for each destination, and one poller (`watch`) that wakes the loops whose destinations have
+//! work. All of them share a deadline (`run_time`) and the `settings`, and each loop fills in a `report`. The SQL statements
+//! are in `lease` (for leases), `outbox` (for events) and `burial` (for events that can never be sent). These modules do the
+//! rest:
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `work` | takes a lane, drains it, and gives it back |
-//! | `drain` | makes one pass over a lane: reads its due events, and sends them |
+//! | `work` | leases a destination, sends until nothing is due, and releases it |
+//! | `drain` | reads a destination's due events in batches, and sends them |
 //! | `batch` | decides which events fit into one call |
 //! | `call` | makes one call to the queue, and records its results |
 //! | `classify` | decides whether a refusal is the fault of the event or of the queue |
 //! | `sender` | is the interface to a queue |
-//! | `admission` | gives the jobs of groups their turns |
-//! | `watch` | wakes the lanes that have work |
-//! | `rhythm` | decides when to poll a lane again |
-//! | `on_demand` | in the profile of that name, ends the relay's run once no work is left or expected |
-//! | `duty` | chooses the one run that stays in that profile, and asks the database whether work is expected |
+//! | `admission` | makes waiting jobs due when their concurrency and rate limits allow it |
+//! | `watch` | polls all destinations at once, and wakes the loops that have work |
+//! | `rhythm` | decides when to poll a destination again |
+//! | `on_demand` | with `Profile=on-demand`, ends the invocation once no work is left or expected |
+//! | `duty` | with that profile, chooses the one invocation that keeps running, and asks whether work is expected |
 
 pub mod admission;
 pub(crate) mod batch;
@@ -67,7 +67,7 @@ pub use crate::relay::settings::Settings;
 /// The most events of unknown destinations that one invocation makes DEAD.
 const UNROUTABLE_MAX: u32 = 1_000;
 
-/// Drains outbox lanes into their queues.
+/// Sends the outbox's events to the queues of their destinations.
 #[derive(Debug)]
 pub struct Relay<S> {
     db: PgPool,
@@ -84,19 +84,19 @@ impl<S: Sender> Relay<S> {
         &self.sender
     }
 
-    /// Drains every lane for as long as [`Settings::linger`] says, but stops before `time_left` ends.
+    /// Sends the events of all destinations for as long as [`Settings::linger`] says, but stops before `time_left` ends.
     ///
-    /// An error in one lane is in its report and does not affect the others.
+    /// An error in one destination is recorded in the report, and does not affect the other destinations.
     ///
     /// # Errors
     ///
-    /// [`crate::Error`], when the lanes could not be declared.
+    /// [`crate::Error`], if the rows on which relays take their leases could not be inserted.
     pub async fn run(&self, time_left: Duration) -> Result<RelayReport, crate::Error> {
         self.run_for(&self.run_time(time_left)).await
     }
 
-    /// Like [`Self::run`], but ends as soon as no work is expected, or another relay is on duty. `wake_ups` are the ids of the
-    /// messages that have invoked this run.
+    /// Like [`Self::run`], but ends as soon as no work is expected, or another invocation has taken the lease that says which
+    /// one keeps running. `wake_ups` are the ids of the SQS messages that have started this invocation.
     pub async fn run_on_demand(
         &self,
         on_demand: &OnDemand,
@@ -106,8 +106,9 @@ impl<S: Sender> Relay<S> {
         let (time, destinations, is_woken) =
             (self.run_time(time_left), self.destinations(), !wake_ups.is_empty());
         let duty = Duty::new(on_demand, &destinations, wake_ups);
-        // A run that a wake-up has started finds out first whether it is on duty, and exits if it is not. A scheduled run does
-        // not wait for that statement, so that it sends even if the statement fails.
+        // An invocation that a message has started first tries to become the one that keeps running, and exits if there is one
+        // already. An invocation by the schedule does not wait for that statement, so that it sends even if the statement
+        // fails.
         let mut step = Step::Arrive;
         while is_woken && step == Step::Arrive && !time.left().is_zero() {
             step = duty.advance(&mut *self.db.acquire().await?, step, on_demand::LEASE).await?;

@@ -1,7 +1,7 @@
-//! Ends a run of the relay as soon as no work is expected. If the run's time ends while it is still needed, it wakes a
-//! successor.
+//! With `Profile=on-demand`, ends an invocation of the relay as soon as no work is expected. If the invocation's time ends
+//! while it is still needed, it sends an SQS message that starts the next one.
 //!
-//! The statements that decide this are in `duty`. This module repeats them every few seconds, beside the loops that send.
+//! The SQL statements that decide this are in `duty`. This module repeats them every few seconds, while the relay sends.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,27 +17,29 @@ use crate::Error;
 use crate::job::wake;
 use crate::process::telemetry::Chain;
 
-/// The length of the duty's lease. If the relay on duty dies, wake-ups start no other relay for up to this long.
+/// The length of the lease that says which invocation of the relay keeps running. If that invocation dies, those that new jobs
+/// start exit at once for up to this long.
 pub(super) const LEASE: Duration = Duration::from_secs(10);
-/// How long before its end a relay wakes its successor. It keeps sending during the successor's cold start.
+/// How long before its end an invocation starts the next one. It keeps sending during the next one's cold start.
 const HANDOVER_MAX: Duration = Duration::from_secs(10);
 /// The shortest pause between two checks of whether the relay is needed.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// The pause after a check, as a multiple of the time that the check took. A large backlog makes checks slow, and they then
-/// take about one twentieth of the time.
+/// The pause after checking whether the relay is still needed, as a multiple of the time that the check took. So when a large
+/// backlog makes the checks slow, they still take only about one twentieth of the time.
 const CHECK_SPACING: u32 = 20;
 
 /// What a relay with `Profile=on-demand` needs beyond its other settings.
 #[derive(Clone, Debug)]
 pub struct OnDemand {
-    /// The URL of the queue of wake-ups.
+    /// The URL of the SQS queue whose messages, called wake-ups, invoke the relay.
     pub queue_url: String,
-    /// The destinations that have no consumer function.
+    /// The destinations whose jobs are run by workers, and which have no consumer in Lambda.
     pub for_workers: Vec<String>,
-    /// How long the relay stays after a wake-up. A writer relies on that, and sends no further wake-up for a moment.
+    /// How long the relay keeps running after a wake-up message. A service that enqueues jobs relies on that: after one such
+    /// message, it sends no other for two seconds.
     pub grace: Duration,
-    /// The relay stays if any work is due within this time.
+    /// The relay keeps running if any work is due within this time.
     pub horizon: Duration,
 }
 
@@ -47,7 +49,8 @@ impl OnDemand {
             queue_url,
             for_workers,
             grace: wake::LASTS + Duration::from_secs(1),
-            // EventBridge Scheduler may start a run at any second of its minute, so two runs can be almost two minutes apart.
+            // Work that is due before the next scheduled invocation must keep the relay running. EventBridge Scheduler may
+            // start an invocation at any second of its minute, so two of them can be almost two minutes apart.
             horizon: Duration::from_mins(2),
         }
     }
@@ -66,7 +69,8 @@ impl OnDemand {
         let until_handover = || time.left().saturating_sub(handover);
         let (mut failures, mut has_successor) = (0, false);
         loop {
-            // The lease ends where the handover begins, so that any wake-up from then on takes over.
+            // In its last seconds (`handover`), this invocation starts a successor. Its lease must have ended by then, or the
+            // successor would find the lease held and exit.
             let (began, lease) = (Instant::now(), LEASE.min(until_handover()));
             if let Err(error) = decide(db, duty, &mut step, lease, time).await {
                 warn!(error = %Chain(&error), "the relay stays, since it cannot tell whether it is needed");
@@ -105,7 +109,8 @@ impl OnDemand {
     }
 }
 
-/// Advances `step` until the relay stays or exits, or `time` ends. It always begins by taking or renewing the lease.
+/// Runs the checks in `duty` until `step` says that the relay keeps running or exits, or until `time` ends. It always begins by
+/// taking or renewing the lease that says which invocation keeps running.
 async fn decide(
     db: &PgPool,
     duty: &Duty<'_>,
@@ -120,8 +125,8 @@ async fn decide(
     let mut connection = connection?;
     while !matches!(step, Step::Stay | Step::Exit) {
         let Ok(next) = timeout(time.left(), duty.advance(&mut connection, *step, lease)).await else {
-            // The connection is closed. Otherwise it would occupy the pool until the server answered, and the next invocation
-            // might find no connection.
+            // The statement has timed out, so close its connection. Otherwise that would stay in use until the server answered,
+            // and the next invocation might find no free connection in the pool.
             drop(connection.detach());
             break;
         };

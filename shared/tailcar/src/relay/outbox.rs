@@ -1,11 +1,12 @@
-//! The relay's statements on outbox events: read those that are due, then mark or postpone them.
+//! The relay's SQL statements on outbox events. They read the events that are due, and then mark them as published or postpone
+//! them.
 //!
 //! Events are selected by state, never by how far somebody has read: transactions do not commit in the order
 //! of `sequence`. A [`Cursor`] only avoids reading the same rows again. The relay must often read from the
 //! start, to find events that were committed late.
 //!
-//! `send_round` counts how often an event returned to NEW. Each change of an event compares it, so a relay
-//! that read an earlier round cannot mark or bury an event that has to be sent again.
+//! An event's `send_round`, or *round*, counts how often it was set back to NEW to be sent again. Each change of an event
+//! compares that number, so a relay that read the event in an earlier round cannot make it PUBLISHED or DEAD.
 //!
 //! Statements whose plan must not depend on statistics are SQL functions: `migrations/0009_relay_plans.sql`.
 
@@ -21,7 +22,8 @@ use crate::fault::FaultPoint;
 use crate::job::EventId;
 use crate::job::values::{error_text, interval, milliseconds, unsigned};
 
-/// An event in one of its rounds. A relay may change it only in the round that it has read.
+/// An event's id with its `send_round`, which rises each time the event is set back to NEW. A relay's update of the event takes
+/// effect only if that number is still the one that the relay has read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EventKey {
     pub event_id: EventId,
@@ -31,11 +33,12 @@ pub struct EventKey {
 /// An event that is due, as it was when it was read.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// The event's id and round, with which it is marked after it was sent or refused.
+    /// Identifies the event's row, so that the result of sending can be recorded there.
     pub key: EventKey,
     /// The message; `None` when it is longer than [`Bounds::body_bytes`].
     pub body: Option<String>,
-    /// The message attributes. Only an integration event has any: its own, `tailcar_event_id` and `tailcar_sequence`.
+    /// The SQS message attributes. A job's event has none. An integration event, which has no job, has those that its publisher
+    /// gave it, plus `tailcar_event_id` and `tailcar_sequence`.
     pub attributes: BTreeMap<String, String>,
     /// The key that becomes the message's group id.
     pub ordering_key: Option<String>,
@@ -43,11 +46,11 @@ pub struct Event {
     pub trace_header: Option<String>,
     /// How often sending this event failed.
     pub attempt_count: u32,
-    /// Time from its creation to this read.
+    /// The time from the event's creation until it was read.
     pub age: Duration,
 }
 
-/// How far one relay has read a lane.
+/// How far one relay has read a destination's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
     pub(crate) next_attempt_at: DateTime<Utc>,
@@ -112,9 +115,10 @@ impl From<Row> for Event {
     }
 }
 
-/// Reads due events of one destination after the cursor `after`; none while the destination pauses.
+/// Reads the due events of one destination after the cursor `after`. It returns none while the destination is paused.
 ///
-/// It takes no locks: only the holder of the lane's lease sends, and every change compares the round.
+/// It takes no locks. Only the relay that has leased the destination sends its events, and a later update of an event does
+/// nothing if its `send_round` has changed since this read.
 pub async fn read_due(
     db: impl PgExecutor<'_>,
     destination: &str,
@@ -170,8 +174,8 @@ pub async fn read_due(
 /// No event overtakes an earlier NEW event of its key:
 ///
 /// - An event that waits after a failure holds back the later ones.
-/// - Events that only wait because a redrive has spread them over time are sent early, as soon as their key's newest event is
-///   due.
+/// - A redrive with a rate gives its events different due times. Events that wait only for that reason are sent early, as soon
+///   as their key's newest event is due.
 ///
 /// An event without an ordering key uses its own id as the key.
 pub async fn read_ordered(
@@ -205,10 +209,10 @@ pub async fn read_ordered(
     Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor: Cursor::START, more })
 }
 
-/// Marks sent events and returns how many this call made PUBLISHED.
+/// Marks the `sent` events as PUBLISHED, and returns how many of them this call has changed.
 ///
-/// The others were marked by another relay, are DEAD, or became NEW again since they were read. That is fine:
-/// consumers tolerate repeated messages.
+/// An event is left unchanged if, since it was read, another relay has marked it, or it has become DEAD, or it was set back to
+/// NEW. Its message may then be sent twice, which consumers tolerate.
 ///
 /// # Errors
 ///
@@ -271,8 +275,8 @@ fn whole(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Returns the ids and the rounds, sorted. Relays that mark the same events then lock them in the same order, and cannot
-/// deadlock.
+/// Returns the events' ids and their `send_round`s, sorted by id. Relays that mark the same events then lock them in the same
+/// order, and cannot deadlock.
 fn in_key_order(keys: &[EventKey]) -> (Vec<EventId>, Vec<i32>) {
     let mut keys: Vec<_> = keys.iter().collect();
     keys.sort();

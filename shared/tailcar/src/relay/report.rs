@@ -1,4 +1,4 @@
-//! What a relay did with each lane, for its response and its log line.
+//! What a relay did for each destination, for the invocation's response and its log line.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::process::metrics::{Distribution, Line};
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct RelayReport {
     pub destinations: BTreeMap<String, LaneReport>,
-    /// Events made DEAD because no relay drains their destination.
+    /// The number of events that were made DEAD because the relay has no queue for their destination.
     pub unknown_destination: u64,
 }
 
-/// How the work on a lane ended.
+/// Why the relay last stopped sending to a destination.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
@@ -23,9 +23,9 @@ pub enum Ending {
     #[default]
     Drained,
     OutOfTime,
-    /// The lane's queue has refused a call or did not respond; see `last_error`.
+    /// The destination's queue has refused a call or did not respond; see `last_error`.
     BackingOff,
-    /// Another relay holds the lane.
+    /// Another relay holds the destination's lease.
     Held,
     /// A database statement failed; see `last_error`.
     Failed,
@@ -34,41 +34,41 @@ pub enum Ending {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct LaneReport {
     pub ending: Ending,
-    /// Events sent and marked.
+    /// The number of events that were sent and marked as published.
     pub published: u64,
     /// Events that were sent, but that somebody else had changed before this relay could mark them. Consumers tolerate the
     /// repeated messages.
     pub repeated: u64,
-    /// Entries that failed and will be tried again.
+    /// The number of events whose sending has failed, and will be tried again.
     pub transient: u64,
-    /// Events that are DEAD now.
+    /// The number of events that were made DEAD.
     pub dead: u64,
     pub dead_jobs: u64,
-    /// Calls that sent messages, with or without a response.
+    /// The number of SQS calls that sent messages, with or without a response.
     pub batches: u64,
-    /// Calls that were split in two and repeated.
+    /// The number of refused SQS calls that were split in two and repeated.
     pub splits: u64,
     /// Reads of the outbox.
     pub reads: u64,
     /// Reads that found nothing.
     pub empty_reads: u64,
-    /// Statements that marked, postponed or buried events.
+    /// The number of statements that made events PUBLISHED or DEAD, or postponed them.
     pub writes: u64,
-    /// Times the lane went into back-off.
+    /// How often the relay has backed off because the queue failed.
     pub back_offs: u64,
     /// Time from an event's creation until SQS accepted it, for first sends only.
     #[serde(skip)]
     pub waits: Distribution,
     /// Times that a database statement failed.
     pub failures: u64,
-    /// The lane's last error.
+    /// The last error of the destination's queue, or of a database statement.
     pub last_error: Option<String>,
 }
 
 impl LaneReport {
     pub(super) fn log(&self, destination: &str) {
-        // A local run makes a report each second, and its consumers already log each job. So it logs only the reports that show
-        // trouble.
+        // Outside Lambda, in development, the relay makes a report each second, and the consumers already log each job. So only
+        // reports with an error or a dead event are logged there.
         if !is_lambda() && self.dead == 0 && self.last_error.is_none() {
             return;
         }
@@ -90,8 +90,8 @@ impl LaneReport {
 }
 
 impl RelayReport {
-    /// Returns the number of failed database statements. Errors of a queue do not count, because its lane handles them by
-    /// backing off.
+    /// Returns the number of failed database statements. Errors of a queue do not count, because the relay handles them by
+    /// backing off from that queue.
     pub fn errors(&self) -> u64 {
         self.destinations.values().map(|lane| lane.failures).sum()
     }

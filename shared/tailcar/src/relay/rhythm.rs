@@ -5,23 +5,24 @@
 
 use std::time::{Duration, Instant};
 
-/// The longest time for which a relay reads on in a lane, and so the longest time between two rescans.
+/// The longest time for which a relay keeps reading a destination's events after its cursor. It then reads from the start
+/// again, to find events that were committed late.
 pub(crate) const PASS_MAX: Duration = Duration::from_secs(3);
-/// How long a lane is read at the shortest interval after something was found.
+/// How long a destination is polled at the shortest interval after an event was found.
 const ACTIVE: Duration = Duration::from_secs(1);
-/// The pause between reads of an active lane.
+/// The pause between polls of a destination that has had an event recently.
 const ACTIVE_POLL: Duration = Duration::from_millis(10);
-/// The longest pause between two polls of a lane.
+/// The longest pause between two polls of a destination.
 pub(crate) const IDLE_POLL: Duration = Duration::from_millis(180);
-/// The time from one rescan to the next, as a multiple of the time that the rescan took. So rescans take at most one twentieth
-/// of the time, unless that would put them more than [`PASS_MAX`] apart.
+/// The time from one rescan (a read from the start, without the cursor) to the next, as a multiple of the time that the rescan
+/// took. So rescans take at most one twentieth of the time, unless that would put them more than [`PASS_MAX`] apart.
 const RESCAN_SPACING: u32 = 20;
 
 pub(crate) struct Rhythm {
-    /// The next pause, unless something is found.
+    /// The pause before the next poll, unless an event is found first.
     pub pause: Duration,
     active_until: Instant,
-    /// When to read the whole lane again, not only after the cursor.
+    /// When to read the destination's events from the start again, and not only after the cursor.
     rescan_at: Instant,
 }
 
@@ -36,7 +37,7 @@ impl Rhythm {
         self.active_until = Instant::now() + ACTIVE;
     }
 
-    /// Returns the pause before the next read. It doubles while the lane stays idle.
+    /// Returns the pause before the next poll. The pause doubles each time while no event is found.
     pub(crate) fn next_pause(&mut self) -> Duration {
         let pause = self.pause;
         if self.active_until <= Instant::now() {
@@ -53,8 +54,9 @@ impl Rhythm {
         self.rescan_at <= Instant::now()
     }
 
-    /// Records a rescan, and schedules the next one. A rescan is cheap, unless an old snapshot keeps published events in the
-    /// index. So the longer this one took, the later the next one comes, up to a limit.
+    /// Records a rescan, which is a read of the due events from the start, and schedules the next one. A rescan is cheap,
+    /// unless an old snapshot keeps vacuum from removing published events from the index. So the longer this one took, the
+    /// later the next one comes, up to a limit.
     pub(crate) fn rescanned(&mut self, began: Instant, took: Duration) {
         self.rescan_at = began + (took * RESCAN_SPACING).min(PASS_MAX);
     }

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 
-/// One message of a call.
+/// One message of a `SendMessageBatch` call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchEntry {
     /// Identifies the entry in the response; `[A-Za-z0-9_-]`, unique within its call.
     pub id: String,
     pub body: String,
     pub attributes: BTreeMap<String, String>,
-    /// The message group. On a standard queue it keeps one noisy sender from delaying the others.
+    /// The message group id. On a standard queue, SQS uses it to keep one group's backlog from delaying the other groups.
     pub group_id: Option<String>,
-    /// Only for a FIFO queue, which drops a second message with the same id for five minutes.
+    /// The deduplication id, which is set only for a FIFO queue. SQS drops a second message with the same id for five minutes.
     pub deduplication_id: Option<String>,
     /// The trace header. It is sent as the system attribute `AWSTraceHeader`, which does not count towards the message size.
     pub trace_header: Option<String>,
@@ -48,7 +48,7 @@ pub struct Refused {
     pub code: String,
     /// The queue's explanation.
     pub message: String,
-    /// Whether the queue blames the sender. It does so for a missing permission too.
+    /// SQS's flag `SenderFault`. It does not prove that the message is bad, since SQS sets it for a missing permission too.
     pub sender_fault: bool,
 }
 
@@ -56,7 +56,7 @@ pub struct Refused {
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}: {message}", code.as_deref().unwrap_or("no answer"))]
 pub struct SendError {
-    /// `None` when there was no response, so nobody knows whether the messages were accepted.
+    /// The queue's error code. It is `None` if there was no response, so nobody knows whether the messages were accepted.
     pub code: Option<String>,
     /// The error with its causes.
     pub message: String,

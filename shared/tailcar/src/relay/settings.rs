@@ -12,14 +12,15 @@ pub struct Settings {
     pub queues: BTreeMap<String, String>,
     /// How long an invocation keeps polling for events, from its start. With zero, it ends as soon as nothing is due.
     pub linger: Duration,
-    /// How long a lane or a single event waits after an error.
+    /// How long the relay waits after an error, before it tries a queue or a single event again.
     pub backoff: Backoff,
-    /// The most calls in flight for each lane.
+    /// The most SQS calls in flight for each destination.
     pub in_flight: usize,
-    /// How long one call may take.
+    /// How long one SQS call may take.
     pub send_timeout: Duration,
-    /// How long a lane is leased, and so how long a relay that has died blocks it. The lease is renewed only after a third of
-    /// it has passed, so it must be at least twice as long as `send_timeout` to outlast every call.
+    /// How long a relay leases a destination, and so how long a relay that has died keeps others from sending to it. A call may
+    /// begin when a third of the lease has passed without renewal. So the lease must be at least twice as long as
+    /// `send_timeout`, to outlast every call.
     pub lease: Duration,
     /// How long an event of an unknown destination waits for a relay that knows the destination, before it becomes DEAD. This
     /// must be longer than a deploy.
@@ -58,8 +59,8 @@ impl Settings {
     }
 }
 
-/// Adds the queues of `EVENT_QUEUE_ARNS`, which are separated by commas. Each is a destination with the queue's name,
-/// or with another in the form `name=arn`.
+/// Adds the queues of `EVENT_QUEUE_ARNS`, a list of ARNs separated by commas. Each queue becomes a destination that is named
+/// after the queue, unless its entry gives another name in the form `name=arn`.
 fn add_event_queues(queues: &mut BTreeMap<String, String>, env: &mut Reader) {
     let arns = env.optional("EVENT_QUEUE_ARNS").unwrap_or_default();
     for entry in arns.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {

@@ -6,8 +6,9 @@ const BYTES_MAX: usize = 256;
 
 /// Returns the fields of `header` that identify the trace, or `None` if it is not a header of X-Ray.
 ///
-/// The field `Lineage` is left out. Lambda counts a chain of invocations in it, and stops the chain at about 16. Every message
-/// of a job has the same header, so a job at the end of such a chain would neither run nor die.
+/// The field `Lineage` is left out. In it, Lambda counts invocations that have triggered each other, and it drops an invocation
+/// as a recursive loop after about 16. Every message of a job has the same header, so a job at the end of such a chain would
+/// never be delivered to its consumer, and would neither run nor become DEAD.
 pub(super) fn to_send(header: &str) -> Option<String> {
     let is_kept = |field: &&str| matches!(field.split_once('='), Some(("Root" | "Parent" | "Sampled", _)));
     is_x_ray(header).then(|| header.split(';').filter(is_kept).collect::<Vec<_>>().join(";"))

@@ -1,8 +1,8 @@
-//! The *watch* polls all destinations with one statement, and wakes the lanes that have something to do. So an idle lane runs
-//! no statement of its own.
+//! `Watch` polls all destinations with one statement, and wakes the sending loop of each destination that has something to do.
+//! So the loop of an idle destination runs no statement of its own.
 //!
-//! The watch only wakes lanes, and each lane decides for itself what to send. Waking a lane needlessly does no harm, so the
-//! watch wakes them all when its statement fails.
+//! Each loop decides for itself what to send. Waking a loop needlessly does no harm, so all of them are woken when the poll
+//! fails.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -20,12 +20,13 @@ use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::process::telemetry::Chain;
 
-/// The pause between polls while a newer relay watches too, or while the watch wakes all lanes after an error.
+/// The pause between polls while a newer invocation of the relay polls too. It is also the pause between waking the loops of
+/// all destinations while polling is suspended after an error.
 const SLOW_POLL: Duration = Duration::from_secs(1);
 /// The timeout of a poll. If one takes longer, either the connection is lost, or one destination has so many dead rows that it
 /// would hold up the others.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// How long the watch stops polling after an error. Meanwhile it wakes every lane each second.
+/// How long polling is suspended after an error. Meanwhile each destination's loop is woken every second, to read for itself.
 const BREAK: Duration = Duration::from_secs(10);
 
 /// The destinations that had something to do at the last poll.
@@ -44,7 +45,7 @@ pub(super) struct Watch<'a> {
 /// The result of one poll.
 struct Look {
     due: Option<Vec<String>>,
-    /// Whether another relay watches all these destinations, and will go on for longer than this one.
+    /// Whether another relay polls all these destinations too, and will keep running for longer than this one.
     is_relieved: bool,
 }
 
@@ -53,7 +54,8 @@ impl<'a> Watch<'a> {
         Self { db, destinations, time, rhythm: Rhythm::new(), break_until: Instant::now(), connection: None }
     }
 
-    /// Polls, and sends the due destinations to `lanes`, until the run's time is over or all lanes have ended.
+    /// Polls repeatedly, and sends the names of the destinations with due work to their sending loops through `lanes`. It
+    /// returns when the invocation's time is over, or all those loops have ended.
     pub async fn run(mut self, lanes: watch::Sender<Vec<String>>) {
         if let Err(error) = self.announce().await {
             warn!(error = %Chain(&error), "other relays and workers were not told that this relay runs");
@@ -72,10 +74,11 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Records in each lane until when this relay watches it. Older relays then poll less often, and workers stand by. A lane
-    /// whose row is locked is skipped, so that it delays no other.
+    /// Records in each destination's row until when this relay will poll it. Older relays that see this poll less often, and
+    /// workers leave the destination's events to the relay. A row that is locked is skipped, so that it does not delay the
+    /// others.
     async fn announce(&self) -> Result<(), Error> {
-        // The connection is acquired before the time left is read. Otherwise the recorded end would be late by the time that
+        // Acquire the connection before reading the time left. Otherwise `watched_until` would be too late by the time that
         // connecting took.
         let mut connection = self.db.acquire().await?;
         sqlx::query!(
@@ -115,7 +118,8 @@ impl<'a> Watch<'a> {
             None => self.db.acquire().await?,
         };
         let (began, rescans) = (Instant::now(), self.rhythm.is_rescan_due());
-        // Between rescans, a poll reads only the events that became due recently, which skips the dead rows before them.
+        // Most polls read only the events that became due recently, and so skip the dead row versions before them in the index.
+        // An occasional rescan reads from the start, to find events that were committed late.
         let recent = (!rescans).then_some(PASS_MAX);
         let Ok(look) = timeout(ANSWER_MAX, self.ask(&mut connection, recent)).await else {
             drop(connection.detach());
@@ -124,7 +128,8 @@ impl<'a> Watch<'a> {
         if rescans {
             self.rhythm.rescanned(began, began.elapsed());
         }
-        // The connection is kept only while no lane has work and the pool can spare it, so that no lane has to wait for it.
+        // Keep the connection for the next poll only if no destination has work and the pool can spare it. Otherwise a loop
+        // that sends events might have to wait for a connection.
         let has_spare = self.db.num_idle() > 0 || self.db.size() < self.db.options().get_max_connections();
         if has_spare && look.as_ref().is_ok_and(|look| look.due.is_none()) {
             self.connection = Some(connection);

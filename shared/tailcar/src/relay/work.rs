@@ -1,9 +1,9 @@
-//! The loop of one lane during one invocation: it takes the lane's lease, sends what is due, polls for more, and releases the
-//! lease.
+//! The loop that sends one destination's events during one invocation. It takes the destination's lease, sends what is due,
+//! polls for more, and releases the lease.
 //!
-//! The lease is held only while the lane has work. In between, the loop waits until `watch` wakes it. A lane that backs off is
-//! tried again after its delay. A relay whose time is up releases its lanes, so that the next relay can continue at once. An
-//! error is recorded in the lane's report, and affects no other lane.
+//! The lease is held only while the destination has work. In between, the loop waits until the poller in `watch` wakes it. A
+//! queue that has failed is tried again after a backoff. A relay whose time is up releases its leases, so that the next relay
+//! can continue at once. An error is recorded in the destination's report, and affects no other destination.
 
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
@@ -22,10 +22,10 @@ use crate::process::telemetry::Chain;
 /// The pause after a transient database error.
 const DATABASE_PAUSE: Duration = Duration::from_secs(1);
 
-/// When the lane is taken again.
+/// When the relay next tries to take the destination's lease.
 #[derive(Clone, Copy)]
 enum Next {
-    /// When the watch reports that the destination has work.
+    /// As soon as the poll of all destinations finds that this one has work.
     WhenDue,
     After(Duration),
     /// Not in this invocation.
@@ -33,12 +33,14 @@ enum Next {
 }
 
 impl<S: Sender> Lane<'_, S> {
-    /// Works until time runs out or, with a linger of zero, until nothing is due.
+    /// Sends the destination's events until the invocation's time runs out or, if `Settings::linger` is zero, until nothing is
+    /// due.
     pub(super) async fn run(self, mut due: Due) -> LaneReport {
         let mut goes_on = self.is_one_shot() || self.wait(Next::WhenDue, &mut due).await;
         while goes_on {
             let next = self.turn(&due).await.unwrap_or_else(|error| self.leave(&error));
-            // What the watch reported during this turn may have been sent by now, so only a later report wakes the lane.
+            // `due` may have reported events that the line above has just sent. Mark it as seen, so that only a later poll
+            // wakes this loop.
             due.mark_unchanged();
             goes_on = !self.is_one_shot() && self.wait(next, &mut due).await;
         }
@@ -47,7 +49,7 @@ impl<S: Sender> Lane<'_, S> {
         report
     }
 
-    /// Waits until the lane should be taken again. Returns `false` if the invocation ends first.
+    /// Waits until it is time to take the destination's lease again. Returns `false` if the invocation ends first.
     async fn wait(&self, next: Next, due: &mut Due) -> bool {
         match next {
             Next::WhenDue => {
@@ -67,7 +69,7 @@ impl<S: Sender> Lane<'_, S> {
         due.borrow().iter().any(|destination| destination == self.destination)
     }
 
-    /// Takes the lane if it is free, and drains it.
+    /// Takes the destination's lease if it is free, and then sends its due events.
     async fn turn(&self, due: &Due) -> Result<Next, crate::Error> {
         match lease::take(self.db, self.destination, self.settings.lease).await? {
             Taken::Ours(lease) => self.drain(lease, due).await,
@@ -78,7 +80,8 @@ impl<S: Sender> Lane<'_, S> {
         }
     }
 
-    /// Passes over the lane until it is empty, time runs out, the lease is lost or an error occurs.
+    /// Reads and sends the destination's events again and again, until it is idle, time runs out, the lease is lost or an error
+    /// occurs.
     async fn drain(&self, mut lease: Lease, due: &Due) -> Result<Next, crate::Error> {
         let (mut position, mut rhythm) = (ReadPosition::new(), Rhythm::new());
         loop {
@@ -93,8 +96,8 @@ impl<S: Sender> Lane<'_, S> {
             match passed {
                 Ok(Some(answered)) => {
                     rhythm.found();
-                    // Only an answer from the queue ends the backoff. If the pass has buried its events without a call, the
-                    // queue still needs a probe.
+                    // The queue counts as recovered only once it has answered a call. If all events were found unsendable
+                    // before any call, nothing has shown yet that the queue works.
                     if answered && lease.failures() > 0 {
                         lease::recover(self.db, &mut lease).await?;
                         info!(destination = self.destination, "lane {} has recovered", self.destination);
@@ -122,12 +125,13 @@ impl<S: Sender> Lane<'_, S> {
         match stop {
             Stop::OutOfTime => self.give_back(lease, Ending::OutOfTime, Next::Never).await,
             Stop::BackOff(error) => self.back_off(lease, error, self.delay(failures)).await,
-            // The delay does not grow here. The next probe sends a different event, and should come soon, since several bad
-            // events may be at the front.
+            // SQS has refused one event for an unknown reason. Use the shortest backoff: the next try sends a different event,
+            // and with a growing delay, several bad events at the front would hold up all others for long.
             Stop::Unclear(error) => self.back_off(lease, error, self.delay(1)).await,
             Stop::Lost => Ok(self.ended(Ending::Held, None, Next::WhenDue)),
             Stop::Database(error) => {
-                // The first error is the one to report. If the release fails too, the lease ends by itself.
+                // The database error that stopped the sending is the one to report. If the release fails too, the lease ends by
+                // itself.
                 let _ = lease::release(self.db, lease).await;
                 Err(error)
             }
@@ -148,7 +152,8 @@ impl<S: Sender> Lane<'_, S> {
         Ok(self.ended(Ending::BackingOff, Some(error), Next::After(delay)))
     }
 
-    /// Reports a failed statement. The lane is tried again in this invocation only if the error is transient.
+    /// Logs a failed statement, and counts it in the report. The destination is tried again in this invocation only if the
+    /// error is transient.
     fn leave(&self, error: &crate::Error) -> Next {
         let (destination, words) = (self.destination, Chain(error).to_string());
         warn!(destination, error = words, "lane {destination} stopped: a database statement failed");
