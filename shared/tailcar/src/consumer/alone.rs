@@ -1,8 +1,10 @@
-//! Runs the jobs that must run alone, one after another, after the rest of their batch. If such a job kills the process, no
-//! other job loses an attempt. Nor can another job's crash use up its last attempt. Jobs with large payloads run alone too, so
-//! that the function holds only one of those payloads at a time.
+//! Runs the jobs that must run alone, one after another, after the rest of their batch. These are mainly jobs whose last
+//! attempt ended without a result, and so may have killed its process. If such a job kills the process again, no other job
+//! loses an attempt. Nor can another job's crash use up its last attempt. Jobs with large payloads run alone too, so that the
+//! function holds only one of those payloads at a time.
 //!
-//! Each job is claimed just before it runs, and only if there is enough time for it. The others wait for another delivery.
+//! Each job is claimed just before it runs, and only if there is enough time for it. Otherwise it waits until SQS delivers its
+//! message again.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Reads the messages in an SQS event, and decides what to do with each once its job's claim is answered.
+//! Reads the messages in an SQS event, and decides what to do with each once the consumer has tried to claim its job.
 //!
 //! The types of Lambda's event crate would refuse the whole batch because of one odd attribute. So this module reads the JSON
 //! itself, and a bad record affects only itself.
@@ -15,13 +15,15 @@ use crate::job::Message;
 use crate::job::message::MessageError;
 use crate::process::telemetry::Chain;
 
-/// Why an event cannot be read. The whole invocation then fails, because no response could name the records one by one.
+/// Why Lambda's SQS event cannot be read. The whole invocation then fails, because a partial batch response needs the id of
+/// each failed message.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
     /// The event is not from SQS.
     #[error("the event has no list of records")]
     NoRecords,
-    /// A record has no id. The response could not name it, since Lambda fails the whole batch for an empty id.
+    /// A record has no message id. A partial batch response could not name it, since Lambda fails the whole batch for an empty
+    /// id.
     #[error("record {0} has no message id")]
     Unnamed(usize),
 }
@@ -39,11 +41,11 @@ pub(crate) struct Delivery {
     pub asked: Result<JobRef, MessageError>,
 }
 
-/// What follows from the database's answer to a message.
+/// What the consumer does with a message after it has tried to claim the message's job.
 pub(crate) enum Next {
     Respond(MessageAction),
     Run(Box<ClaimedJob>),
-    /// The job is claimed again later, to run alone after the others.
+    /// The job may crash the process or need much memory. So it is claimed later, and runs alone after the rest of the batch.
     RunAlone,
 }
 
@@ -54,8 +56,8 @@ impl Delivery {
         Self { message_id, receipt_handle, receives, asked }
     }
 
-    /// Returns an answer for each delivery. `answers` has one for each readable message, and the unreadable ones get
-    /// [`Answer::Unmatched`].
+    /// Returns the result of the claim for each delivery. `answers` has a result for each message whose body could be parsed,
+    /// in order. The other messages get [`Answer::Unmatched`], like a message whose job does not exist.
     pub(crate) fn answers<'d>(
         deliveries: impl IntoIterator<Item = &'d Self>,
         answers: Vec<Answered>,
@@ -72,7 +74,7 @@ impl Delivery {
         answered.map(|answered| answered.unwrap_or_else(unmatched)).collect()
     }
 
-    /// Logs the answer to this message, and returns what to do next.
+    /// Logs the result of claiming this message's job, and returns what to do next.
     pub(crate) fn next(&self, answered: Answered) -> Next {
         let (id, answer) = (&self.message_id, answered.answer.as_str());
         if answered.answer == Answer::Unmatched {
@@ -90,7 +92,7 @@ impl Delivery {
         }
     }
 
-    /// The change that brings the message back after `wait`.
+    /// Returns the change of the visibility timeout that brings the message back after `wait`, if it has a receipt handle.
     pub(crate) fn visibility_change(&self, wait: Duration) -> Option<VisibilityChange> {
         Some(VisibilityChange { receipt_handle: self.receipt_handle.clone()?, seconds: queue::seconds(wait) })
     }

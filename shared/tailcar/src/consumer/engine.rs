@@ -17,7 +17,7 @@ pub enum Error {
     /// The invocation is not a batch from SQS.
     #[error("the event cannot be read")]
     Event(#[from] EventError),
-    /// The database could not be asked for the jobs.
+    /// The statement that claims the batch's jobs has failed.
     #[error("the batch was not claimed")]
     Claim(#[source] crate::Error),
     /// No outcome of the batch could be stored.
@@ -28,7 +28,7 @@ pub enum Error {
 /// Limits for the work on one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How much longer a claim lasts than the invocation. It must be above zero.
+    /// How much longer a job's lease lasts than the invocation that has claimed it. It must be above zero.
     pub lease_margin: Duration,
     /// With less time left than this, no handler is started.
     pub start_time_min: Duration,
@@ -54,7 +54,7 @@ pub struct Engine<H, Q> {
     pub(super) state: State,
 }
 
-/// The part of an engine that depends on the type of neither its handler nor its queue.
+/// The fields of an [`Engine`] that are not generic. Code that uses only these is not compiled again for each handler.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) db: PgPool,
@@ -62,13 +62,14 @@ pub(super) struct State {
     pub(super) pools: Pools,
     pub(super) limits: Limits,
     pub(super) unrecorded: Unrecorded,
-    /// Whether a batch has had no time for any of its jobs that must run alone. The next such jobs then go first.
+    /// Whether a batch has had no time left for its jobs that must run alone, which normally come last. The next batch with
+    /// such jobs then runs them first, so that they do not starve.
     pub(super) solo_jobs_go_first: AtomicBool,
 }
 
 impl<H: Dispatch, Q> Engine<H, Q> {
-    /// Creates an engine. Keep one for the life of the process, since it remembers completions that the database has yet to
-    /// record.
+    /// Creates an engine. Keep one for the life of the process: it remembers jobs that have succeeded while the database was
+    /// unavailable, and records them later so that they do not run again.
     pub fn new(db: PgPool, queue: Q, handler: H, limits: Limits) -> Self {
         Self::with_pools(Pools::of(db), queue, handler, limits)
     }

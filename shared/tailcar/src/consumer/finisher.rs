@@ -4,8 +4,8 @@
 //! If finishing several jobs together fails, each is tried again alone, so that only a job's own failure is held against it. If
 //! the commit had succeeded and only its response was lost, the second try finds the job no longer CLAIMED, and is rolled back.
 //!
-//! A lock, a deadlock or an outage must not waste the external work that `prepare` has done. Such a job is set aside, and its
-//! last step is repeated for as long as there is time.
+//! A lock, a deadlock or an outage must not waste the external work that `prepare` has done. So a job whose transaction fails
+//! for such a reason is set aside, and only its transaction is repeated, for as long as there is time.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -28,12 +28,15 @@ use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::handler::mode::Writes;
 
-/// How many of the jobs that were set aside are retried at the same time. More would time out waiting for a connection.
+/// How many jobs may be retrying their transaction or their completion at once, after a lock or an outage has made it fail.
+/// More would time out waiting for a connection.
 const ALONE_AT_ONCE: usize = 100;
 
-/// Finishes each group of jobs that became ready at the same time.
+/// Writes the rows of jobs whose `prepare` has succeeded, and marks the jobs as done. Each item of `groups` has the jobs whose
+/// `prepare` ended at about the same time.
 ///
-/// `report` gets each outcome as soon as it is known, so that no job waits for its neighbours to be given back.
+/// `report` gets each job's outcome as soon as it is known, so that a failed job is released for its retry without waiting for
+/// the rest of the batch.
 pub(super) async fn finish<'d>(
     host: &dyn Host,
     tally: &Tally,
@@ -50,8 +53,8 @@ pub(super) async fn finish<'d>(
         .await;
 }
 
-/// Waits for a slow job that later jobs have overtaken. If it has begun a transaction for the next job, that transaction is
-/// rolled back, since the next job has gone ahead without it.
+/// Waits for the transaction of a job that was so slow that the following jobs were started without waiting for it. Its commit
+/// may have begun a transaction for the next job. That one is rolled back, since the next job has opened its own.
 async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
     if let Some(mut unused) = slow.await
         && unused.roll_back().await.is_err()
@@ -69,16 +72,16 @@ struct Finisher<'a, 'd, R> {
     deadline: Deadline,
     tally: &'a Tally,
     report: R,
-    /// Takes the jobs whose last step is to be repeated.
+    /// Takes the jobs whose transaction or completion has failed because of a lock or an outage, to be tried again.
     aside: mpsc::UnboundedSender<Ready<'d>>,
     /// A lock that is held during each repeated transaction, so that the repeats do not block each other again.
     turn: Mutex<()>,
 }
 
 impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, R> {
-    /// Gives each job its first try. Transactions run one after another, so that they do not wait for each other's locks. But
-    /// if one takes half of the time left, the next starts beside it. Otherwise the jobs behind it would have been prepared in
-    /// vain.
+    /// Tries once to finish each job. Transactions run one after another, so that they do not wait for each other's locks. But
+    /// if one takes half of the time left, the next starts concurrently. Otherwise the jobs behind the slow one would run out
+    /// of time, and the work of their `prepare` would be lost.
     async fn try_all(&self, mut groups: impl Stream<Item = Vec<Ready<'d>>> + Unpin) {
         let (overtake, overtaken) = mpsc::unbounded();
         let in_turn = async move {
@@ -101,7 +104,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
 
     /// Finishes together the jobs whose handlers allow that. Returns the jobs that need a transaction of their own.
     async fn together(&self, mut jobs: Vec<Ready<'d>>) -> Vec<Ready<'d>> {
-        // Earlier windows go first, because the work on a later one may build on them.
+        // A job may belong to a window, which is one period of a time series. Jobs of earlier periods go first, because the
+        // work on a later period may build on their rows.
         jobs.sort_by(|one, other| one.window.cmp(&other.window));
         let mut alone = Vec::new();
         while let Some(mode) = jobs.first().map(|ready| ready.effects.finish_mode()) {
@@ -149,8 +153,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs the job's own transaction. With `chains`, its commit also begins the next job's transaction, which is left in
-    /// `begun`.
+    /// Runs a transaction for this job alone, or continues the one in `begun`. With `chains`, the round trip that commits it
+    /// also begins the next job's transaction, which is left in `begun`.
     async fn apply(
         &self,
         begun: &mut Option<Open>,
@@ -159,8 +163,9 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     ) -> Result<(), Unfinished> {
         let (began, jobs) = (Instant::now(), std::slice::from_ref(ready));
         let mut done = self.transact(begun, Transaction::of(jobs).chained(chains), Duration::MAX).await;
-        // If the claim was lost within the transaction but is back after the rollback, the handler has cancelled its own job.
-        // The second try names the claim, so that the database refuses that cancellation.
+        // If the job's claim was gone inside the transaction but is back after the rollback, the handler has cancelled its own
+        // job. Try again with the claim's token in a setting of the transaction, which makes the database refuse that
+        // cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
             && claim::is_held(self.host, &ready.attempt.claim).await
         {
@@ -178,7 +183,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
             match self.transact(&mut None, Transaction::of(&*jobs), SHARED_TIME_MAX).await {
                 Ok(done) => jobs.drain(..done).for_each(|ready| (self.report)(ready.attempt, Ok(()))),
-                // This job's rows may be committed, so it must not be applied again.
+                // This job's handler has ended the transaction itself. Its rows may be committed, so it must not run again.
                 Err(Aborted::EndedBy(position)) => {
                     (self.report)(jobs.remove(position).attempt, Err(Unfinished::TransactionEnded));
                 }
@@ -203,7 +208,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         }
     }
 
-    /// Runs one transaction for at most `limit`. A chained transaction leaves the next one in `begun`.
+    /// Runs `transaction` for at most `limit`, in the open transaction in `begun` if there is one. If `transaction` is chained,
+    /// its commit also begins a transaction for the next job, which is left in `begun`.
     async fn transact(
         &self,
         begun: &mut Option<Open>,

@@ -1,9 +1,9 @@
 //! The consumer: runs the jobs of a batch of SQS messages within one Lambda invocation.
 //!
-//! A message is only a hint that a job may be due; the job's row decides. The jobs of the whole batch are claimed at once and
-//! prepared concurrently, and each job's effects are committed together with its completion. The response names exactly the
-//! messages to keep. So effects in PostgreSQL happen once, however often a message is delivered, and a bad message or job does
-//! not affect the others.
+//! A message is only a hint that a job may be due; the job's row decides. The jobs of the whole batch are claimed at once.
+//! Their handlers' `prepare` steps run concurrently, and the rows that a handler writes are committed together with its job's
+//! completion. The response names exactly the messages that must stay in the queue. So effects in PostgreSQL happen once,
+//! however often a message is delivered, and a bad message or job does not affect the others.
 //!
 //! ```text
 //! record ──▶ claim ───────┬─ Won ──▶ prepare ──▶ apply + complete ──▶ acknowledge

@@ -1,4 +1,4 @@
-//! The queue of a consumer: sets when a kept message comes back.
+//! The queue of a consumer, as far as it is needed to set when a message that was not deleted is delivered again.
 //!
 //! Changing the visibility timeout is an optimisation, and never needed for correctness. If it fails, the message comes back
 //! after the queue's own timeout, and waits again if its job's row says so.
@@ -13,11 +13,11 @@ use crate::process::telemetry::Chain;
 
 /// The most entries in one call (SQS `ChangeMessageVisibilityBatch`).
 const CHANGES_MAX: usize = 10;
-/// The longest visibility timeout that is set. SQS refuses more than 12 hours, counted from when the message was received.
-/// Before the call, a batching window may have taken 5 minutes of those, and the function 15.
+/// The longest visibility timeout that is set. SQS refuses more than 12 hours, counted from when the message was received. By
+/// the time of the call, up to 20 minutes may have passed: 5 in Lambda's batching window, and 15 in the function.
 const VISIBILITY_MAX: Duration = Duration::from_mins(12 * 60 - 20);
-/// The shortest visibility timeout that is set. Zero would bring the message back at once, and use up its receives within
-/// seconds.
+/// The shortest visibility timeout that is set. Zero would bring the message back at once, so that it would reach the queue's
+/// `maxReceiveCount` within seconds.
 const VISIBILITY_MIN: Duration = Duration::from_secs(1);
 
 /// A message that should come back later.
@@ -31,8 +31,8 @@ pub struct VisibilityChange {
 
 /// The calls that a consumer makes to its queue.
 pub trait Queue: Send + Sync {
-    /// Changes up to 10 messages; returns why some were refused. A message that is no longer in
-    /// flight is not a refusal: it has come back, or was deleted.
+    /// Changes the visibility timeouts of up to 10 messages, and returns an error text for each change that was refused. A
+    /// message that is no longer in flight does not count as refused: it is visible again already, or was deleted.
     ///
     /// # Errors
     ///
@@ -55,7 +55,7 @@ impl<Q: Queue> AnyQueue for Q {
     }
 }
 
-/// Sets when messages come back; returns the number of refusals and errors.
+/// Changes the messages' visibility timeouts, ten in each call. Returns the number of refused changes plus failed calls.
 pub(crate) async fn change_visibility(queue: &impl Queue, changes: &[VisibilityChange]) -> usize {
     let mut failures = 0;
     for some in changes.chunks(CHANGES_MAX) {

@@ -1,7 +1,7 @@
 //! Settings of a consumer.
 //!
-//! The times must satisfy function timeout < lease < visibility timeout <= reconciler delay, so that a lease
-//! always ends before anybody else looks at its job.
+//! The times must satisfy: function timeout < lease < visibility timeout <= reconciler delay. A job's lease has then ended
+//! before SQS delivers its message again, and before the reconciler takes that message for lost.
 
 use std::time::Duration;
 

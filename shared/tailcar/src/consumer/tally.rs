@@ -22,7 +22,7 @@ struct Numbers {
     counts: BTreeMap<&'static str, u64>,
     /// Time of each completed job from its claim to its commit.
     claim_to_done: Distribution,
-    /// Time in claims and in the transactions that end jobs. Concurrent ones are added up.
+    /// The time spent in claiming jobs and in their transactions. Times that overlap are added up.
     database: Duration,
 }
 
@@ -51,11 +51,13 @@ impl Tally {
     /// Writes the batch's log line and its metrics. Returns the number of jobs whose outcome the database did
     /// not confirm.
     ///
-    /// A job that must run alone counts as a suspect, and again when it is claimed.
+    /// A job that must run alone is counted twice: as `suspect` when the batch's claim leaves it out, and again by the result
+    /// of its own claim.
     pub(super) fn write(&self, destination: &str, records: usize, took: Duration) -> usize {
         let numbers = self.numbers();
         let count = |word: &str| numbers.counts.get(word).copied().unwrap_or(0);
-        // Queries on a function's log need every field, so zeros are logged in Lambda. On a terminal they would hide the rest.
+        // Queries on a function's log need every field, so zeros are logged in Lambda. On a terminal they are left out, since
+        // they would bury the counts that matter.
         let zero = is_lambda().then_some(0);
         let some = |word: &str| numbers.counts.get(word).copied().or(zero);
         info!(

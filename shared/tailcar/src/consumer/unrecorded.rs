@@ -1,7 +1,7 @@
 //! Remembers the jobs whose work is done, but whose completion could not be written before their invocation ended.
 //!
-//! A claim stays good until somebody takes its job over. So the next batch of this process completes these jobs before it
-//! claims anything, and their external calls are not made again.
+//! A claim remains valid after its lease has ended, until another consumer takes the job over. So the next batch of this
+//! process completes these jobs before it claims anything, and their external calls are not made again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -23,8 +23,8 @@ impl Unrecorded {
         self.claims().push(claim);
     }
 
-    /// Completes the remembered jobs. One that is locked is kept for the next batch. Fails only if the database is still
-    /// unavailable.
+    /// Marks the jobs as done whose completion an earlier batch could not write. A job whose row is locked is kept for the next
+    /// batch. This fails only if the database is still unavailable.
     pub(super) async fn record(&self, db: &PgPool) -> Result<(), Error> {
         // The claims stay in the list until they are completed. Otherwise a concurrent batch would not see them, and could
         // claim their jobs again.
