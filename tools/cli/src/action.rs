@@ -52,7 +52,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Runs the subcommand. Returns whether it was done to everything that the user selected.
+    /// Runs the subcommand. Returns whether the action has succeeded for everything that the user selected.
     pub async fn run(self, target: &Target, format: Format) -> Result<bool, Error> {
         let order = match self {
             Self::Redrive(jobs) => jobs.order(wire::Action::Redrive, target).await?,
@@ -105,12 +105,12 @@ impl DeadJobs {
                     selection.job_ids = Some(vec![jobs::only(name, &ids)?.try_into()?]);
                 }
                 Err(error) if !looks_like_cause(name) => return Err(error),
-                // No job has this name, so take it as a cause. This also covers a failed search, because a
-                // cause must work where jobs cannot be searched: on an older stack, or without permission to
-                // read.
+                // No job has this name, so take it as a cause: the hash by which `tailcar dead` groups jobs with the same
+                // error. Do so after a failed search too, because a cause must also work where jobs cannot be searched: with an
+                // older deployed release, or without permission to read.
                 _ => {
-                    // Warn only if the name is not hexadecimal. `looks_like_cause` would be too strict here,
-                    // since it rejects the rare causes that are short.
+                    // A cause is a hash in hex, so warn if the name is not hexadecimal. `looks_like_cause` would be too strict
+                    // here, since it rejects the rare hashes that are short.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
                         eprintln!(
                             "{name:?} is not a key, an id or a cause. To filter the dead jobs, use --reason, --destination, --type or --group."
@@ -130,11 +130,11 @@ fn rate(text: &str) -> Result<f64, &'static str> {
     rate.ok_or("give jobs a second from 0.01 to 1000, or leave it out to redrive all at once")
 }
 
-/// Whether `name` looks like a cause, as `tailcar dead` prints it: a 64-bit hash in hex, without leading
-/// zeros.
+/// Whether `name` looks like a cause, which is the id that `tailcar dead` prints for dead jobs with the same error: a 64-bit
+/// hash in hex, without leading zeros.
 ///
-/// A name of up to 12 digits is taken for the shortened job id that our tables show. Only one cause in 65,536
-/// is that short.
+/// A name of up to 12 digits is taken for a job's id, which the command's tables shorten to that length. Only one cause in
+/// 65,536 is that short.
 fn looks_like_cause(name: &str) -> bool {
     (table::ID_SHOWN + 1..=16).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

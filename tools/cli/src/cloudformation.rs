@@ -1,4 +1,4 @@
-//! Reads a stack's outputs and parameters.
+//! Reads the outputs and parameters of a CloudFormation stack.
 //!
 //! This calls `DescribeStacks` by hand, because the SDK's crate for CloudFormation would be the slowest of
 //! the whole build to compile. The AWS settings for endpoints and for the number of attempts apply as they do

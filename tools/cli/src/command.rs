@@ -130,7 +130,8 @@ impl Arguments {
 /// Runs the command that the process's arguments name.
 #[tokio::main(flavor = "current_thread")]
 pub async fn main() -> ExitCode {
-    // In Lambda, this program runs as a function of a Python pipeline's stack, and has no arguments to parse.
+    // When deployed for a Python pipeline, this same program is the relay and other Lambda functions. It then finds the
+    // pipeline's description in a file beside it, and has no arguments to parse.
     let ended = match bundle::own_description() {
         Some(description) => serve(&description).await.map(|()| true),
         None => Box::pin(run(Arguments::read())).await,

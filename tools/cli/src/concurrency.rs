@@ -1,4 +1,4 @@
-//! Compares the account's limit on concurrent executions with what a stack uses under a backlog.
+//! Compares the AWS account's limit on concurrent Lambda executions with what a deployed pipeline uses under a backlog.
 //!
 //! A new AWS account may run only ten Lambda executions at once. Busy consumers can use them all, and Lambda
 //! then throttles the relay.
@@ -7,8 +7,8 @@ use crate::Error;
 use crate::stack::Stack;
 
 pub const REMEDY: &str = "raise Lambda's quota \"Concurrent executions\" in Service Quotas, which is free";
-/// How many concurrent executions each part of a stack needs, apart from the consumers. A part counts if the
-/// stack has the output that is named here.
+/// How many concurrent Lambda executions a deployed pipeline needs for each of its functions, apart from the consumers. An
+/// entry counts only if the CloudFormation stack has the output that the entry names.
 const OTHERS: [(&str, u64); 8] = [
     ("RelayFunctionName", 2), // Two runs of the relay overlap.
     ("WakeUrl", 1),
@@ -20,7 +20,7 @@ const OTHERS: [(&str, u64); 8] = [
     ("ApiFunctionName", 1), // This serves one person's command or console.
 ];
 
-/// Prints a warning if the account's limit is below what the stack needs.
+/// Prints a warning if the account allows fewer concurrent Lambda executions than the stack's functions need.
 ///
 /// This never fails the smoke test: a few test jobs pass under any limit, and the caller may lack the
 /// permission to read the limit.
@@ -53,8 +53,8 @@ async fn need(stack: &Stack) -> u64 {
     let mut need =
         OTHERS.iter().filter(|(output, _)| stack.output(output).is_ok()).map(|(_, count)| count).sum();
     for (_, consumer) in stack.outputs.iter().filter(|(output, _)| output.ends_with("ConsumerFunctionName")) {
-        // Ask Lambda for each consumer's own maximum, since the template can override the parameter for a
-        // destination.
+        // Ask Lambda for each consumer's own maximum, since the template can override the stack's parameter
+        // `MaximumConcurrency` for a destination.
         let path = format!("/2015-03-31/event-source-mappings?FunctionName={consumer}");
         let mappings = stack.read_lambda(&path).await.unwrap_or_default();
         let own = mappings["EventSourceMappings"][0]["ScalingConfig"]["MaximumConcurrency"].as_u64();

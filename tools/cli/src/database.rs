@@ -1,5 +1,5 @@
-//! Connects the command to its database. That is the database in `DATABASE_URL`, or else the one that the variables for a
-//! login by IAM or from a secret describe, as they do for a stack's functions.
+//! Connects the command to its database. That is the one in `DATABASE_URL` if it is set. Otherwise the login comes from
+//! `DATABASE_IAM_USER` or `DATABASE_SECRET_ARN`, as it does in the Lambda functions.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -33,8 +33,8 @@ use crate::{Error, output};
 
 /// How long the command waits for a connection. This is long enough for a paused database to wake up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// sqlx sends this parameter when it connects, and a pgbouncer with default settings refuses it. No value that we read
-/// depends on it.
+/// sqlx sends this parameter when it connects, and a pgbouncer with default settings refuses it. It is safe to leave out, since
+/// no value that the command reads depends on it.
 const FLOAT_DIGITS: &str = "extra_float_digits";
 /// How many times a connection is asked for the id of its server process, to detect a pooler in transaction mode. Several
 /// probes are needed, since such a pooler may pick among its sessions at random.
@@ -82,12 +82,13 @@ impl Database {
         pool
     }
 
-    /// Returns the handle for asking Django for its login, if the command runs under `manage.py`.
+    /// Returns the handle for asking Django for its database credentials, if the command was started by `manage.py tailcar`.
     pub fn django(&self) -> Option<&Django> {
         self.url.as_ref()?.django.as_ref()
     }
 
-    /// Keeps the login of all pools current, until the process ends.
+    /// Starts a task that gives all pools new credentials when the old ones expire or are refused. It runs until the process
+    /// ends.
     pub fn keep_login(&self) {
         let keeper = Arc::clone(&self.keeper);
         tokio::spawn(async move { keeper.run().await });
@@ -115,7 +116,8 @@ impl Database {
     pub async fn migrate(&self) -> Result<(), Error> {
         let existed = match self.keeper.connect(CONNECT_TIMEOUT).await {
             Ok(connection) => connection.close().await.map(|()| true)?,
-            // The migrator deals with a server's refusal, such as for a database that does not exist yet.
+            // The server was reached but has refused the login, perhaps because the database does not exist yet.
+            // `tailcar::migrate` below then creates the database, or reports the error.
             Err(login::Error::Connect(error)) if is_from_server(&error) => false,
             Err(error) => return Err(self.cannot_connect(&error)),
         };
@@ -165,8 +167,8 @@ impl Database {
         self.pool().set_connect_options((*self.pool().connect_options()).clone().extra_float_digits(digits));
     }
 
-    /// Whether each connection keeps a server process to itself. A pooler does not report its mode, but this holds only in
-    /// session mode.
+    /// Whether each connection keeps a PostgreSQL server process to itself. Behind a pooler, that is so only in session mode. A
+    /// pooler does not report its mode, so this is how the mode is found out.
     async fn has_own_sessions(&self) -> sqlx::Result<bool> {
         let mut first = self.connect().await?;
         let of_first = server_processes(&mut first).await?;
@@ -177,13 +179,13 @@ impl Database {
             && server_processes(&mut first).await? == of_first)
     }
 
-    /// Returns the layout of the outbox, or `None` if the database has no outbox.
+    /// Returns whether the outbox has a schema of its own or shares one, or `None` if the database has no outbox.
     pub async fn layout(&self) -> Result<Option<Layout>, Error> {
         Ok(Layout::find(&mut self.log_in().await?).await?)
     }
 
-    /// Checks the login and the outbox, and returns the console and the HTTP API. These are the routes that the functions
-    /// `api` and `operator` serve in a stack.
+    /// Checks that the login works and that the outbox is installed. Returns the routes of the console and the HTTP API, which
+    /// on AWS are served by the Lambda functions `api` and `operator`.
     pub async fn pages(self) -> Result<Router, Error> {
         self.log_in().await?;
         self.keep_login();
@@ -228,7 +230,7 @@ fn is_from_server(error: &sqlx::Error) -> bool {
 async fn server_processes(connection: &mut PgConnection) -> sqlx::Result<BTreeSet<i32>> {
     let mut ids = BTreeSet::new();
     for _ in 0..POOLER_PROBES {
-        // The statement is not prepared, since it would then stay in a session that other clients share.
+        // Do not prepare the statement. Behind a pooler, a prepared statement would stay in a session that other clients share.
         ids.insert(sqlx::raw_sql("select pg_backend_pid()").fetch_one(&mut *connection).await?.try_get(0)?);
     }
     Ok(ids)

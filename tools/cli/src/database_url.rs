@@ -1,5 +1,5 @@
-//! `tailcar database-url`: builds a URL that logs in to a stack's database as the outbox's owner, with an IAM
-//! token as its password.
+//! `tailcar database-url`: builds a URL that logs in to a deployed pipeline's database as the outbox's owner, with an IAM token
+//! as its password.
 
 use sqlx::ConnectOptions;
 use tailcar::database::Postgres;
@@ -13,8 +13,8 @@ const DEFAULT_PORT: u16 = 5432;
 const NO_OWNER: &str = "the stack has no output OutboxOwner: database-url is for one with NewDatabase=aurora or \
                         DatabaseOwner. Any other has its login in its secret";
 
-/// Returns the URL, with a token that is signed with the caller's credentials in the same way as the stack's
-/// functions sign theirs. It does not connect to the database.
+/// Returns a URL for the database of a deployed pipeline. Its password is an IAM token, which is signed with the caller's AWS
+/// credentials. This does not connect to the database.
 pub async fn sign(stack: &Stack) -> Result<Url, Error> {
     let mut url =
         Url::parse(&format!("postgresql://{}", stack.output("OutboxOwner").map_err(|_| NO_OWNER)?))?;

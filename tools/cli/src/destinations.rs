@@ -8,8 +8,8 @@ use crate::target::Target;
 pub struct Destinations(Vec<Value>);
 
 impl Destinations {
-    /// Reads the destinations, or returns an empty list if that fails. An operator may be allowed to act but
-    /// not to read, and a hint must not fail the command.
+    /// Reads the destinations, or returns an empty list if that fails. The list serves only for warnings, so a failure must not
+    /// end the command: a user may have permission to change jobs but not to read.
     pub async fn read(target: &Target) -> Self {
         let pipeline = target.read("/v1/pipeline").await.unwrap_or_default();
         Self(pipeline["destinations"].as_array().cloned().unwrap_or_default())

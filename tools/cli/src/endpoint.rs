@@ -16,8 +16,8 @@ pub async fn endpoint(config: &SdkConfig, service: &str) -> Result<String, crate
     if let Some(url) = configured.as_deref().or(config.endpoint_url()) {
         return Ok(url.to_owned());
     }
-    // Borrow the resolver of SQS and replace the service's name. SQS has the same rules for partitions, FIPS
-    // and dual stack, and its crate is compiled anyway.
+    // Let the SQS crate resolve its own endpoint, and replace `sqs` in the result with this service's name. SQS has the same
+    // rules for partitions, FIPS and dual-stack addresses, and its crate is compiled anyway.
     let parameters = Params::builder()
         .set_region(config.region().map(ToString::to_string))
         .set_use_fips(config.use_fips())

@@ -1,4 +1,5 @@
-//! Calls one of a stack's functions: at its URL, or through Lambda's API in a region that has no function URLs.
+//! Calls a Lambda function of a deployed pipeline: at its function URL, or through Lambda's API in a region that has no such
+//! URLs.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! `tailcar jobs` and `tailcar show`, and the lookup of a job by its id, the start of its id, or its key,
-//! which the actions use too.
+//! `tailcar jobs` and `tailcar show`. This module also finds a job by its id, the start of its id, or its key, which
+//! subcommands such as `redrive` and `cancel` need too.
 
 use std::collections::HashSet;
 
@@ -103,16 +103,16 @@ impl Search {
                     time.to_owned()
                 }
                 (None, _) if found["more"] != true => break,
-                // The first list is full of unfinished jobs or matching keys, and so names no time to
-                // continue from. Fetch the unfinished jobs separately, and then start on the finished ones.
+                // The first page was filled by unfinished jobs or by matching keys, so the API gave no finishing time to
+                // continue from. Fetch the unfinished jobs separately, and then page through the finished ones from the newest.
                 (None, None) => {
                     if !self.add_unfinished(target, &mut all).await? {
                         break;
                     }
                     END_OF_TIME.to_owned()
                 }
-                // A later list names no time if all its jobs finished in the last microsecond before
-                // `before`. Step past that microsecond, and report that there may be more matches.
+                // On a later page, the API gives no time to continue from if all the page's jobs finished in the last
+                // microsecond before `before`. Step past that microsecond, and report that matches may have been skipped.
                 (None, Some(_)) => {
                     all.more = true;
                     self.last_instant()?
@@ -123,8 +123,8 @@ impl Search {
         Ok(serde_json::to_value(all)?)
     }
 
-    /// Adds the unfinished jobs to `all`, with one request for each state. Returns whether the search covers
-    /// finished jobs too.
+    /// Adds the unfinished jobs to `all`, with one request for each state. Returns whether finished jobs still have to be
+    /// searched, which is not so if `--state` names an unfinished state.
     async fn add_unfinished(&self, target: &Target, all: &mut Matches) -> Result<bool, Error> {
         let states = UNFINISHED.map(JobState::as_str);
         if let Some(state) = &self.state {
@@ -199,7 +199,8 @@ pub async fn warn_of_unknown_names(target: &Target, destination: Option<String>,
 pub async fn show(target: &Target, name: &str, format: Format) -> Result<(), Error> {
     let id = resolve(target, name).await?;
     let text = target.read_text(&format!("/v1/pipeline/jobs/{id}")).await?;
-    // A stack of an earlier release wraps the response in a JSON string if it cannot parse it itself.
+    // The API of an earlier release, which may still be deployed, wraps the response in a JSON string if it cannot parse the
+    // job's JSON itself. Unwrap that.
     let text = serde_json::from_str::<String>(&text).unwrap_or(text);
     let seen = inspect::with_payload_as_text(&text)?;
     Ok(output::line(match format {
@@ -229,11 +230,12 @@ pub async fn candidates(target: &Target, name: &str) -> Result<Vec<String>, Erro
     if JobId::try_from(name.to_owned()).is_err() {
         return Ok(named(name, &search.run(target).await?));
     }
-    // A key can look like an id, as a SHA-256 hash does. Search for such a key only if there is certainly no
-    // job with that id. So a caller without the permission to read can still name a job by its id.
+    // `name` has the form of an id, but a job's key can have that form too, as a SHA-256 hash does. Search for it as a key only
+    // if the API says 404 for the id. After any other status, such as 403, take it as an id, so that a caller without
+    // permission to read can still act on the job.
     if target.get(&format!("/v1/pipeline/jobs/{name}")).await?.status() == StatusCode::NOT_FOUND {
         let response = target.get(&search.path()).await?;
-        // A stack of the first release has no search, and responds with 404.
+        // The API of Tailcar's first release, which may still be deployed, has no search and responds with 404.
         if response.status() != StatusCode::NOT_FOUND {
             let ids = named(name, &serde_json::from_str(&checked(response).await?.text().await?)?);
             if !ids.is_empty() {
@@ -250,8 +252,8 @@ fn named(name: &str, found: &Value) -> Vec<String> {
     let prefix = name.to_ascii_lowercase();
     let ids = found["jobs"].as_array().into_iter().flatten().filter_map(|job| {
         let id = job["job_id"].as_str()?;
-        // Compare by the id that the key would give. Only the start of a long key is stored, but the id was
-        // made from all of it.
+        // A job's id is a hash of its type and key, so compute the id that `name` would give as a key. Comparing the keys would
+        // miss a long one, of which only the start is stored.
         let has_key = Identity::new(job["job_type"].as_str()?).text("key", name).job_id().as_str() == id;
         (has_key || name.len() >= PREFIX_MIN && id.starts_with(&prefix)).then(|| id.to_owned())
     });

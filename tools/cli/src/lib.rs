@@ -4,14 +4,14 @@
 //! |---|---|
 //! | show a pipeline's state | `status`, `jobs`, and `open` for the console |
 //! | change jobs and destinations | `action` |
-//! | write a stack's template, and test the stack | `init`, `smoke` |
-//! | migrate a database, or log in to a stack's | `database`, `database_url` |
+//! | write a pipeline's SAM template, and test the deployed stack | `init`, `smoke` |
+//! | migrate a database, or log in to that of a deployed stack | `database`, `database_url` |
 //! | run a Python pipeline | `python` for development and in Lambda, `worker` for production |
 //!
-//! The subcommands that show or change jobs are clients of the console's HTTP API. `target` sends their
-//! requests either to a deployed `stack`, or to the same routes in this process, on a `database`. A stack is
-//! found through `account`, `cloudformation` and `endpoint`, and called through `function`. Results are
-//! printed by `output`, as JSON or as the text of `table`.
+//! The subcommands that show or change jobs are clients of the console's HTTP API. `target` sends their requests either to the
+//! Lambda functions of a CloudFormation `stack`, or to the same routes in this process, on a `database`. A stack is found
+//! through `account`, `cloudformation` and `endpoint`, and called through `function`. Results are printed by `output`, as JSON
+//! or as the text of `table`.
 
 mod account;
 mod action;

@@ -1,9 +1,9 @@
 //! `tailcar open`: serves the console as a proxy, which passes each request on with the credentials of this
 //! process.
 //!
-//! On a stack, reads go to the function `api`, and actions to `operator`. Whoever reaches this port would act
-//! in the name of the user who started it. So `key` demands a key with each request, and `origin` refuses the
-//! forms of other sites.
+//! For a pipeline on AWS, reads go to the Lambda function `api`, and actions to `operator`. Whoever reaches the proxy's port
+//! would act in the name of the user who started it. So the module `key` demands a secret with each request, and `origin`
+//! refuses forms that other sites submit.
 
 mod key;
 mod origin;
@@ -62,7 +62,8 @@ impl Open {
     }
 }
 
-/// The settings of a console. `new` has checked that it has a key which is fit for its address.
+/// The settings for serving the web console. `new` has checked that an access key is configured if other machines can reach
+/// `address`.
 pub struct Console {
     address: SocketAddr,
     /// The command-line flag that set the address, for the error message if the port cannot be opened.
@@ -130,8 +131,8 @@ async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response 
 }
 
 impl Proxy {
-    /// Forwards an action. With a shared key it adds a query that says so, for the audit log. The client's
-    /// own query is dropped, so that the client cannot influence that record.
+    /// Forwards a POST request. If users log in with a key that they share, a query is added so that the audit log says so. The
+    /// client's own query is dropped, so that the client cannot influence the audit log.
     async fn post(&self, path: &str, content_type: &str, body: &str) -> Result<reqwest::Response, Error> {
         let path = match self.key {
             Key::Random(_) => path.to_owned(),

@@ -1,4 +1,4 @@
-//! `tailcar smoke`: sends jobs without effects through each destination of a stack, and removes them again.
+//! `tailcar smoke`: sends test jobs that do nothing through each destination of a deployed pipeline, and removes them again.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -10,16 +10,16 @@ use crate::init::logical;
 use crate::stack::{Stack, checked};
 use crate::{Error, concurrency, output, subscribers, table};
 
-/// How long to wait for the test jobs. A new relay may take a minute to start, and a new queue's poller
-/// another.
+/// How long to wait for the test jobs. After a first deploy, the relay may take a minute to start, and Lambda may take another
+/// to begin polling a new queue.
 const PATIENCE: Duration = Duration::from_mins(3);
 const POLL: Duration = Duration::from_secs(2);
-/// The problems of a destination that keep even a job without effects from running.
-/// `blocked` is left out, since each destination of a new stack is blocked until its relay has started.
+/// The kinds of problem, as the API reports them, that keep a test job from running. The kind `blocked` is left out, since
+/// right after a first deploy every destination has it, until the relay has started.
 const OBSTACLES: [&str; 2] = ["paused", "cannot_start"];
 
-/// Runs the smoke test. Returns whether all jobs succeeded and, on a stack with wake-ups, whether a wake-up
-/// reached the relay.
+/// Runs the smoke test. Returns whether all test jobs have succeeded. If the relay is started on demand by SQS messages
+/// (wake-ups), such a message must have reached it too.
 pub async fn run(stack: &Stack) -> Result<bool, Error> {
     concurrency::warn_if_too_low(stack).await;
     subscribers::warn_if_none(stack).await;
@@ -61,8 +61,8 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
     Ok(wakes && jobs.iter().all(has_succeeded))
 }
 
-/// Sends wake-ups, and returns whether one reached the relay. The test jobs would not reveal broken wake-ups,
-/// since the relay's scheduled run sends them anyway.
+/// Sends wake-ups, the SQS messages that start an on-demand relay, and returns whether one has reached the relay. The test jobs
+/// would succeed even with broken wake-ups, since the relay also runs on a schedule and then sends them.
 async fn try_wake_up(stack: &Stack) -> Result<bool, Error> {
     eprintln!("Waiting up to {} minutes for a wake-up to reach the relay", PATIENCE.as_secs() / 60);
     let (wake, began) = (json!({ "action": "wake_smoke" }), Instant::now());

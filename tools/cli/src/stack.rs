@@ -1,4 +1,5 @@
-//! A deployed stack: finds its functions through its outputs, and sends them requests.
+//! A pipeline that is deployed as a CloudFormation stack. This module finds its Lambda functions through the stack's outputs,
+//! and sends them requests.
 
 use std::path::Path;
 
@@ -15,8 +16,8 @@ use crate::signed::{Client, Request};
 use crate::table::plain;
 use crate::{Error, samconfig};
 
-/// The error for a stack that does not exist, as opposed to one that cannot be reached. A missing region
-/// gives this error too.
+/// The error for a CloudFormation stack that does not exist, as opposed to one that cannot be reached. It is also the error if
+/// no AWS region is configured.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NoStack(String);
@@ -34,7 +35,8 @@ pub struct Stack {
 }
 
 impl Stack {
-    /// Reads the stack's outputs, and names it and its database on standard error. `AWS_ENDPOINT_URL` selects a local stack.
+    /// Reads the outputs of the CloudFormation stack `name`, and prints to standard error which stack and database are used.
+    /// With `AWS_ENDPOINT_URL`, it looks for the stack in a local emulator of AWS.
     pub async fn find(name: &str, account: &Account) -> Result<Self, Error> {
         let config = account.load().await;
         let region =
@@ -74,8 +76,8 @@ impl Stack {
         Ok(self.outputs.get(name).ok_or(format!("the stack has no output {name}"))?)
     }
 
-    /// Invokes the function `operator` directly, which needs the permission `lambda:InvokeFunction`. Its URL
-    /// takes only the actions of people, and not events such as those of the smoke test.
+    /// Invokes the Lambda function `operator` directly, which needs the permission `lambda:InvokeFunction`. Its function URL
+    /// would not do: that takes only actions such as a redrive, and not events such as those of the smoke test.
     pub async fn invoke_operator(&self, event: &Value) -> Result<Value, Error> {
         let response = function::invoke(&self.lambda, self.output("OperatorFunctionName")?, event).await?;
         let has_failed = !response.status().is_success();
@@ -155,8 +157,8 @@ pub async fn checked(response: Response) -> Result<Response, Error> {
     Err(format!("{status}: {detail}{hint}").into())
 }
 
-/// Describes the stack's database, preferably as its migrator has reported it. A stack of an earlier release
-/// lacks that output, and has only its parameters, which may not name the database.
+/// Describes the stack's database for a message, preferably from the output `OutboxDatabase`. A stack that was deployed with an
+/// earlier release lacks that output. Its parameters are used then, although they may not name the database.
 fn database(outputs: &Values, parameters: &Values) -> String {
     let given = |name: &str| parameters.get(name).filter(|value| !value.is_empty());
     if let Some(reported) = outputs.get("OutboxDatabase") {
@@ -171,8 +173,8 @@ fn database(outputs: &Values, parameters: &Values) -> String {
     }
 }
 
-/// Returns the address at which a function's `url` can be reached. The local emulator serves it under a path
-/// of its own address.
+/// Returns the address at which a Lambda function's `url` can be reached. That is `url` itself on AWS. A local emulator of AWS
+/// serves the function under a path of the emulator's own address instead.
 fn reachable(url: &str, emulator: Option<&str>) -> String {
     let id = url.trim_start_matches("https://").split('.').next().unwrap_or_default();
     emulator.map_or_else(|| url.to_owned(), |emulator| format!("{emulator}/_aws/lambda-url/{id}"))

@@ -23,8 +23,8 @@ pub async fn print(target: &Target, format: Format, check: bool) -> Result<bool,
     Ok(are_well && !(check && now["problems"].get(0).is_some()))
 }
 
-/// Reports a locked outbox as a problem that `--check` has found, and not as a failure of the command. Any
-/// other response with status 503 is an error.
+/// Handles a response with status 503. If it says that a lock on the outbox's tables has kept the API from reading, that is
+/// printed as a problem which `--check` has found. Any other such response is returned as a failure of the command.
 fn print_lock(body: &str, format: Format) -> Result<(), Error> {
     let refusal: Value = serde_json::from_str(body).unwrap_or_default();
     let detail = refusal["detail"].as_str().unwrap_or(body);

@@ -1,5 +1,5 @@
-//! Finds out whether a stack's alarms reach anybody. SNS sends no alarm to an email address until its owner has confirmed
-//! the subscription.
+//! Finds out whether a deployed pipeline's alarms reach anybody. SNS sends no alarm to an email address until its owner has
+//! confirmed the subscription.
 
 use serde::Deserialize;
 

@@ -1,5 +1,5 @@
-//! The *target* is what a subcommand works on: either a deployed stack, or a database. For a database, the
-//! routes that a stack's functions serve run in this process.
+//! The *target* is what a subcommand works on: either a pipeline's CloudFormation stack, or a database. With a stack, requests
+//! go to the HTTP API in its Lambda functions. With a database, the same API runs in this process.
 //!
 //! A failure to reach one target never makes the command fall back to the other, which might change the wrong
 //! jobs. The chosen target is named on standard error.
@@ -42,10 +42,12 @@ impl Target {
 
     /// Chooses the target if neither `--stack` nor `--database` was given.
     ///
-    /// The default stack is that of the market pipeline, whose outbox shares a schema with its other tables. A script that
-    /// means this stack may have a `DATABASE_URL` for other reasons. So the database is chosen only in two cases: its outbox
-    /// has a schema of its own, or the default stack does not exist. A `DATABASE_URL` that cannot be read is an error, since
-    /// the user might have meant that database.
+    /// The database in `DATABASE_URL` is chosen if its outbox has a schema of its own, as `tailcar migrate` installs it.
+    /// Otherwise the CloudFormation stack named `tailcar` is chosen, and the database only if that stack does not exist.
+    /// Setting `DATABASE_URL` is not enough by itself, since a script that means the stack may have that variable for other
+    /// purposes.
+    ///
+    /// A `DATABASE_URL` that cannot be read is an error, since the user might have meant that database.
     async fn by_default(account: &Account) -> Result<Self, Error> {
         let layout = async {
             if !Database::has_url() {
@@ -81,8 +83,8 @@ impl Target {
 
     async fn database(database: Database) -> Result<Self, Error> {
         eprintln!("Using {database}");
-        // The console's HTTP handlers now run in this process, and log why the database has refused a request. There is no
-        // Lambda function whose log would have those lines, so they are printed.
+        // With a database as the target, the API's HTTP handlers run in this process. They log why the database has refused a
+        // request, and no Lambda log would have those lines, so print them to standard error.
         let shown =
             Targets::new().with_default(Level::ERROR).with_target("tailcar::lambda::sqs::waker", Level::WARN);
         tracing_subscriber::fmt()

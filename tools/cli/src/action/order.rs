@@ -17,8 +17,9 @@ use crate::output::Format;
 use crate::target::Target;
 use crate::{Error, jobs, table};
 
-/// With `--all` and a rate, one action takes only as many jobs as that rate starts in this many seconds. An
-/// interruption then leaves few jobs scheduled, so running the command again does not double the rate.
+/// A redrive with `--all` and `--rate` is sent in several requests. Each takes only as many jobs as the rate starts in this
+/// many seconds. If the user interrupts the command and runs it again, few jobs of the first run are still scheduled, so the
+/// two runs together do not double the rate.
 const PACED_SECONDS: f64 = 10.0;
 
 #[derive(Args)]
@@ -139,7 +140,7 @@ impl Order {
         paced.map_or(JOBS_MAX, |rate| ((rate * PACED_SECONDS) as usize).clamp(1, JOBS_MAX))
     }
 
-    /// Whether the preview of a filter has reached its limit, so that further jobs may match.
+    /// Whether the preview lists as many jobs as one request may take, so that further jobs may match the filter.
     fn may_have_more(&self, preview: &Report) -> bool {
         self.selection.filter.is_some()
             && preview.done().len() + preview.with(Outcome::Stale).len() >= self.limit()
@@ -163,7 +164,8 @@ impl Order {
         Ok((report, is_whole))
     }
 
-    /// Repeats the action until no job matches, and adds the changed jobs to `total`.
+    /// Repeats the action until no job matches, and adds the changed jobs to `total`. Returns whether each repetition has
+    /// changed all the jobs of its preview.
     ///
     /// Each action is a transaction of its own, so an interruption keeps what has been done.
     async fn apply_to_the_rest(&self, target: &Target, total: &mut Report) -> Result<bool, Error> {
@@ -175,8 +177,8 @@ impl Order {
                 return Ok(is_whole);
             }
             if let Some(rate) = self.rate {
-                // The rate spreads out only the jobs within one action. So wait until those of the previous
-                // action are due, or the two would add up.
+                // The rate spreads out only the jobs within one request. So wait until the jobs of the previous request are
+                // due. Otherwise the jobs of both requests would start side by side, at twice the rate.
                 tokio::time::sleep(Duration::from_secs_f64(f64::from(u32::try_from(last)?) / rate)).await;
             }
             let (report, was_whole) = self.apply(target, &preview).await?;

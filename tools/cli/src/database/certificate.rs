@@ -65,7 +65,7 @@ impl<'a> Certificate<'a> {
         str::from_utf8(name.value()).ok()
     }
 
-    /// Whether this certificate's key has made `signature`, with one of `algorithms`.
+    /// Whether `signature` over `message` was made with this certificate's key and one of `algorithms`.
     pub fn has_signed<'b>(
         &self,
         message: &[u8],

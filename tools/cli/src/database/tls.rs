@@ -17,7 +17,7 @@ use url::Url;
 use super::verifier::{Trust, Verifier};
 use crate::Error;
 
-/// The value of `sslrootcert` that stands for the operating system's authorities.
+/// The value of `sslrootcert` that stands for the operating system's certificate authorities.
 const SYSTEM: &str = "system";
 
 /// The settings for TLS. A field that stands for a file holds either its path or its PEM text, since sqlx allows such text
@@ -50,8 +50,8 @@ impl Tls {
             // With `allow` and `prefer`, libpq goes on without TLS if it cannot verify the server, so root certificates
             // would protect nothing. `require` without a root file verifies nothing either.
             (PgSslMode::Allow | PgSslMode::Prefer | PgSslMode::Require, _) => (mode, None),
-            // libpq refuses these modes without a root file, while the command trusts the public authorities. Anybody can
-            // get a certificate from those, so the host's name must be checked too.
+            // libpq refuses these modes without a root file, while this command trusts the public certificate authorities
+            // instead. Anybody can get a certificate from those, so `verify-ca` is raised to also check the host's name.
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, None) => (PgSslMode::VerifyFull, None),
             (PgSslMode::VerifyCa | PgSslMode::VerifyFull, roots) => (mode, roots),
         };

@@ -27,19 +27,20 @@ use uuid::Uuid;
 
 use super::tls::Tls;
 
-/// The SQLSTATE for a server that cannot be reached. The tunnel reports its failures to sqlx as a server would, with
-/// SQLSTATEs of its own in the class of connection errors.
+/// The SQLSTATE for a server that cannot be reached. This TLS proxy reports its own failures to sqlx in PostgreSQL's error
+/// format, with codes that it has made up in class 08, "connection exception".
 const UNREACHABLE: &str = "08T00";
 /// The SQLSTATE for a certificate or a setting that a person has to correct.
 const MISCONFIGURED: &str = "08T01";
-/// The name of the startup option in which sqlx sends the tunnel's key.
+/// The name of the startup option in which sqlx sends a random key. The key keeps other users of this machine from connecting
+/// through this proxy.
 const KEY_OPTION: &str = "tailcar.tunnel";
 /// PostgreSQL's `SSLRequest`: its length, and the number 80877103.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 /// The largest startup message that the tunnel reads. PostgreSQL has the same limit.
 const STARTUP_BYTES_MAX: u32 = 10_000;
-/// How long the tunnel waits for a client's startup message, and then for the server's first response. Callers time out
-/// sooner, so this limit only frees the connections that they have abandoned.
+/// How long this proxy waits for a client's startup message, and then for the server's first response. Callers time out sooner,
+/// so this limit only frees the connections that they have abandoned.
 const OPEN_TIME: Duration = Duration::from_secs(30);
 /// The pause after a failed `accept`. That call keeps failing while the process has no file descriptor left, so the loop
 /// would otherwise spin.
@@ -73,7 +74,8 @@ pub(super) struct Tunnel {
 }
 
 impl Tunnel {
-    /// Starts a tunnel to `server` on a free loopback port. The tunnel lasts as long as the process.
+    /// Starts a proxy on a free loopback port, which forwards plain connections to `server` over TLS. It lasts as long as the
+    /// process.
     pub fn open(server: Arc<Server>) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -120,7 +122,8 @@ async fn carry(mut client: TcpStream, key: String, server: Arc<Server>) -> io::R
     }
 }
 
-/// Reads the client's startup message, and returns it with the key removed. Fails if the message lacks the key.
+/// Reads the client's PostgreSQL startup message, and returns it without `key`, the random option by which the client proves
+/// that it is part of this process. Fails if the message lacks the key.
 async fn read_startup(client: &mut TcpStream, key: &str) -> io::Result<Vec<u8>> {
     let length = client.read_u32().await?.clamp(8, STARTUP_BYTES_MAX);
     let (version, mut pairs) = (client.read_u32().await?, vec![0; length as usize - 8]);

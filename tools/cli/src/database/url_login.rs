@@ -1,5 +1,5 @@
-//! Turns `DATABASE_URL` into a login. After a failed connection it asks Django for a new URL, if the command runs under
-//! `manage.py`. If the failure concerned TLS, later connections go through [the tunnel](super::tunnel).
+//! Turns `DATABASE_URL` into connection options. After a failed connection it asks Django for a new URL, if the command was
+//! started by `manage.py`. If the failure concerned TLS, later connections go through [a local TLS proxy](super::tunnel).
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,8 +16,8 @@ use crate::Error;
 use crate::python::Django;
 
 pub struct UrlLogin {
-    /// The server's address as the URL gave it at the start, for messages. The pool's options cannot serve for that,
-    /// since they may have the tunnel's address instead.
+    /// The server's address as the URL gave it at the start, for messages. The pool's options cannot serve for that, since they
+    /// may point to the local TLS proxy instead.
     pub(super) address: PgConnectOptions,
     pub(super) django: Option<Django>,
     state: Mutex<State>,
@@ -25,7 +25,8 @@ pub struct UrlLogin {
 
 struct State {
     url: String,
-    /// The tunnel, if a connection has needed it. All later connections that may use TLS then go through it too.
+    /// The local proxy that does TLS in sqlx's place, once a connection has needed it. All later connections that may use TLS
+    /// then go through it too.
     tunnel: Option<Tunnel>,
     login: PgConnectOptions,
 }
@@ -64,8 +65,9 @@ impl UrlLogin {
 }
 
 impl State {
-    /// Makes `login` from `url`, and opens the tunnel if the TLS files or `failure` call for it. The login has no session
-    /// settings of Tailcar's, since a pooler would refuse those.
+    /// Makes `login` from `url`. If certificate files are configured, or `failure` shows that sqlx's own TLS does not work,
+    /// `login` points to a local proxy that does TLS as libpq does (the tunnel). `login` has no session settings of Tailcar's,
+    /// since a pooler would refuse those.
     fn route(&mut self, failure: Option<&sqlx::Error>) -> Result<(), Error> {
         let (url, login) = (Url::parse(&self.url)?, pool::parse(&self.url)?.extra_float_digits(None));
         if login.get_socket().is_some() || login.get_host().starts_with('/') {
@@ -96,8 +98,8 @@ fn server(url: &Url, login: &PgConnectOptions) -> Server {
     Server { host, address, port: login.get_port(), tls: Tls::of(url, login.get_ssl_mode()) }
 }
 
-/// Whether to try the tunnel after `failure`, because libpq might have connected where sqlx did not. If the tunnel fails
-/// too, its error at least explains the cause.
+/// Whether libpq might have connected where sqlx has failed with `failure`. If so, the next connection goes through the tunnel,
+/// a local proxy that does TLS as libpq does. If that fails too, its error at least explains the cause.
 fn needs_tunnel(tls: &Tls, failure: &sqlx::Error) -> bool {
     match failure {
         sqlx::Error::Tls(_) => true,

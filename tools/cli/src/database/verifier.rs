@@ -54,8 +54,9 @@ impl Trust {
             let has_issued = || Certificate::parse(root).is_ok_and(|root| parsed.is_issued_by(&root, known));
             root == server || (parsed.is_version_1 && !constrains_names(root) && has_issued())
         };
-        // Accept a certificate that is itself a root, or is of version 1 and signed by a root. That shortcut is not taken if
-        // there are revocation lists, since only rustls can look a certificate up in those.
+        // Accept a certificate that is itself a root, or is of X.509 version 1 and signed by a root. libpq accepts both, and
+        // rustls would not. If there are revocation lists, rustls has to decide all the same, since only it can look a
+        // certificate up in them.
         if self.revocations.is_empty() && roots.iter().any(vouches) {
             return Ok(());
         }
@@ -90,8 +91,8 @@ impl Trust {
                 verified => return verified,
             }
         }
-        // The certificate has no alternative names, so its common name decides. That name is refused if any authority is
-        // limited to certain names, since rustls has not checked it against those limits.
+        // The certificate has no subject alternative names, so its common name decides. But refuse it if any authority in the
+        // chain has name constraints, since rustls has not checked the common name against them.
         let is_constrained =
             self.roots.iter().any(constrains_names) || intermediates.iter().any(constrains_names);
         match parsed.common_name() {

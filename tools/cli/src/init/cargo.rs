@@ -1,5 +1,4 @@
-//! Inspects the user's Cargo package: finds the binary that runs the pipeline, and asks it which resources
-//! its stack needs.
+//! Inspects the user's Cargo package: finds the binary that runs the pipeline, and asks it which AWS resources it needs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -78,7 +77,8 @@ impl Package {
         })
     }
 
-    /// Builds and runs the binary, whose `Pipeline::run` then prints its needs and exits.
+    /// Builds and runs the user's binary with `TAILCAR_FUNCTION=describe`. That makes its `Pipeline::run` print which AWS
+    /// resources the pipeline needs, and exit.
     ///
     /// The binary gets no `DATABASE_URL`, as in Lambda, so that a `main` which depends on it fails now and
     /// not after the deploy.

@@ -1,4 +1,4 @@
-//! Checks the values that a user has set in a template.
+//! Checks the values that a user has set in the pipeline's SAM template.
 //!
 //! Lambda would refuse some mistakes only halfway through a deploy. With other mistakes the deploy succeeds,
 //! and then no consumer starts, or messages are delivered again while their jobs still run. A value that is
@@ -22,8 +22,8 @@ const MEMORY_MB: RangeInclusive<i64> = 128..=10_240;
 const LOG_RETENTION_DAYS: [i64; 22] =
     [1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653];
 
-/// Checks the template in `text`. The error describes the first mistake, and begins with the name of the
-/// marked region in which it stands.
+/// Checks the SAM template in `text`. The error describes the first mistake. It begins with the name of the section that has
+/// the mistake, as that stands after `# >>>` in the template.
 pub(super) fn check<'a>(text: &str, destinations: impl Iterator<Item = &'a String>) -> Result<(), String> {
     // The parser also refuses a repeated key. SAM would silently take the key's last value.
     let documents = YamlLoader::load_from_str(text).map_err(|error| {
@@ -133,8 +133,8 @@ impl Times {
     fn read(profile: &Yaml) -> Result<Self, String> {
         let seconds =
             |name, allowed| number(profile, name, allowed)?.ok_or(format!("{name} must be a whole number"));
-        // The upper limits are those of Lambda and SQS. The timeout must be at least 3 s, since a consumer
-        // keeps its last second for giving jobs back.
+        // The upper limits are those of Lambda and SQS. The timeout must be at least 3 s, since a consumer reserves its last
+        // second for releasing the jobs that it has not finished.
         let lease = seconds("ConsumerTimeout", 3..=900)? + seconds("LeaseMargin", 1..=900)?;
         let visibility = seconds("Visibility", 1..=43_200)?;
         if visibility <= lease {

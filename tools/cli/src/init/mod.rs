@@ -29,8 +29,8 @@ use self::template_file::TemplateFile;
 use crate::python::App;
 use crate::{Error, output, samconfig};
 
-/// Lambda allows a function's name 64 characters. Ours consist of the stack's name, a hyphen and the
-/// function's own name.
+/// Lambda allows a function's name 64 characters. The template makes each name from the CloudFormation stack's name, a hyphen
+/// and the function's role, such as `dead-letter`.
 const FUNCTION_NAME_MAX: usize = 64;
 /// The name of the template that SAM uses by default.
 const TEMPLATE: &str = "template.yaml";
@@ -131,10 +131,11 @@ impl Init {
         .into()
     }
 
-    /// Asks the user's program for its description, and returns that with the Cargo package, if any.
+    /// Asks the user's program to describe its pipeline, which is the input for rendering the template. Returns that
+    /// description, and the Cargo package if the program is in Rust.
     ///
-    /// Only a program that runs a `Pipeline` can describe itself. A template of another `Kind` keeps the
-    /// description that is stored in it.
+    /// Only a program that runs a `Pipeline` can describe itself. If the existing template was made for separate binaries (any
+    /// other `Kind`), the description that is stored in it, `old`, is used again.
     fn describe(&self, old: Option<&Description>) -> Result<(Description, Option<Package>), Error> {
         let old_app =
             old.and_then(|old| old.python.as_ref()).filter(|_| self.bin.is_none()).map(|old| &old.app);
@@ -160,8 +161,8 @@ impl Init {
 
     /// Writes `samconfig.toml`, unless it exists.
     ///
-    /// An existing file is kept, since it has the user's settings. But it is an error if that file seems to
-    /// belong to another template, whose stack a deploy would then replace.
+    /// An existing file is kept, since it has the user's settings. But it is an error if that file seems to belong to another
+    /// template, because `sam deploy` would then overwrite the other template's CloudFormation stack.
     fn write_samconfig(
         &self,
         stack: Option<String>,

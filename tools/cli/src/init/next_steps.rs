@@ -1,4 +1,4 @@
-//! Prints the commands that lead from `tailcar init` to a deployed and tested stack.
+//! Prints the commands that the user runs after `tailcar init`, to deploy and test the pipeline's CloudFormation stack.
 //!
 //! The commands do not save their parameters in `samconfig.toml`. CloudFormation remembers a stack's
 //! parameters anyway, and a second stack must not inherit the first one's database.
@@ -31,8 +31,8 @@ pub(super) struct NextSteps {
     is_local: bool,
     /// The template's parameters that have no default and that the user must fill in, each as `NAME=…`.
     required: Vec<String>,
-    /// The required parameters of the previous template, if there was one. A deployed stack has their values
-    /// already.
+    /// The required parameters of the template that `init` has replaced, if there was one. CloudFormation remembers their
+    /// values from the last deploy, so the user need not give them again.
     answered: Option<Vec<String>>,
 }
 
@@ -122,8 +122,8 @@ fn required(template: &TemplateFile) -> Vec<String> {
         .collect()
 }
 
-/// Returns the shell command that builds the template. It leaves the user in the template's folder, so that
-/// `sam deploy` does not pick up another application's build or stack.
+/// Returns the shell command that builds the template. It leaves the user in the template's folder, so that `sam deploy` does
+/// not pick up the build or the `samconfig.toml` of another application.
 fn build_command(template: &Path, is_python: bool) -> String {
     let (folder, file) =
         (quoted(template.parent().unwrap_or(template)), template.file_name().unwrap_or_default());

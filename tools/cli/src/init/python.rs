@@ -28,8 +28,8 @@ struct Interpreter {
 impl Python {
     /// Imports the pipeline, and returns its description.
     ///
-    /// An existing template keeps its name and runtime, so that they do not change with the folder or the
-    /// Python of whoever updates it.
+    /// If there is a template already, the name and the Python runtime are taken from its description, `old`. Otherwise they
+    /// would change with the folder name and the Python version of whoever runs `tailcar init`.
     pub fn describe(app: App, old: Option<&Description>, template: &Path) -> Result<Description, Error> {
         let (described, here) = (app.describe()?, std::env::current_dir()?);
         let (name, runtime) = if let Some(Description { name, python: Some(old), .. }) = old {

@@ -1,4 +1,4 @@
-//! Puts a template together from the parts in `templates/`.
+//! Puts the pipeline's SAM template together from the parts in `templates/`.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ const PARTS: [(&str, &str); 14] = parts!(
     "template" "parameters" "database" "network" "policies" "function" "migrator" "relay" "wake" "destination"
     "repair" "artifacts" "people" "alarms"
 );
-/// The longest name of a destination. A consumer's function name may have 64 characters, and this leaves 24
-/// of them for the stack's name.
+/// The longest name of a destination. Its Lambda function is named `STACK-DESTINATION-consumer`, in at most 64 characters, so
+/// this leaves 24 characters for the name of the CloudFormation stack.
 const DESTINATION_MAX: usize = 30;
-/// The most destinations in one stack. CloudFormation allows 200 outputs, and Lambda allows 4 KB for all
-/// environment variables, which hold each queue's URL.
+/// The most destinations in one CloudFormation stack. Each adds outputs, of which a stack may have 200. Each also adds its
+/// queue's URL to the environment variables, for which Lambda allows 4 KB in all.
 const DESTINATIONS_MAX: usize = 20;
 
 /// Everything that a template is rendered from. It is also stored in the template's last lines.
@@ -32,8 +32,8 @@ pub(super) struct Description {
     pub kind: Kind,
     pub name: String,
     pub code_uri: String,
-    /// This is set for a pipeline whose consumers run Python. Its other functions run this command's own
-    /// binary.
+    /// The Python module and runtime, if the pipeline's consumers are in Python. The relay and the other Lambda functions then
+    /// run the `tailcar` binary itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub python: Option<Python>,
     #[serde(flatten)]
@@ -43,13 +43,13 @@ pub(super) struct Description {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
-    /// One binary, the description's `name`, serves as every function.
+    /// One binary, which `Description::name` names, serves as every Lambda function.
     Pipeline,
-    /// Each function is a binary of its own that calls a `main` of `tailcar::serve`. The template has the
-    /// parameters of one that `new-template` made.
+    /// Each Lambda function is a binary of its own that calls a `main` of `tailcar::serve`. The template has the same
+    /// parameters as one that `python3 -m tools.stack new-template` prints.
     Binaries,
-    /// The market pipeline. Each binary is named after its function, and some read the market's
-    /// configuration.
+    /// The stock market pipeline of this repository (`shared/intraday`). Each binary is named after its Lambda function, and
+    /// some read that pipeline's configuration.
     Market,
 }
 
@@ -92,7 +92,7 @@ impl Description {
             (Kind::Binaries, "relay" | "dead-letter" | "monitor" | "migrator") => {
                 format!("{}-{function}", self.name)
             }
-            // A workspace of this kind may have no binary `api`, so `operator` serves that function too.
+            // A workspace with a binary for each function may have none named `api`, so `operator` serves as that function too.
             (Kind::Binaries, "api") => "operator".to_owned(),
             _ => function.to_owned(),
         }

@@ -11,8 +11,8 @@ const NO_LIBPQ: &str =
     "has a driver without libpq, which Lambda lacks: use psycopg[binary] or psycopg2-binary";
 const COMMAND: &str = "has tailcar-cli, which no consumer needs";
 
-/// Prints a warning for each mistake. None is an error, since another package may bring in what seems to be
-/// missing.
+/// Prints a warning for each mistake in `requirements.txt`. They are not errors, since a package that seems to be missing may
+/// be installed as a dependency of another.
 pub(super) fn warn() {
     let mistakes = match fs::read_to_string("requirements.txt") {
         Ok(text) => mistakes(&text),

@@ -1,8 +1,8 @@
 //! Parses and updates a template that is partly generated and partly written by its user.
 //!
-//! The lines between `# >>> name` and `# <<<` are a *region*. They belong to the user, and survive an update.
-//! The template's last two lines hold its description and a digest of the generated lines, by which a later
-//! release can tell whether those were edited.
+//! The lines between `# >>> name` and `# <<<` are a *region*. They belong to the user, and survive an update. The template's
+//! last two lines hold the description from which it was rendered, and a digest of the generated lines. By that digest,
+//! `tailcar init` can tell later whether the user has edited any generated line.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,15 +14,16 @@ const BEGIN: &str = "# >>> ";
 const END: &str = "# <<<";
 const DESCRIPTION: &str = "# Made from: ";
 const DIGEST: &str = "# Digest: ";
-/// The name of a region that earlier templates lack. An update fills it with `EARLIER_RELAY`, the setting
-/// that they had in its place, so that their relay does not get slower.
+/// The name of the user-editable section for the relay's properties, which templates of earlier releases lack. When such a
+/// template is updated, the section gets `EARLIER_RELAY`. That is the memory size which the template had, so the update does
+/// not slow the relay down.
 const RELAY: &str = "properties of the relay";
 const EARLIER_RELAY: &str = "      MemorySize: 256 # it runs all the time, so memory is most of its cost";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TemplateFile {
     description: Description,
-    /// All lines outside the regions, including the markers that begin and end a region.
+    /// All lines outside the user-editable regions, including the markers `# >>>` and `# <<<` around each region.
     generated: Vec<String>,
     regions: BTreeMap<String, Vec<String>>,
     digest: String,
@@ -77,14 +78,14 @@ impl TemplateFile {
         self.digest != self.actual_digest()
     }
 
-    /// Returns the first line outside the regions that this release would not have written.
+    /// Returns the first line outside the user-editable regions that differs from what this release would generate.
     pub fn first_foreign_line(&self) -> Option<&str> {
         let fresh = Self::new(&self.description).ok()?.generated;
         self.generated.iter().zip(fresh).find(|(line, fresh)| *line != fresh).map(|(line, _)| line.trim())
     }
 
-    /// Copies the regions that the user has changed in `old`. Returns the names of those that this template
-    /// no longer has.
+    /// Copies from `old` the user-editable regions in which the user has changed something. Returns the names of the changed
+    /// regions that this template no longer has, and whose settings would be lost.
     pub fn keep_regions_of(&mut self, old: &Self) -> Result<Vec<String>, Error> {
         let defaults = Self::new(&old.description)?.regions;
         if !old.regions.contains_key(RELAY) {

@@ -1,8 +1,8 @@
 //! Authenticates the console's visitors with a key.
 //!
-//! A browser would send a cookie to every port of the host, and so to other local servers. It therefore keeps
-//! the key as the password of HTTP Basic authentication, which it sends only to this port. That needs no
-//! session on the server either, so replicas with the same key can share an address.
+//! A browser would send a cookie to every port of the host, and so leak the key to other local servers. So the browser keeps
+//! the key as the password of HTTP Basic authentication instead, which it sends only to this port. That needs no session on the
+//! server either, so replicas with the same key can run behind one load balancer.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -105,14 +105,14 @@ fn password(headers: &HeaderMap) -> Option<String> {
     Some(String::from_utf8_lossy(&login).split_once(':')?.1.to_owned())
 }
 
-/// Responds to a request for the printed address, which has the key in its query. A browser gets the login
-/// page. A script, which cannot run that page, gets a cookie instead.
+/// Responds to a request for the URL that the command printed at its start, which has the access key in its query. A browser
+/// gets a page whose JavaScript logs in with that key. A client such as curl cannot run that page, and gets a cookie instead.
 fn welcome(request: &Request, pair: &str) -> Response {
     if text(request.headers(), "accept").is_some_and(|types| types.contains("text/html")) {
         return Html(include_str!("../login.html")).into_response();
     }
-    // Take the port from `Host`: through an SSH tunnel, the client's port differs from the one that we listen
-    // on.
+    // The cookie names the port that the client uses. Take that from `Host`, since through an SSH tunnel it differs from the
+    // port that this server listens on.
     let port = text(request.headers(), "host").and_then(|host| host.parse::<Authority>().ok()?.port_u16());
     let port = port.map(|port| format!("; Port={port}")).unwrap_or_default();
     let cookie = format!("{pair}; HttpOnly; SameSite=Lax; Path=/{port}");

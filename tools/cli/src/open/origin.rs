@@ -1,5 +1,5 @@
-//! Protects the console against cross-site request forgery. A browser would add the key to another site's
-//! form as well, so each form must be shown to come from the console itself.
+//! Protects the console against cross-site request forgery. A browser that has logged in would also send its credentials with a
+//! form that another site submits, so each form must be shown to come from the console itself.
 
 use std::net::SocketAddr;
 

@@ -47,11 +47,13 @@ pub(super) fn local_command(task: &str) -> Command {
     command
 }
 
-/// The fields that this command reads from `TAILCAR_MANAGE`, the variable that `manage.py tailcar` sets.
+/// The fields that this command reads from the JSON in `TAILCAR_MANAGE`. Django's `manage.py tailcar` sets that variable when
+/// it starts the command.
 #[derive(Deserialize)]
 pub(super) struct Handover {
     python: PathBuf,
-    /// A digest of the login in Django's settings. Without it, Django cannot be asked for its login.
+    /// A digest of the database credentials in Django's settings. If it is missing, the command never asks Django for new
+    /// credentials.
     pub settings: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Builds the *bundle*, which is the code of all functions of a Python pipeline's stack except its consumers.
+//! Builds the *bundle*, which is the code of all Lambda functions of a Python pipeline except its consumers.
 //!
 //! A bundle consists of this program, built for Lambda, and the pipeline's description. At its start the
 //! program looks for that description, and if it finds one, it serves as a Lambda function.
@@ -13,13 +13,14 @@ use crate::Error;
 
 /// The name of the executable that Lambda starts in a custom runtime.
 const PROGRAM: &str = "bootstrap";
-/// The description is a file, since Lambda allows only 4 KB of environment variables.
+/// The file in which the Lambda functions find the pipeline's description. An environment variable could not hold it, since
+/// Lambda allows only 4 KB for those.
 const DESCRIPTION: &str = "pipeline.json";
-/// The wheels for systems unlike Lambda's also install a build for Lambda, under this name beside the
-/// command.
+/// The name of a second executable, built for Lambda. The wheels for platforms whose own `tailcar` would not run in Lambda,
+/// such as macOS, install it beside the command.
 const PROGRAM_IN_WHEEL: &str = "tailcar-bootstrap";
-/// Bundling this function also compiles the consumers' bytecode. SAM offers no step after it has built the
-/// consumers, but it builds this function after them.
+/// The Lambda function that SAM builds after all consumers. Building it also compiles the consumers to bytecode, since SAM
+/// offers no hook that runs after a consumer's build.
 const BUILT_LAST: &str = "OperatorFunction";
 /// Lambda's runtime `provided.al2023` has glibc 2.34, so the program must not need a newer one.
 const GLIBC_MINOR_MAX: u32 = 34;
@@ -40,7 +41,7 @@ pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the pipeline's description if this process was started from a bundle.
+/// Returns the pipeline's description if this process runs as a Lambda function, from a folder that [`write()`] has filled.
 pub fn own_description() -> Option<String> {
     let own = env::current_exe().ok().filter(|own| own.ends_with(PROGRAM))?;
     fs::read_to_string(own.with_file_name(DESCRIPTION)).ok()

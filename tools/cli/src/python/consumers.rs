@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use super::App;
 use crate::Error;
 
-/// How long a new process may take to import the pipeline. As in Lambda, that time does not count against an
-/// invocation.
+/// How long a new Python process may take to import the pipeline. As in Lambda, that time does not count towards the timeout of
+/// the invocation.
 const START_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Consumers {

@@ -1,7 +1,7 @@
-//! Under `manage.py tailcar`, asks Django how it logs in now.
+//! Asks Django for its current database credentials, if the command was started by `manage.py tailcar`.
 //!
-//! Each request for the login starts a new Python process, which reads Django's settings again. So no idle
-//! Django has to stay in memory between requests.
+//! Each request starts a new Python process, which reads Django's settings again. So no idle Django has to stay in memory
+//! between requests.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use super::app::{Handover, local_command};
 use crate::Error;
 
-/// How long the command waits for the new process to report Django's login. The process may have to import a
-/// large service, and then try each of the database's hosts in turn.
+/// How long the command waits for a new Python process to report Django's database credentials. The process may have to import
+/// a large service, and then try each of the database's hosts in turn.
 const ANSWER_TIME: Duration = Duration::from_mins(2);
 
 #[derive(Deserialize)]
@@ -26,7 +26,7 @@ enum Answer {
 }
 
 pub struct Django {
-    /// A digest of the login in Django's settings.
+    /// A digest of the database credentials in Django's settings.
     settings: watch::Sender<String>,
 }
 
@@ -35,8 +35,8 @@ impl Django {
         Some(Self { settings: watch::Sender::new(Handover::read()?.settings?) })
     }
 
-    /// Returns a receiver for the digest of Django's login settings. The digest changes when a new process
-    /// reads other settings than the running processes have read.
+    /// Returns a receiver for a digest of the database credentials in Django's settings. The digest changes when `url` finds
+    /// that the settings have new credentials, which the Python processes that are already running do not know.
     pub fn settings(&self) -> watch::Receiver<String> {
         self.settings.subscribe()
     }

@@ -1,8 +1,7 @@
 //! Support for pipelines in Python. Only their handlers run in Python, and this command does the rest.
 //!
-//! `app` names a pipeline, and starts its interpreter. `consumers` runs the handlers of `tailcar run`.
-//! `bundle` and `bytecode` prepare a stack's functions during `sam build`. `django` asks Django for its login
-//! to the database.
+//! `app` names a pipeline, and starts its interpreter. `consumers` runs the handlers of `tailcar run`. `bundle` and `bytecode`
+//! prepare the Lambda functions during `sam build`. `django` asks Django for its database credentials.
 
 mod app;
 pub mod bundle;

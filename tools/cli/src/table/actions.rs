@@ -6,13 +6,13 @@ use tailcar::repair::operator::wire::{Entry, Report};
 use super::jobs::job_list;
 use super::layout::{cell, plain};
 
-/// Formats a preview: the first of the jobs that the action would change, and its outcomes. A stack of 0.1.0
-/// does not describe the jobs, so there only the outcomes appear.
+/// Formats a preview: the first few jobs that the action would change, and its outcomes. The API of release 0.1.0 does not
+/// describe the jobs, so if that release is deployed, only the outcomes appear.
 pub fn preview(report: &Report) -> String {
     with_jobs(report.jobs.as_deref().unwrap_or_default(), report.done().len(), &outcomes(report))
 }
 
-/// Formats the preview of an action on `wanted` jobs. `described` has the first of them, which are listed.
+/// Formats the preview of an action on `wanted` jobs. Only the first few of those are listed, which are given in `described`.
 pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
     let jobs = job_list(described, "");
     let jobs = match described.len() {

@@ -62,8 +62,8 @@ fn with_short_error(row: &Value) -> Value {
     short
 }
 
-/// Makes the job's `state` more exact if its lease has ended or it is snoozed. The API reports those facts in
-/// separate fields, since the released names of the states do not cover them.
+/// Makes the job's `state` more exact if its lease has ended, or if its handler has snoozed it. The API reports these two facts
+/// in separate fields, because adding values to `state` would break existing clients.
 fn with_exact_state(job: &Value) -> Value {
     let mut marked = job.clone();
     if job["lease_ended"] == true {
@@ -99,8 +99,8 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         &["redrive_generation", "attempt", "failed_at", "error"],
         "No failed attempts.",
     );
-    // The API explains why a job is waiting. There is no such reason for a finished job, or from a stack
-    // before 0.1.4.
+    // In `reason`, the API explains why a job is waiting. The field is missing for a finished job, and if the deployed release
+    // is older than 0.1.4.
     let reason = seen["reason"].is_object().then(|| problem(&seen["reason"]));
     [Some(record(&job, &fields, width())), reason, Some(failures)]
         .into_iter()

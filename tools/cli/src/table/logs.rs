@@ -1,10 +1,11 @@
-//! Formats the audit log and the quarantine. The API lists only the newest entries of each.
+//! Formats the audit log, and the quarantine, which holds dead-letter messages that belong to no job. The API lists only the
+//! newest entries of each.
 
 use serde_json::Value;
 
 use super::layout::{items, table};
 
-/// The most entries that the API returns from the audit log or the quarantine.
+/// The most entries that the API returns from the audit log, or from the list of quarantined messages.
 const NEWEST_MAX: usize = 100;
 
 /// Formats the audit log. Previews are left out, since they changed nothing.

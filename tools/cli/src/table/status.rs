@@ -19,8 +19,8 @@ pub fn status(now: &Value) -> String {
     }
     let mut parts: Vec<_> = items(&now["problems"]).iter().map(problem).collect();
     if now["problems"].is_null() {
-        // A stack of an earlier release reports no list of problems, so show each destination's `trouble`
-        // instead.
+        // The API of an earlier release reports no list of problems. Show each destination's field `trouble` instead, which
+        // says why nothing is sent to its queue.
         columns.push("trouble");
     } else if parts.is_empty() {
         let has_retries = items(&now["destinations"]).iter().any(|each| each["retrying"].as_u64() > Some(0));
@@ -32,8 +32,8 @@ pub fn status(now: &Value) -> String {
     parts.join("\n\n")
 }
 
-/// Describes the last measurement of a backlog that is too large for the table, whose counts stop at
-/// `COUNT_MAX`. Returns `None` for a smaller backlog.
+/// Returns a sentence with the last measured size of a destination's backlog, if the table cannot show that size because its
+/// counts stop at `COUNT_MAX`. Returns `None` for a smaller backlog.
 fn large_backlog(destination: &Value, read_at: &Value) -> Option<String> {
     let backlog = &destination["backlog"];
     let jobs = backlog["jobs"]
@@ -88,8 +88,8 @@ pub fn workers(found: &Value) -> String {
         "seen_at",
         "health",
     ];
-    // Show a worker's health only where it says more than its state does. The column then disappears if it is
-    // empty for all workers.
+    // Show a worker's health only where it says more than its state does. The table leaves out the column `health` if that
+    // makes it empty for all workers.
     let mut listed = found["workers"].clone();
     for worker in listed.as_array_mut().into_iter().flatten() {
         if worker["health"] == worker["state"]

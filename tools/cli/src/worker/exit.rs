@@ -1,4 +1,5 @@
-//! How the worker learns that a process has ended: from the kernel, or from the fork server that is its parent.
+//! How the worker learns that a child process has ended. The kernel reports a process that the worker has spawned. With
+//! `--preload`, the processes are forked by a helper process, the fork server, which reports their ends.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -16,14 +17,14 @@ pub(super) enum Exit {
     Spawned(Child),
     /// The process was forked. The fork server, which is its parent, writes its wait status to this socket.
     Forked(UnixStream),
-    /// The process has outlived its fork server, so its end can be detected only by polling.
+    /// The process has outlived its parent, the fork server. Nobody reports its end, so the worker has to poll for that.
     Orphaned,
     Ended(Option<ExitStatus>),
 }
 
 impl Exit {
-    /// Waits for the process to end, and returns its status, or `None` if that was lost with the fork server.
-    /// This is cancel safe.
+    /// Waits for the process to end, and returns its exit status. The status is `None` if it is unknown, as when the process
+    /// was forked and its parent has died before it. This is cancel safe.
     pub async fn wait(&mut self, id: Pid) -> Option<ExitStatus> {
         loop {
             *self = match self {
@@ -38,7 +39,8 @@ impl Exit {
                 }
                 Self::Orphaned => {
                     while test_kill_process(id).is_ok() {
-                        // A worker that is its container's first process has inherited the orphan, and must reap it.
+                        // If the worker is PID 1 of a container, it has become the orphan's parent and must reap it. Otherwise
+                        // the zombie would keep this loop going for ever.
                         let _ = waitpid(Some(id), WaitOptions::NOHANG);
                         sleep(ORPHAN_POLL_INTERVAL).await;
                     }

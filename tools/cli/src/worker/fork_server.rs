@@ -1,7 +1,8 @@
-//! With `--preload`, keeps one process that has imported the pipeline, and from which the others are forked.
+//! With `--preload`, keeps the *fork server* running. That is a Python process which has imported the pipeline, and forks the
+//! processes that run the jobs.
 //!
-//! Each forked process has its own socket, process group and *lifeline*, the pipe through which it notices
-//! that the worker has died. None depends on the fork server, so no job notices when that is replaced.
+//! Each forked process has its own socket, process group and *lifeline*, the pipe through which it notices that the worker has
+//! died. So none of them depends on the fork server, and replacing the fork server disturbs no job.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -34,8 +35,8 @@ impl ForkServer {
         (Self(sender), keep_running(requests, pool, options))
     }
 
-    /// Returns a newly forked process, or `None` if the fork has failed. It waits for as long as the fork
-    /// server cannot start.
+    /// Returns a newly forked process, or `None` if the fork has failed. If no fork server is running, this waits until one has
+    /// started.
     pub async fn fork(&self) -> Option<Process> {
         let (reply, forked) = oneshot::channel();
         self.0.send(reply).ok()?;

@@ -1,9 +1,8 @@
 //! Shares one process among the tasks that drive [its threads](super::thread), and decides when it ends.
 //!
-//! One task owns the process. It writes the threads' messages to it, and passes each response on to the
-//! thread that it is for. The process is ended when it fails, or when no thread holds a [`KeepAlive`] any
-//! more. A thread whose job cannot be stopped drops its `KeepAlive`, so such a job is killed with its process
-//! as soon as the other jobs have ended.
+//! One task owns the process. It writes the threads' messages to it, and passes each response on to the thread that it is for.
+//! The process is ended when it fails, or when no thread holds a [`KeepAlive`] any more. A thread whose job cannot be stopped
+//! drops its `KeepAlive`, so that job is killed with the process as soon as the process's other jobs have ended.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -27,8 +26,7 @@ pub(super) enum Phase {
 }
 
 enum Request {
-    /// Writes a line to the process. The sender gets a value once the line is written, and is dropped if that
-    /// fails.
+    /// Writes a line to the process. The oneshot channel gets a value once the line is written, and is closed if writing fails.
     Write(String, oneshot::Sender<()>),
     Interrupt,
 }
@@ -42,20 +40,19 @@ pub(super) struct Link {
     phase: watch::Sender<Phase>,
     /// How the process has failed, if it has, worded to continue a sentence that begins with "a process".
     fault: OnceLock<String>,
-    /// When the process is killed if it has not exited. By then, the last job that was stopped has had its
-    /// time to clean up.
+    /// When the process is killed if it has not exited. This is late enough for every job that was told to stop to clean up.
     kill_at: Mutex<Option<Instant>>,
     offers: AtomicU64,
     jobs: AtomicU64,
 }
 
-/// What one thread gets from its link: its responses, and its hold on the process. The channel closes only
-/// after the process and all programs that it started have ended.
+/// What the task that drives one thread of a process gets: a channel with that thread's responses, and a guard that keeps the
+/// process running. The channel closes only after the process and all programs that it started have ended.
 pub(super) type Inbox = (mpsc::UnboundedReceiver<Answer>, KeepAlive);
 
 impl Link {
-    /// Returns the link, an inbox for each thread, and a future that owns the process and completes when the
-    /// process has ended.
+    /// Shares `process` among the tasks that drive its threads. Returns their common handle, an inbox for each thread, and a
+    /// future that owns the process and completes when the process has ended.
     pub fn new(mut process: Process, threads: usize) -> (Arc<Self>, Vec<Inbox>, impl Future<Output = ()>) {
         let ((requests, unwritten), alive) = (mpsc::unbounded_channel(), watch::Sender::new(()));
         let inbox = |(sender, answers)| (sender, (answers, alive.subscribe()));
@@ -113,8 +110,8 @@ impl Link {
         }
     }
 
-    /// Queues the message at once, even if the future is dropped. The future returns whether the message was
-    /// written to the process.
+    /// Queues `message` for the child process at once, even if the returned future is dropped. The future says whether the
+    /// message was written to the process.
     pub fn send<M: serde::Serialize>(&self, message: &M) -> impl Future<Output = bool> + use<M> {
         let (sender, written) = oneshot::channel();
         if let Ok(line) = serde_json::to_string(message) {
@@ -127,7 +124,7 @@ impl Link {
         drop(self.requests.send(Request::Interrupt));
     }
 
-    /// Returns a future that completes at the thread's first `pong` message after this call.
+    /// Returns a future that completes when `thread` next sends `pong`, its response to a `ping` or `stop` message.
     pub fn pong(&self, thread: usize) -> impl Future<Output = ()> {
         self.pongs[thread].notified()
     }
@@ -136,7 +133,8 @@ impl Link {
         *self.phase.borrow()
     }
 
-    /// Moves on to `phase`, and never back. Returns whether that has changed anything.
+    /// Moves the process on to `phase`, unless it is in that phase or a later one already. Returns whether the phase has
+    /// changed.
     pub fn advance(&self, phase: Phase) -> bool {
         self.phase.send_if_modified(|now| std::mem::replace(now, phase.max(*now)) < phase)
     }
@@ -145,8 +143,8 @@ impl Link {
         drop(self.phase.subscribe().wait_for(|now| *now >= phase).await);
     }
 
-    /// Retires the process, and has it killed at `deadline` once no thread needs it. Of several deadlines,
-    /// the latest counts.
+    /// Gives the process no more jobs, and has it killed at `deadline`, or later if one of its threads still runs a job. If
+    /// this is called with several deadlines, the latest counts.
     pub fn kill_by(&self, deadline: Instant) {
         let mut kill_at = self.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
         *kill_at = kill_at.max(Some(deadline));
@@ -157,8 +155,8 @@ impl Link {
         self.fault.get().map(String::as_str)
     }
 
-    /// Counts a thread's offer to take a job, and returns how many there have been. Each offer can become a
-    /// job, so `--max-jobs` has to limit the offers.
+    /// Counts that a thread of this process is about to wait for a job, and returns the total so far. `--max-jobs` limits this
+    /// total and not the jobs that have started, since every waiting thread may be given a job.
     pub fn count_offer(&self) -> u64 {
         self.offers.fetch_add(1, Ordering::Relaxed) + 1
     }

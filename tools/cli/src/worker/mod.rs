@@ -1,8 +1,8 @@
-//! `tailcar worker`: the crate's worker, with its handlers in a pool of child processes.
+//! `tailcar worker`: runs a `tailcar::Worker` whose handlers are in Python, in a pool of child processes.
 //!
-//! This process claims jobs, renews their leases, records their outcomes and runs the maintenance. A child
-//! completes a job only within the handler's own transaction. So whatever a handler does to its process, the
-//! leases are still renewed, and the jobs of other processes go on.
+//! This process claims jobs, renews their leases, records their outcomes and runs the maintenance. A child only runs handlers,
+//! and marks a job as done itself only if the handler has a transaction. So whatever a handler does to its process, the leases
+//! are still renewed, and the jobs of other processes go on.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -76,8 +76,8 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
     let pool = Arc::new(pool);
     let mut worker = foreign::worker(db, description, Arc::clone(&pool) as _);
     if pool.main_kind == Kind::Threaded {
-        // Jobs with a transaction run only in solo processes, so claim no more of them than there are such
-        // processes. Further jobs would only wait here, while another worker may have a process free.
+        // A job with a transaction needs a process to itself, even with `--threads`. So claim no more such jobs of a
+        // destination than `--processes`. Further jobs would only wait here, while another worker may have a process free.
         for destination in pool.described.transactional_destinations().filter(|name| options.runs(name)) {
             worker = worker.concurrency(destination, options.processes.into());
         }
@@ -90,7 +90,7 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
         tokio::spawn(axum::serve(listener, worker.monitoring()).into_future());
     }
     if let Some(console) = console {
-        // The console has its own connections, so that a team's searches delay no claim.
+        // The console has its own connection pool, so that people's searches in it do not delay the claiming of jobs.
         tokio::spawn(console.listen(Target::Database(database.unchecked_pages())).await?);
     }
 

@@ -1,13 +1,12 @@
 //! Hands each claimed job to an idle thread of one of the worker's processes.
 //!
-//! Each idle thread makes an [`Offer`], and the worker claims only as many jobs as there are offers. Without
-//! `--threads` all processes are [solo](Kind::Solo), which means that each runs one job at a time, and there
-//! is only one queue.
+//! Each idle thread registers itself with an [`Offer`], and the worker claims only as many jobs as there are idle threads.
+//! Without `--threads` all processes are [solo](Kind::Solo), which means that each runs one job at a time, and there is only
+//! one queue of idle threads.
 //!
-//! With `--threads`, only the offers of threaded processes count towards claiming, since the worker learns a
-//! job's type only by claiming it. A job that needs a process to itself then waits in a second queue, for
-//! which solo processes are started on demand. So neither kind of job ever waits for a process that the other
-//! kind is using.
+//! With `--threads`, the worker claims jobs only for the idle threads of threaded processes, since it learns a job's type only
+//! by claiming it. A job that turns out to need a process to itself waits in a second queue, for which solo processes are
+//! started on demand. So neither kind of job ever waits for a process that the other kind is using.
 
 use std::collections::BTreeMap;
 use std::io::PipeReader;
@@ -48,19 +47,20 @@ pub(super) struct Dispatch {
 
 pub(super) struct Pool {
     pub described: Described,
-    /// The kind of process that is always running, and whose threads the worker claims jobs for.
+    /// The kind of process that is always running. The worker claims one job for each idle thread of such a process. Processes
+    /// of the other kind are started only when a job needs one.
     pub main_kind: Kind,
     solo: Queue,
     threaded: Queue,
     capacity: Capacity,
-    /// A job that goes to a solo process leaves the thread idle for which it was claimed, so the worker may
-    /// claim a substitute. This limits the number of such extra claims.
+    /// With `--threads`, a job is claimed for an idle thread, but may turn out to need a process to itself. The thread then
+    /// stays idle, so the worker may claim another job for it. This semaphore limits the number of such extra claims.
     substitutes: Semaphore,
     /// Why a process has failed to start, if the cause is permanent, such as an error in the user's code.
     mistake: watch::Sender<Option<String>>,
     /// Every process inherits this pipe, whose other end is closed when the worker begins to shut down.
     pub shutdown: PipeReader,
-    /// Under `manage.py`, a digest of the login in Django's settings. Processes are replaced when it changes.
+    /// Under `manage.py`, a digest of the database credentials in Django's settings. Processes are replaced when it changes.
     pub settings: Option<watch::Receiver<String>>,
     is_over: watch::Sender<bool>,
 }
@@ -92,7 +92,7 @@ impl Pool {
         }
     }
 
-    /// Offers an idle thread for the next job. `thread` is the thread's number within its process.
+    /// Registers an idle thread, so that it can be given the next job. `thread` is the thread's number within its process.
     pub fn offer(&self, kind: Kind, thread: usize) -> Offer<'_> {
         let (queue, (sender, dispatch)) = (self.queue(kind), oneshot::channel());
         let key = (thread, queue.offers.fetch_add(1, Ordering::Relaxed));
@@ -109,8 +109,8 @@ impl Pool {
         }
     }
 
-    /// Adds to the error of a job whose process has died or stalled what follows from that. Without `--threads` every job has a
-    /// process to itself anyway, so nothing is added.
+    /// Takes the `error` of a job whose process has died or stalled, and appends that the job's next attempts will run in a
+    /// process of their own. Without `--threads` every job has a process to itself anyway, so nothing is appended.
     pub fn with_consequence(&self, error: &str) -> String {
         match self.main_kind {
             Kind::Threaded => format!("{error}; any further attempt gets a process to itself"),
@@ -118,8 +118,8 @@ impl Pool {
         }
     }
 
-    /// Returns a future that completes when the login in Django's settings differs from what it is now. A
-    /// process reads the settings only at its start, so it then has to be replaced.
+    /// Returns a future that completes when the database credentials in Django's settings differ from the present ones. A
+    /// Python process reads the settings only at its start, so it then has to be replaced.
     pub fn until_outdated(&self) -> impl Future<Output = ()> + use<> {
         let settings = self.settings.as_ref().map(|settings| (settings.borrow().clone(), settings.clone()));
         async move {
@@ -149,7 +149,8 @@ impl Pool {
         *self.is_over.borrow()
     }
 
-    /// Runs `work`, unless the pool ends first.
+    /// Runs `work`, and returns its result. Returns `None` if [`Self::end`] is called first, as it is when the worker shuts
+    /// down.
     pub async fn unless_over<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut is_over = self.is_over.subscribe();
         tokio::select! {
@@ -169,8 +170,8 @@ impl Pool {
     async fn dispatch(&self, job: Assignment) -> JobResult {
         let is_solo = job.needs_own_process || self.described.has_transaction(&job.job_type);
         let kind = if is_solo { Kind::Solo } else { self.main_kind };
-        // This job goes to a solo process, so the thread that it was claimed for stays idle. Let the worker
-        // claim another job for that thread.
+        // If the kinds differ, this job needs a process to itself, and the thread that it was claimed for stays idle. Let the
+        // worker claim another job for that thread.
         let substitute = if kind == self.main_kind { None } else { self.substitutes.try_acquire().ok() };
         let _substitute = substitute.map(|permit| (permit, self.capacity.add()));
 
@@ -200,8 +201,9 @@ impl Processes for Pool {
     }
 }
 
-/// Orders the idle threads: first by a thread's number within its process, and then by the age of its offer.
-/// Taking the lowest key first spreads jobs evenly over the processes, and leaves unneeded threads unstarted.
+/// Orders the idle threads: first by a thread's number within its process, and then by how long it has been idle. Taking the
+/// lowest key first spreads jobs evenly over the processes. It also saves threads, since a process starts a thread only for
+/// that thread's first job.
 type Key = (usize, u64);
 type IdleThread = (oneshot::Sender<Dispatch>, Option<CapacityGuard>);
 
@@ -210,7 +212,7 @@ type IdleThread = (oneshot::Sender<Dispatch>, Option<CapacityGuard>);
 struct Queue {
     idle: Mutex<BTreeMap<Key, IdleThread>>,
     offers: AtomicU64,
-    /// The job that has waited longest holds this lock, and the others queue for it.
+    /// Jobs that wait for a thread queue for this lock, so that they get one in the order of their arrival.
     turn: tokio::sync::Mutex<()>,
     offered: Notify,
     wanted: Notify,
@@ -235,8 +237,8 @@ impl Queue {
     }
 }
 
-/// An idle thread's offer to take a job. Dropping the offer withdraws it. If a job has already arrived and
-/// is dropped with it, that job counts as not started.
+/// A thread's entry in the queue of idle threads, through which it receives its next job. Dropping this removes the entry. If a
+/// job has already arrived and is dropped with it, that job counts as not started.
 pub(super) struct Offer<'a> {
     queue: &'a Queue,
     key: Key,

@@ -21,8 +21,8 @@ use super::exit::Exit;
 use super::options::LogFormat;
 use super::protocol::{Message, Start, VERSION};
 
-/// How long a process that is told to end gets for its `finally` blocks and its last reports, before it is
-/// killed.
+/// How long a process that is told to end gets before it is killed. It needs that time to run Python's `finally` blocks, and to
+/// send what libraries such as Sentry have buffered.
 pub(super) const STOP_TIME: Duration = Duration::from_secs(3);
 /// After a process's socket has closed, how long to wait for its exit; and after its exit, how long to wait
 /// for its last messages.
@@ -38,7 +38,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts a Python process. With `--preload`, that process becomes the fork server.
+    /// Starts a Python process. With `--preload` it runs no jobs itself, and instead forks the processes that do.
     pub async fn start(options: &Options, shutdown: &PipeReader) -> io::Result<Self> {
         let ((ours, theirs), (lifeline, held)) = (socket_pair()?, io::pipe()?);
         // Clear close-on-exec, so that the child inherits both pipes.
@@ -62,8 +62,8 @@ impl Process {
         Ok(process)
     }
 
-    /// Asks this process, which must be the fork server, for a new process. If the future is cancelled, the
-    /// new process's lifeline closes, and so it ends itself.
+    /// Asks this process to fork, and returns the new process. It must be the fork server, which `--preload` starts. If the
+    /// future is cancelled, the `lifeline` pipe closes, and the new process notices that and kills itself.
     pub async fn fork(&mut self) -> io::Result<Self> {
         let ((ours, theirs), (lifeline, held)) = (socket_pair()?, io::pipe()?);
         let (mut status, their_status) = socket_pair()?;
@@ -76,8 +76,8 @@ impl Process {
         Ok(Self { exit, id, socket: BufReader::new(socket).lines(), _lifeline: lifeline })
     }
 
-    /// Sends a fork request with its three file descriptors. The socket's buffer always has room, since the
-    /// fork server has read all earlier requests.
+    /// Sends a fork request with its three file descriptors. `sendmsg` need not wait for room in the socket's buffer, since the
+    /// forking process has read all earlier requests.
     fn send_descriptors(&mut self, descriptors: &[OwnedFd; 3]) -> io::Result<()> {
         let descriptors = descriptors.each_ref().map(AsFd::as_fd);
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
@@ -118,15 +118,15 @@ impl Process {
         })
     }
 
-    /// Sends SIGINT, which makes a solo process stop its running handler.
+    /// Sends SIGINT. A process that runs one job at a time then stops its running handler.
     pub fn interrupt(&self) {
         if !matches!(self.exit, Exit::Ended(_)) {
             let _ = kill_process(self.id, Signal::INT);
         }
     }
 
-    /// Ends the process. It first gets `STOP_TIME` to exit by itself, since libraries send what they have
-    /// buffered at a normal exit.
+    /// Ends the process. It first gets `STOP_TIME` to exit by itself, since libraries such as Sentry send what they have
+    /// buffered only at a normal exit.
     pub async fn end(self) {
         self.end_by(Instant::now() + STOP_TIME).await;
     }

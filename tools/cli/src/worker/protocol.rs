@@ -1,5 +1,5 @@
-//! The messages between a worker and its children. The protocol is private. A change that a released Python
-//! library would not understand must raise `VERSION`.
+//! The messages between a worker and its child processes, which run the Python handlers. The protocol is private. A change that
+//! a released Python library would not understand must raise `VERSION`.
 //!
 //! Each message is a line of JSON on a socket, which is the child's standard input. The child's standard
 //! output and error are those of the worker.
@@ -15,8 +15,9 @@
 //! end of input   →      exits
 //! ```
 //!
-//! A child whose first job comes with a thread's number is threaded. All later messages in both directions have such a number,
-//! and each thread goes through the steps above by itself. In place of the signal, there are two more messages:
+//! A child runs its jobs in threads if its first job comes with a thread's number. All later messages in both directions then
+//! have such a number, and each thread goes through the steps above by itself. SIGINT cannot stop a single thread, so there are
+//! further messages:
 //!
 //! ```text
 //! stop           →      sets the job's stop signal, and cancels an async handler
@@ -24,9 +25,10 @@
 //!                ←      pong, to either, from the event loop if the job is waiting for that
 //! ```
 //!
-//! With `preload`, the child does not connect, and is a fork server once it is ready. A request is one byte with three
-//! descriptors: the new process's socket, its lifeline, and a socket to which the fork server writes its id and later its
-//! wait status, each in four big-endian bytes. The new process tries its login, and goes on as above.
+//! With `preload`, the child does not connect to the database. Once it is ready, it only forks new processes on request. A
+//! request is one byte with three file descriptors: the new process's socket, a pipe that closes when the worker dies, and a
+//! socket to which the child writes the new process's id and later its wait status, each in four big-endian bytes. The new
+//! process tries its database login, and goes on as above.
 
 use std::collections::BTreeSet;
 use std::os::fd::RawFd;
@@ -52,8 +54,8 @@ pub(super) struct Described {
     can_preload: bool,
     #[serde(default)]
     can_thread: bool,
-    /// Why the service would break in a forked process. The library reports this only if preloading is on by
-    /// default, and not if the user has asked for it.
+    /// Why the user's service would break in a forked process, if it would. The worker then logs this and turns `--preload`
+    /// off. The Python library reports it only if preloading is on by default, and not if the user has asked for it.
     pub fork_hazard: Option<String>,
     job_types: Vec<DescribedType>,
 }
@@ -66,8 +68,8 @@ struct DescribedType {
     has_transaction: bool,
     #[serde(default)]
     is_movable: bool,
-    /// The handler's timeout, in seconds. A solo child enforces it itself, and the worker steps in if the
-    /// child hangs or is threaded.
+    /// The handler's timeout, in seconds. A child process that runs one job at a time enforces it itself. The worker enforces
+    /// it if that child hangs, or if the child runs its jobs in threads.
     timeout: Option<f64>,
 }
 
@@ -116,17 +118,17 @@ pub(super) struct Start {
     /// The descriptor of a pipe that the child has inherited. When the pipe closes, the worker has gone, and
     /// the child kills its own process group.
     pub lifeline: RawFd,
-    /// The descriptor of a second inherited pipe, which closes when the worker begins to shut down. An older
-    /// library ignores it.
+    /// The descriptor of a second inherited pipe, which closes when the worker begins to shut down. Older releases of the
+    /// Python library ignore it.
     pub shutdown: RawFd,
     /// The length of a lease, in seconds.
     pub lease: u32,
     pub threads: u16,
     pub preload: bool,
-    /// Whether `--max-megabytes` is set. Only then does a forked child take the time to find out which of its
-    /// pages are shared.
+    /// Whether `--max-megabytes` is set. Only then does a forked child take the time to find out which of its memory pages it
+    /// shares with its parent, which do not count towards that limit.
     pub limits_memory: bool,
-    /// Whether the child should log JSON. An older library ignores this, and logs text.
+    /// Whether the child should log JSON. Older releases of the Python library ignore this, and log text.
     pub logs_json: bool,
 }
 
@@ -150,11 +152,11 @@ pub(super) enum Instruction<'a> {
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stop {
     Timeout,
-    /// The job was cancelled or taken over, or the grace time has ended.
+    /// The job was cancelled or taken over by another worker, or the grace period of the worker's shutdown has ended.
     Interrupt,
 }
 
-/// A message from a child to the worker. A solo child names no thread, which counts as thread 0.
+/// A message from a child process to the worker. A child that runs one job at a time leaves out `thread`, which is then 0.
 #[derive(Deserialize)]
 pub(super) struct Message {
     #[serde(default)]
@@ -186,8 +188,8 @@ pub(super) struct Refusal {
 }
 
 impl Refusal {
-    /// Passes a transient failure on to the code that renews the login. The worker's own connections stay
-    /// open after a password or token has expired, so a child can be the first to notice.
+    /// If the failure is transient, has the worker check its database credentials, and fetch new ones if need be. The worker's
+    /// own connections stay open after a password or token has expired, so a child process can be the first to notice.
     pub fn report(&self) {
         if self.is_passing {
             login::report_failure();
@@ -204,8 +206,8 @@ pub(super) struct Failed {
     /// How long the handler has asked its job to wait, in seconds.
     wait: Option<f64>,
     reason: Option<String>,
-    /// Whether the handler was cut off. Its threads and programs may then still be running, so its process
-    /// has to end.
+    /// Whether the handler was interrupted, as at its timeout. Threads and programs that it has started may then still be
+    /// running, so its process has to end.
     pub was_stopped: bool,
 }
 
@@ -230,8 +232,8 @@ impl From<Failed> for Failure {
             Kind::Busy => Self::busy(wait, error),
             Kind::GroupBusy => Self::group_busy(wait, error),
             Kind::Blocked => {
-                // The child may have been unable to log in, so have the login checked, as `Refusal::report`
-                // does.
+                // The child may have been unable to log in to the database. So have the worker check its credentials, and fetch
+                // new ones if they have expired.
                 login::report_failure();
                 ProcessError::Blocked(error).into()
             }

@@ -1,4 +1,4 @@
-//! Keeps one of the worker's `--processes` running: starts a process, and a new one whenever that is retired.
+//! Keeps one of the worker's `--processes` running: starts a process, and starts a new one whenever that takes no more jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,9 +30,9 @@ pub(super) async fn keep_filled(
     options: Arc<Options>,
     fork_server: Option<ForkServer>,
 ) {
-    // A threaded process that is retired may still have one long job, which must not leave all its other
-    // threads idle. So its successor starts beside it. At most one retired process is kept like that, since
-    // it may have been retired for using too much memory.
+    // A process is *retired* when it takes no more jobs. With threads, it may then still run one long job, and waiting for that
+    // would leave all its other threads unused. So its successor starts at once, beside it. At most one retired process is kept
+    // like that, since it may have been retired for using too much memory.
     let (threads, retired_max) = if kind == Kind::Threaded { (options.threads, 1) } else { (1, 0) };
     let turns: Vec<Arc<Mutex<()>>> = (0..threads).map(|_| Arc::default()).collect();
     let (mut processes, mut failures) = (JoinSet::new(), 0);

@@ -1,6 +1,7 @@
-//! The worker's side of one thread of a process: offers it to the pool, gives it a job, and stops that job if need be.
+//! The worker's side of one thread of a child process: waits for a job from the pool, gives it to the thread, and stops it if
+//! need be.
 //!
-//! A solo process has one such thread. Two rules hold for both kinds of process:
+//! A process that runs one job at a time counts as having one thread. Two rules hold for every process:
 //!
 //! - A job's outcome is reported only when its handler has ended, or its process has. Until then the worker keeps the claim,
 //!   so neither a retry nor the next job of its group can overtake it.
@@ -23,9 +24,11 @@ use super::pool::{Dispatch, JobResult, Kind, Pool};
 use super::process::STOP_TIME;
 use super::protocol::{Answer, Instruction, Stop, ToThread};
 
-/// How long the user's hook may take to exit after its job has ended. After that the process is retired.
+/// How long the user's hook, a context manager around each attempt, may take to exit after its job has ended. If it takes
+/// longer, the process is replaced.
 const HOOK_MAX: Duration = Duration::from_secs(30);
-/// A solo process that was started on demand exits after this long without a job.
+/// With `--threads`, extra processes are started for jobs that need a process to themselves. Such a process exits after this
+/// long without a job.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
@@ -58,10 +61,10 @@ impl Thread {
         Self { address, answers, keep_alive: Some(keep_alive), pool, options }
     }
 
-    /// Runs jobs on this thread until its process is retired.
+    /// Runs jobs on this thread until its process is retired, which means that it takes no more jobs.
     ///
-    /// It first locks `turn`, which the thread with the same number in a retired process may still hold. That
-    /// keeps the old process and its successor together within `--threads` jobs.
+    /// It first locks `turn`. The thread with the same number in the process that is being replaced holds that lock until its
+    /// last job has ended. So the old and the new process together never run more than `--threads` jobs.
     pub async fn serve(mut self, turn: Arc<Mutex<()>>) {
         let link = Arc::clone(&self.address.link);
         let _turn = tokio::select! {
@@ -97,8 +100,9 @@ impl Thread {
         }
     }
 
-    /// Waits until the thread reports that it is ready, which is after the job's hook has exited. The process
-    /// is retired if that takes too long, or if it has used too much memory.
+    /// Waits until the thread reports that it is ready for another job. It does so once the user's hook, a context manager
+    /// around each attempt, has exited. If that takes too long, or the process has used too much memory, the process gets no
+    /// more jobs and is replaced.
     async fn until_ready(&mut self) {
         let link = &self.address.link;
         match self.pool.unless_over(timeout(HOOK_MAX, self.answers.recv())).await {
@@ -117,7 +121,7 @@ impl Thread {
         link.advance(Phase::Retired);
     }
 
-    /// Runs one job, and stops it at its timeout, at a cancellation, or at the end of the grace period.
+    /// Runs one job, and stops it at its timeout, at a cancellation, or when the grace period of the worker's shutdown ends.
     /// Returns `None` if the handler has not begun.
     async fn run(&mut self, dispatch: &mut Dispatch) -> Option<JobResult> {
         let limit = dispatch.timeout.unwrap_or(Duration::MAX);
@@ -144,27 +148,28 @@ impl Thread {
             answer => self.outcome(answer).await?,
         };
         Some(match (outcome, stop) {
-            // An interrupt means a cancellation or a shutdown. After a cancellation nobody reads this
-            // outcome, so it can be worded for a shutdown, which costs the job no attempt.
+            // The job was interrupted because it was cancelled, or because the worker shuts down. After a cancellation nobody
+            // reads this outcome. So always report a shutdown, which does not count as one of the job's attempts.
             (Err(Failure::Transient(_)), Stop::Interrupt) => {
                 Err(ProcessError::Blocked(SHUT_DOWN.to_owned()).into())
             }
-            // The process did not respond, so another job may have blocked it, and this timeout costs no
-            // attempt. If this job is to blame, it will time out again when it runs alone, and that counts.
+            // The process did not respond to the request to stop, so another of its jobs may have blocked it. This timeout
+            // therefore does not count as an attempt. The job's next attempt gets a process to itself, and if it times out
+            // there too, that counts.
             (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.stalled()),
             (outcome, _) => outcome,
         })
     }
 
-    /// Tells the job to stop, and waits for its end. Returns its response, or `None` if its process ends
-    /// first, and whether the request reached the job in time.
+    /// Tells the job to stop, and waits for its end. Returns two values: the job's response, or `None` if its process ends
+    /// first, and whether the process has reacted to the request within `STOP_TIME`.
     async fn stop(&mut self, stop: Stop) -> (Option<Answer>, bool) {
         let (Address { link, kind, number }, deadline) = (self.address.clone(), Instant::now() + STOP_TIME);
         let pong = pin!(link.pong(number));
         match (kind, stop) {
             (Kind::Threaded, _) => self.address.tell(Instruction::Stop(stop)),
-            // A solo process raises the timeout in its handler by itself, so only a deadline for killing it
-            // is needed.
+            // A process that runs one job at a time raises the timeout in its handler by itself. The worker only has to kill it
+            // if it has not ended by the deadline.
             (Kind::Solo, Stop::Timeout) => link.kill_by(deadline),
             (Kind::Solo, Stop::Interrupt) => {
                 link.interrupt();
@@ -192,8 +197,8 @@ impl Thread {
         (self.answers.recv().await, was_heard)
     }
 
-    /// Converts the process's response into the job's outcome, and ends the process if it cannot be trusted
-    /// any more.
+    /// Converts the process's response into the job's outcome. It also ends the process if that has refused the job, has broken
+    /// the protocol, or has had its handler interrupted.
     ///
     /// `answer` is `None` if the process has ended without a response. The result is `None` if the handler
     /// has not begun.
@@ -216,7 +221,8 @@ impl Thread {
         outcome
     }
 
-    /// Retires the process, and returns when it has ended. Until then, a handler's threads and programs may still be running.
+    /// Gives the process no more jobs, and returns when it has ended. The caller has to wait for that, since threads and
+    /// programs that the handler has started may run until then.
     async fn end_process(&mut self) {
         self.address.link.advance(Phase::Retired);
         self.keep_alive = None;
@@ -247,9 +253,9 @@ impl Address {
         drop(self.link.send(&ToThread { thread: self.number, instruction }));
     }
 
-    /// Completes when another job of the process is stuck, and this thread has not responded to a ping for
-    /// `patience`. A stuck job may hold the interpreter's lock or block the event loop, and the other jobs
-    /// would then never end.
+    /// Completes when another job of the same process has ignored a request to stop, and this thread has then not responded to
+    /// a ping for `patience`. The other job may hold Python's interpreter lock or block the event loop, so that this thread's
+    /// job would never end.
     async fn until_blocked(&self, patience: Duration) {
         if self.kind == Kind::Solo {
             return pending().await;
