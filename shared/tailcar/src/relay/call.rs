@@ -33,9 +33,9 @@ impl<S: Sender> Pass<'_, S> {
             match self.attempt(&call).await {
                 Ok(answer) => {
                     self.state().answered = true;
-                    self.sort_answer(call, answer, &mut outcome);
+                    self.handle_reply(call, answer, &mut outcome);
                 }
-                Err(error) => calls.extend(self.sort_failure(call, &error, &mut outcome)),
+                Err(error) => calls.extend(self.handle_failure(call, &error, &mut outcome)),
             }
         }
         outcome
@@ -52,7 +52,7 @@ impl<S: Sender> Pass<'_, S> {
 
     /// Handles an SQS call that has failed as a whole. If one of several events is to blame, returns the call's two halves to
     /// be sent again, which narrows that event down. The second half comes first, because the caller pops from the end.
-    fn sort_failure(
+    fn handle_failure(
         &self,
         mut call: Vec<Outgoing>,
         error: &SendError,
@@ -101,7 +101,7 @@ impl<S: Sender> Pass<'_, S> {
     }
 
     /// Handles a call that SQS has answered with a result for each entry.
-    fn sort_answer(&self, call: Vec<Outgoing>, answer: SendReply, outcome: &mut SendOutcome) {
+    fn handle_reply(&self, call: Vec<Outgoing>, answer: SendReply, outcome: &mut SendOutcome) {
         let mut refused: HashMap<String, Refused> =
             answer.refused.into_iter().map(|refused| (refused.id.clone(), refused)).collect();
         for event in call {
@@ -143,7 +143,7 @@ impl<S: Sender> Pass<'_, S> {
     }
 
     /// Records in the outbox which events were sent, postponed or found unsendable, and adds their numbers to the report.
-    pub(super) async fn settle(&self, outcome: &SendOutcome) -> Result<(), crate::Error> {
+    pub(super) async fn record_outcome(&self, outcome: &SendOutcome) -> Result<(), crate::Error> {
         let (lane, db) = (self.lane, self.lane.db);
         if !outcome.sent.is_empty() {
             let marked = outbox::mark_published(db, &outcome.sent).await?;

@@ -25,7 +25,7 @@ use super::burial::Unsendable;
 use super::lane::{Lane, Stop};
 use super::lease::{self, LaneWrite, Lease};
 use super::outbox::{self, Bounds, Cursor, Event, EventKey, Postponed};
-use super::rhythm::PASS_MAX;
+use super::poll_schedule::PASS_MAX;
 use super::sender::Sender;
 
 /// The limits of one read from the outbox. Each destination needs up to ten times these bytes in memory, for its batches in
@@ -84,7 +84,7 @@ pub(super) async fn pass<S: Sender>(
     // Keep to a single `buffer_unordered`. With a second buffer, a read might not be polled while it holds a database
     // connection, and a batch that needs that connection to record its results would wait for ever.
     stream::unfold(true, |more| pass_ref.read(more))
-        .map(|events| pass_ref.send_and_settle(events))
+        .map(|events| pass_ref.send_and_record(events))
         .buffer_unordered(if lane.is_fifo() { 1 } else { BATCHES })
         .for_each(|()| std::future::ready(()))
         .await;
@@ -162,7 +162,7 @@ impl<'a, S: Sender> Pass<'a, S> {
     }
 
     async fn try_read(&self) -> Result<(Vec<Event>, bool), Stop> {
-        self.keep_lane().await?;
+        self.renew_lease_if_due().await?;
         let Some(gate) = self.admit().await.map_err(Stop::Database)? else { return Ok((Vec::new(), false)) };
         let (cursor, began) = (self.state().position.cursor, Instant::now());
         let bounds = if self.probes { PROBE } else { READ };
@@ -207,7 +207,7 @@ impl<'a, S: Sender> Pass<'a, S> {
 
     /// Renews the relay's lease on the destination once a third of it is over. This is called before each read and each SQS
     /// call, so that the lease does not end during a slow call.
-    async fn keep_lane(&self) -> Result<(), Stop> {
+    async fn renew_lease_if_due(&self) -> Result<(), Stop> {
         let lease = self.lane.settings.lease;
         {
             // Set the time before the renewal, so that no concurrent caller renews too. If the renewal fails, sending stops
@@ -226,13 +226,13 @@ impl<'a, S: Sender> Pass<'a, S> {
     }
 
     /// Sends a batch of events, and records the results in the outbox. An error stops all further reads and sends.
-    async fn send_and_settle(&self, events: Vec<Event>) {
-        if let Err(stop) = self.try_send_and_settle(events).await {
+    async fn send_and_record(&self, events: Vec<Event>) {
+        if let Err(stop) = self.try_send_and_record(events).await {
             self.stop(stop);
         }
     }
 
-    async fn try_send_and_settle(&self, events: Vec<Event>) -> Result<(), Stop> {
+    async fn try_send_and_record(&self, events: Vec<Event>) -> Result<(), Stop> {
         if events.is_empty() {
             return Ok(());
         }
@@ -249,7 +249,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         } else {
             self.send_all(outgoing, &mut outcome).await;
         }
-        self.settle(&outcome).await.map_err(Stop::Database)
+        self.record_outcome(&outcome).await.map_err(Stop::Database)
     }
 
     /// Sends the first event of each ordering key, then the second, and so on. If an event is not accepted, the later events of
@@ -273,7 +273,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         let calls = batch::pack(outgoing).into_iter().take(if self.probes { 1 } else { usize::MAX });
         let sends = calls.map(|call| async {
             let _permit = self.in_flight.acquire().await;
-            if let Err(stop) = self.keep_lane().await {
+            if let Err(stop) = self.renew_lease_if_due().await {
                 self.stop(stop);
             }
             self.send(call).await

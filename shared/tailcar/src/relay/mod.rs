@@ -20,7 +20,7 @@
 //! | `sender` | is the interface to a queue |
 //! | `admission` | makes waiting jobs due when their concurrency and rate limits allow it |
 //! | `watch` | polls all destinations at once, and wakes the loops that have work |
-//! | `rhythm` | decides when to poll a destination again |
+//! | `poll_schedule` | decides when to poll a destination again |
 //! | `on_demand` | with `Profile=on-demand`, ends the invocation once no work is left or expected |
 //! | `duty` | with that profile, chooses the one invocation that keeps running, and asks whether work is expected |
 
@@ -35,8 +35,8 @@ mod lane;
 pub mod lease;
 mod on_demand;
 pub mod outbox;
+pub(crate) mod poll_schedule;
 mod report;
-pub(crate) mod rhythm;
 mod run_time;
 pub mod sender;
 mod settings;
@@ -118,7 +118,7 @@ impl<S: Sender> Relay<S> {
         }
         let run = async { Box::pin(self.run_for(&time)).await.inspect_err(|_| time.end()) };
         let (report, failures) =
-            join(run, on_demand.attend(&self.db, &duty, step, &time, &self.sender)).await;
+            join(run, on_demand.stay_while_needed(&self.db, &duty, step, &time, &self.sender)).await;
         if failures > 0 {
             count_failure();
         }

@@ -57,7 +57,7 @@ impl OnDemand {
 
     /// Keeps checking whether the relay is needed, beginning with `step`, and ends `time` early if it is not. Returns how many
     /// statements have failed.
-    pub(super) async fn attend(
+    pub(super) async fn stay_while_needed(
         &self,
         db: &PgPool,
         duty: &Duty<'_>,

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::rhythm::{IDLE_POLL, PASS_MAX, Rhythm};
+use super::poll_schedule::{IDLE_POLL, PASS_MAX, PollSchedule};
 use super::run_time::RunTime;
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -27,7 +27,7 @@ const SLOW_POLL: Duration = Duration::from_secs(1);
 /// would hold up the others.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// How long polling is suspended after an error. Meanwhile each destination's loop is woken every second, to read for itself.
-const BREAK: Duration = Duration::from_secs(10);
+const SUSPENSION: Duration = Duration::from_secs(10);
 
 /// The destinations that had something to do at the last poll.
 pub(super) type Due = watch::Receiver<Vec<String>>;
@@ -36,14 +36,14 @@ pub(super) struct Watch<'a> {
     db: &'a PgPool,
     destinations: &'a [String],
     time: &'a RunTime,
-    rhythm: Rhythm,
-    break_until: Instant,
+    schedule: PollSchedule,
+    suspended_until: Instant,
     /// The connection of the last poll. It is kept, because the pool would test it with an extra statement each time.
     connection: Option<PoolConnection<Postgres>>,
 }
 
 /// The result of one poll.
-struct Look {
+struct PollResult {
     due: Option<Vec<String>>,
     /// Whether another relay polls all these destinations too, and will keep running for longer than this one.
     is_relieved: bool,
@@ -51,7 +51,14 @@ struct Look {
 
 impl<'a> Watch<'a> {
     pub fn new(db: &'a PgPool, destinations: &'a [String], time: &'a RunTime) -> Self {
-        Self { db, destinations, time, rhythm: Rhythm::new(), break_until: Instant::now(), connection: None }
+        Self {
+            db,
+            destinations,
+            time,
+            schedule: PollSchedule::new(),
+            suspended_until: Instant::now(),
+            connection: None,
+        }
     }
 
     /// Polls repeatedly, and sends the names of the destinations with due work to their sending loops through `lanes`. It
@@ -61,8 +68,8 @@ impl<'a> Watch<'a> {
             warn!(error = %Chain(&error), "other relays and workers were not told that this relay runs");
         }
         loop {
-            let (due, pause) = match self.look_unless_on_break().await {
-                Some(Look { due, is_relieved }) => {
+            let (due, pause) = match self.poll_unless_suspended().await {
+                Some(PollResult { due, is_relieved }) => {
                     (due.unwrap_or_default(), if is_relieved { SLOW_POLL } else { IDLE_POLL })
                 }
                 None => (self.destinations.to_vec(), SLOW_POLL),
@@ -100,46 +107,46 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    async fn look_unless_on_break(&mut self) -> Option<Look> {
-        if Instant::now() < self.break_until {
+    async fn poll_unless_suspended(&mut self) -> Option<PollResult> {
+        if Instant::now() < self.suspended_until {
             return None;
         }
-        let look = self.look().await;
-        if let Err(error) = &look {
+        let polled = self.poll().await;
+        if let Err(error) = &polled {
             warn!(error = %Chain(error), "the outbox could not be watched; each lane looks for itself");
-            self.break_until = Instant::now() + BREAK;
+            self.suspended_until = Instant::now() + SUSPENSION;
         }
-        look.ok()
+        polled.ok()
     }
 
-    async fn look(&mut self) -> Result<Look, Error> {
+    async fn poll(&mut self) -> Result<PollResult, Error> {
         let mut connection = match self.connection.take() {
             Some(kept) => kept,
             None => self.db.acquire().await?,
         };
-        let (began, rescans) = (Instant::now(), self.rhythm.is_rescan_due());
+        let (began, rescans) = (Instant::now(), self.schedule.is_rescan_due());
         // Most polls read only the events that became due recently, and so skip the dead row versions before them in the index.
         // An occasional rescan reads from the start, to find events that were committed late.
         let recent = (!rescans).then_some(PASS_MAX);
-        let Ok(look) = timeout(ANSWER_MAX, self.ask(&mut connection, recent)).await else {
+        let Ok(polled) = timeout(ANSWER_MAX, self.ask(&mut connection, recent)).await else {
             drop(connection.detach());
             return Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into());
         };
         if rescans {
-            self.rhythm.rescanned(began, began.elapsed());
+            self.schedule.rescanned(began, began.elapsed());
         }
         // Keep the connection for the next poll only if no destination has work and the pool can spare it. Otherwise a loop
         // that sends events might have to wait for a connection.
         let has_spare = self.db.num_idle() > 0 || self.db.size() < self.db.options().get_max_connections();
-        if has_spare && look.as_ref().is_ok_and(|look| look.due.is_none()) {
+        if has_spare && polled.as_ref().is_ok_and(|polled| polled.due.is_none()) {
             self.connection = Some(connection);
         }
-        look
+        polled
     }
 
-    async fn ask(&self, db: &mut PgConnection, recent: Option<Duration>) -> Result<Look, Error> {
-        let look = sqlx::query_as!(
-            Look,
+    async fn ask(&self, db: &mut PgConnection, recent: Option<Duration>) -> Result<PollResult, Error> {
+        let query = sqlx::query_as!(
+            PollResult,
             r#"
             -- watch::ask
             select tailcar_outbox.tailcar_due_destinations($1, $2) as due,
@@ -151,6 +158,6 @@ impl<'a> Watch<'a> {
             recent.map(interval),
             interval(self.time.left() + SLOW_POLL),
         );
-        Ok(look.fetch_one(db).fault_point("watch::ask").await?)
+        Ok(query.fetch_one(db).fault_point("watch::ask").await?)
     }
 }

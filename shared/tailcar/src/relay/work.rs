@@ -13,8 +13,8 @@ use tracing::{info, warn};
 use super::drain::{self, ReadPosition};
 use super::lane::{Lane, Stop};
 use super::lease::{self, LaneWrite, Lease, Taken};
+use super::poll_schedule::PollSchedule;
 use super::report::{Ending, LaneReport};
-use super::rhythm::Rhythm;
 use super::sender::Sender;
 use super::watch::Due;
 use crate::process::telemetry::Chain;
@@ -38,7 +38,7 @@ impl<S: Sender> Lane<'_, S> {
     pub(super) async fn run(self, mut due: Due) -> LaneReport {
         let mut goes_on = self.is_one_shot() || self.wait(Next::WhenDue, &mut due).await;
         while goes_on {
-            let next = self.turn(&due).await.unwrap_or_else(|error| self.leave(&error));
+            let next = self.take_and_drain(&due).await.unwrap_or_else(|error| self.record_failure(&error));
             // `due` may have reported events that the line above has just sent. Mark it as seen, so that only a later poll
             // wakes this loop.
             due.mark_unchanged();
@@ -70,7 +70,7 @@ impl<S: Sender> Lane<'_, S> {
     }
 
     /// Takes the destination's lease if it is free, and then sends its due events.
-    async fn turn(&self, due: &Due) -> Result<Next, crate::Error> {
+    async fn take_and_drain(&self, due: &Due) -> Result<Next, crate::Error> {
         match lease::take(self.db, self.destination, self.settings.lease).await? {
             Taken::Ours(lease) => self.drain(lease, due).await,
             Taken::Held => Ok(self.ended(Ending::Held, None, Next::WhenDue)),
@@ -83,19 +83,19 @@ impl<S: Sender> Lane<'_, S> {
     /// Reads and sends the destination's events again and again, until it is idle, time runs out, the lease is lost or an error
     /// occurs.
     async fn drain(&self, mut lease: Lease, due: &Due) -> Result<Next, crate::Error> {
-        let (mut position, mut rhythm) = (ReadPosition::new(), Rhythm::new());
+        let (mut position, mut schedule) = (ReadPosition::new(), PollSchedule::new());
         loop {
-            let (began, rescans) = (Instant::now(), self.is_one_shot() || rhythm.is_rescan_due());
+            let (began, rescans) = (Instant::now(), self.is_one_shot() || schedule.is_rescan_due());
             if rescans {
                 position.rewind();
             }
             let passed = drain::pass(self, &lease, &mut position).await;
             if rescans {
-                rhythm.rescanned(began, position.first_read);
+                schedule.rescanned(began, position.first_read);
             }
             match passed {
                 Ok(Some(answered)) => {
-                    rhythm.found();
+                    schedule.found();
                     // The queue counts as recovered only once it has answered a call. If all events were found unsendable
                     // before any call, nothing has shown yet that the queue works.
                     if answered && lease.failures() > 0 {
@@ -107,11 +107,11 @@ impl<S: Sender> Lane<'_, S> {
                 Ok(None) if self.is_one_shot() => {
                     return self.give_back(lease, Ending::Drained, Next::Never).await;
                 }
-                Ok(None) if rhythm.is_idle() && !self.is_due(due) => {
+                Ok(None) if schedule.is_idle() && !self.is_due(due) => {
                     return self.give_back(lease, Ending::Drained, Next::WhenDue).await;
                 }
                 Ok(None) => {
-                    if !self.time.sleep(rhythm.next_pause().min(position.gate.wait())).await {
+                    if !self.time.sleep(schedule.next_pause().min(position.gate.wait())).await {
                         return self.give_back(lease, Ending::Drained, Next::Never).await;
                     }
                 }
@@ -154,7 +154,7 @@ impl<S: Sender> Lane<'_, S> {
 
     /// Logs a failed statement, and counts it in the report. The destination is tried again in this invocation only if the
     /// error is transient.
-    fn leave(&self, error: &crate::Error) -> Next {
+    fn record_failure(&self, error: &crate::Error) -> Next {
         let (destination, words) = (self.destination, Chain(error).to_string());
         warn!(destination, error = words, "lane {destination} stopped: a database statement failed");
         self.update_report(|report| report.failures += 1);

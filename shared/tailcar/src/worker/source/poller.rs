@@ -24,7 +24,7 @@ use crate::fault::FaultPoint;
 use crate::job::hint;
 use crate::job::values::interval;
 use crate::relay::outbox::Cursor;
-use crate::relay::rhythm::Rhythm;
+use crate::relay::poll_schedule::PollSchedule;
 use crate::worker::throttle::Throttle;
 
 /// The pause before the first poll after this process has enqueued a job. The enqueuing transaction has yet to commit, so that
@@ -83,10 +83,11 @@ impl Poller {
     /// passed. The longer a search takes, the longer the pause after it. Each search also polls the idle destinations, which
     /// saves a statement.
     async fn rescan(&self, db: &BoundedPool) -> Infallible {
-        let (mut rhythm, mut from_start, mut starts) = (Rhythm::new(), Throttle::default(), Starts::new());
+        let (mut schedule, mut from_start, mut starts) =
+            (PollSchedule::new(), Throttle::default(), Starts::new());
         loop {
             let (began, is_from_start) = (Instant::now(), from_start.is_due());
-            if is_from_start || rhythm.is_rescan_due() {
+            if is_from_start || schedule.is_rescan_due() {
                 for name in self.first_due().keys() {
                     starts.entry((*name).to_owned()).or_default();
                 }
@@ -94,7 +95,7 @@ impl Poller {
                 if is_from_start {
                     from_start.record(began.elapsed());
                 } else {
-                    rhythm.rescanned(began.into_std(), began.elapsed());
+                    schedule.rescanned(began.into_std(), began.elapsed());
                 }
                 self.rescanned.notify_one();
             }

@@ -18,7 +18,7 @@ pub(crate) const IDLE_POLL: Duration = Duration::from_millis(180);
 /// took. So rescans take at most one twentieth of the time, unless that would put them more than [`PASS_MAX`] apart.
 const RESCAN_SPACING: u32 = 20;
 
-pub(crate) struct Rhythm {
+pub(crate) struct PollSchedule {
     /// The pause before the next poll, unless an event is found first.
     pub pause: Duration,
     active_until: Instant,
@@ -26,7 +26,7 @@ pub(crate) struct Rhythm {
     rescan_at: Instant,
 }
 
-impl Rhythm {
+impl PollSchedule {
     pub(crate) fn new() -> Self {
         let now = Instant::now();
         Self { pause: ACTIVE_POLL, active_until: now, rescan_at: now }
@@ -68,23 +68,23 @@ mod tests {
 
     #[test]
     fn idle_lane_is_looked_at_less_and_less_often_until_something_is_found() {
-        let mut rhythm = Rhythm::new();
-        let pauses: Vec<_> = (0..7).map(|_| rhythm.next_pause().as_millis()).collect();
+        let mut schedule = PollSchedule::new();
+        let pauses: Vec<_> = (0..7).map(|_| schedule.next_pause().as_millis()).collect();
         assert_eq!(pauses, [10, 20, 40, 80, 160, 180, 180]);
 
-        rhythm.found();
+        schedule.found();
 
-        assert_eq!([rhythm.next_pause(), rhythm.next_pause()], [ACTIVE_POLL; 2]);
+        assert_eq!([schedule.next_pause(), schedule.next_pause()], [ACTIVE_POLL; 2]);
     }
 
     #[test]
     fn look_from_the_start_is_spaced_by_its_cost_and_never_put_off_for_long() {
-        let (mut rhythm, began) = (Rhythm::new(), Instant::now());
-        assert!(rhythm.is_rescan_due());
+        let (mut schedule, began) = (PollSchedule::new(), Instant::now());
+        assert!(schedule.is_rescan_due());
 
-        rhythm.rescanned(began, Duration::from_millis(50));
-        assert_eq!(rhythm.rescan_at, began + Duration::from_secs(1));
-        rhythm.rescanned(began, Duration::from_secs(2));
-        assert_eq!(rhythm.rescan_at, began + PASS_MAX);
+        schedule.rescanned(began, Duration::from_millis(50));
+        assert_eq!(schedule.rescan_at, began + Duration::from_secs(1));
+        schedule.rescanned(began, Duration::from_secs(2));
+        assert_eq!(schedule.rescan_at, began + PASS_MAX);
     }
 }
