@@ -20,7 +20,7 @@ pub fn line(text: impl Display) -> io::Result<()> {
 
 /// Whether a terminal may act on the character instead of showing it: a control character, a line break, or a
 /// change of the text's direction.
-pub fn is_obeyed(character: char) -> bool {
+pub fn is_terminal_control(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -30,7 +30,7 @@ pub fn is_obeyed(character: char) -> bool {
 pub fn escaped(json: &str) -> String {
     let mut safe = String::with_capacity(json.len());
     for character in json.chars() {
-        if character > ' ' && is_obeyed(character) {
+        if character > ' ' && is_terminal_control(character) {
             safe.extend([format!("\\u{:04x}", u32::from(character))]);
         } else {
             safe.push(character);

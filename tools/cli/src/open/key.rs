@@ -66,7 +66,7 @@ impl Key {
     /// request may pass.
     pub fn log_in(&self, request: &Request) -> Option<Response> {
         if let Some(pair) = request.uri().query().filter(|query| self.is_in_pair(query)) {
-            return Some(welcome(request, pair));
+            return Some(start_login(request, pair));
         }
         match (request.uri().path(), self.is_in(request.headers()), self) {
             ("/login", true, _) => Some(Html(r#"<a href="/pipeline">Open the console</a>"#).into_response()),
@@ -107,7 +107,7 @@ fn password(headers: &HeaderMap) -> Option<String> {
 
 /// Responds to a request for the URL that the command printed at its start, which has the access key in its query. A browser
 /// gets a page whose JavaScript logs in with that key. A client such as curl cannot run that page, and gets a cookie instead.
-fn welcome(request: &Request, pair: &str) -> Response {
+fn start_login(request: &Request, pair: &str) -> Response {
     if text(request.headers(), "accept").is_some_and(|types| types.contains("text/html")) {
         return Html(include_str!("../login.html")).into_response();
     }

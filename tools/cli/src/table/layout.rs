@@ -5,7 +5,7 @@ use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableS
 use serde_json::Value;
 use terminal_size::terminal_size;
 
-use crate::output::is_obeyed;
+use crate::output::is_terminal_control;
 
 /// How many characters of a job's id a table shows. That is enough to name the job in a command.
 pub const ID_SHOWN: usize = 12;
@@ -17,7 +17,7 @@ const PADDING: u16 = 2;
 /// Replaces the characters that a terminal would act on with spaces. Use it for any text that comes from
 /// outside, such as an error or a key.
 pub fn plain(text: &str) -> String {
-    text.chars().map(|character| if is_obeyed(character) { ' ' } else { character }).collect()
+    text.chars().map(|character| if is_terminal_control(character) { ' ' } else { character }).collect()
 }
 
 pub fn cell(field: &str, value: &Value) -> String {

@@ -13,9 +13,9 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Options;
-use super::link::fault;
 use super::pool::Pool;
 use super::process::Process;
+use super::shared_process::fault;
 use super::slot::{self, RESTART};
 
 /// A fork takes milliseconds, so a fork server that needs this long is taken to hang, and is replaced.

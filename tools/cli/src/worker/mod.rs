@@ -9,17 +9,17 @@
 //! | [`pool`] | passes each claimed job to an idle thread of the right kind of process |
 //! | [`slot`] | starts a process, and replaces it |
 //! | [`thread`] | runs and stops the jobs of one thread. Without `--threads`, each process has one |
-//! | [`link`] | shares a process among its threads, and ends it |
+//! | [`shared_process`] | shares a process among its threads, and ends it |
 //! | [`process`], [`exit`], [`fork_server`] | deal with the operating system |
 //! | [`protocol`] | has the messages |
 
 mod exit;
 mod fork_server;
-mod link;
 mod options;
 mod pool;
 mod process;
 mod protocol;
+mod shared_process;
 mod slot;
 mod thread;
 

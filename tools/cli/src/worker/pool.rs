@@ -57,7 +57,7 @@ pub(super) struct Pool {
     /// stays idle, so the worker may claim another job for it. This semaphore limits the number of such extra claims.
     substitutes: Semaphore,
     /// Why a process has failed to start, if the cause is permanent, such as an error in the user's code.
-    mistake: watch::Sender<Option<String>>,
+    permanent_error: watch::Sender<Option<String>>,
     /// Every process inherits this pipe, whose other end is closed when the worker begins to shut down.
     pub shutdown: PipeReader,
     /// Under `manage.py`, a digest of the database credentials in Django's settings. Processes are replaced when it changes.
@@ -75,7 +75,7 @@ impl Pool {
             threaded: Queue::default(),
             capacity: Capacity::of(processes * threads),
             substitutes: Semaphore::new(processes * threads),
-            mistake: watch::Sender::default(),
+            permanent_error: watch::Sender::default(),
             shutdown,
             settings: None,
             is_over: watch::Sender::default(),
@@ -85,10 +85,10 @@ impl Pool {
     /// Waits until the first process is ready. It keeps waiting while the database is unavailable, but fails
     /// if a process cannot start for any other reason.
     pub async fn until_started(&self) -> Result<(), String> {
-        let mut mistake = self.mistake.subscribe();
+        let mut permanent_error = self.permanent_error.subscribe();
         tokio::select! {
             () = self.capacity.until_any() => Ok(()),
-            Ok(mistake) = mistake.wait_for(Option::is_some) => mistake.clone().map_or(Ok(()), Err),
+            Ok(permanent_error) = permanent_error.wait_for(Option::is_some) => permanent_error.clone().map_or(Ok(()), Err),
         }
     }
 
@@ -131,11 +131,11 @@ impl Pool {
     }
 
     /// Records that a process could not start, for the health check and for `until_started`.
-    pub fn note(&self, refusal: &Refusal) {
+    pub fn record_start_failure(&self, refusal: &Refusal) {
         refusal.report();
         let why = format!("a process cannot start: {}", refusal.error);
-        if !refusal.is_passing {
-            self.mistake.send_replace(Some(why.clone()));
+        if !refusal.is_transient {
+            self.permanent_error.send_replace(Some(why.clone()));
         }
         self.capacity.set_trouble(why);
     }

@@ -184,14 +184,15 @@ pub(super) struct Refusal {
     pub error: String,
     /// Whether the cause is transient, as when the database is unavailable, so that a new process may
     /// succeed.
-    pub is_passing: bool,
+    #[serde(rename = "is_passing")]
+    pub is_transient: bool,
 }
 
 impl Refusal {
     /// If the failure is transient, has the worker check its database credentials, and fetch new ones if need be. The worker's
     /// own connections stay open after a password or token has expired, so a child process can be the first to notice.
     pub fn report(&self) {
-        if self.is_passing {
+        if self.is_transient {
             login::report_failure();
         }
     }

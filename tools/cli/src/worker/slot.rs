@@ -11,10 +11,10 @@ use tracing::{info, warn};
 
 use super::Options;
 use super::fork_server::ForkServer;
-use super::link::{Link, Phase, fault};
 use super::pool::{Kind, Pool};
 use super::process::Process;
 use super::protocol::{Answer, Message, Refusal};
+use super::shared_process::{Phase, SharedProcess, fault};
 use super::thread::{Address, Thread};
 
 /// How long a new process may take to become ready. This is generous, since all processes import the pipeline
@@ -43,26 +43,26 @@ pub(super) async fn keep_filled(
         failures += 1;
         let outdated = pool.until_outdated();
         if let Some(process) = start(&pool, &options, fork_server.as_ref()).await {
-            let (link, inboxes, relay) = Link::new(process, turns.len());
+            let (process, inboxes, relay) = SharedProcess::new(process, turns.len());
             let mut tasks = JoinSet::new();
             tasks.spawn(relay);
             for (number, (inbox, turn)) in inboxes.into_iter().zip(&turns).enumerate() {
-                let address = Address { link: Arc::clone(&link), kind, number };
+                let address = Address { process: Arc::clone(&process), kind, number };
                 let thread = Thread::new(address, inbox, Arc::clone(&pool), Arc::clone(&options));
                 tasks.spawn(thread.serve(Arc::clone(turn)));
             }
             processes.spawn(tasks.join_all());
             tokio::select! {
-                () = link.until(Phase::Retired) => {}
+                () = process.until(Phase::Retired) => {}
                 () = outdated => {
-                    link.advance(Phase::Retired);
+                    process.advance(Phase::Retired);
                     info!("a process is replaced after its running jobs, since Django's settings have another login");
                 }
             }
             while processes.len() > retired_max {
                 processes.join_next().await;
             }
-            if link.jobs() > 0 {
+            if process.jobs() > 0 {
                 failures = 0;
             }
         }
@@ -81,23 +81,23 @@ pub(super) async fn start(pool: &Pool, options: &Options, from: Option<&ForkServ
         && !pool.is_over()
     {
         warn!(error = refusal.error, "a process cannot start");
-        pool.note(refusal);
+        pool.record_start_failure(refusal);
     }
     started.ok()
 }
 
 async fn try_start(pool: &Pool, options: &Options, from: Option<&ForkServer>) -> Result<Process, Refusal> {
-    let mistake = |error| Refusal { error, is_passing: false };
+    let permanent = |error| Refusal { error, is_transient: false };
     let started = match from {
         Some(server) => server.fork().await.ok_or_else(|| "its fork server has failed".to_owned()),
         None => Process::start(options, &pool.shutdown).await.map_err(|error| error.to_string()),
     };
-    let mut process = started.map_err(mistake)?;
+    let mut process = started.map_err(permanent)?;
     let message = pool.unless_over(timeout(START_MAX, process.receive())).await.and_then(Result::ok);
     let refusal = match message.unwrap_or_else(|| Err(format!("was not ready within {START_MAX:?}"))) {
         Ok(Message { answer: Answer::Ready { .. }, .. }) => return Ok(process),
         Ok(Message { answer: Answer::Refused(refusal), .. }) => refusal,
-        other => mistake(format!("it {}", fault(other))),
+        other => permanent(format!("it {}", fault(other))),
     };
     process.end().await;
     Err(refusal)

@@ -19,10 +19,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{info, warn};
 
 use super::Options;
-use super::link::{Inbox, KeepAlive, Link, Phase, UNEXPECTED_ANSWER};
 use super::pool::{Dispatch, JobResult, Kind, Pool};
 use super::process::STOP_TIME;
 use super::protocol::{Answer, Instruction, Stop, ToThread};
+use super::shared_process::{Inbox, KeepAlive, Phase, SharedProcess, UNEXPECTED_ANSWER};
 
 /// How long the user's hook, a context manager around each attempt, may take to exit after its job has ended. If it takes
 /// longer, the process is replaced.
@@ -46,7 +46,7 @@ pub(super) struct Thread {
 /// Identifies one thread of one process, and sends messages to it.
 #[derive(Clone)]
 pub(super) struct Address {
-    pub link: Arc<Link>,
+    pub process: Arc<SharedProcess>,
     pub kind: Kind,
     pub number: usize,
 }
@@ -66,20 +66,20 @@ impl Thread {
     /// It first locks `turn`. The thread with the same number in the process that is being replaced holds that lock until its
     /// last job has ended. So the old and the new process together never run more than `--threads` jobs.
     pub async fn serve(mut self, turn: Arc<Mutex<()>>) {
-        let link = Arc::clone(&self.address.link);
+        let process = Arc::clone(&self.address.process);
         let _turn = tokio::select! {
             biased;
-            () = link.until(Phase::Retired) => return,
+            () = process.until(Phase::Retired) => return,
             turn = turn.lock() => turn,
         };
         let jobs_max = self.options.max_jobs.unwrap_or(u64::MAX);
-        while link.phase() == Phase::Open && link.count_offer() <= jobs_max {
+        while process.phase() == Phase::Open && process.count_offer() <= jobs_max {
             let Some(mut dispatch) = self.next_job().await else { return };
-            if link.count_job() == jobs_max && link.advance(Phase::Retired) {
+            if process.count_job() == jobs_max && process.advance(Phase::Retired) {
                 info!(jobs = jobs_max, "a process is replaced after its running jobs");
             }
             let Some(outcome) = self.run(&mut dispatch).await else {
-                link.advance(Phase::Retired);
+                process.advance(Phase::Retired);
                 return;
             };
             drop(dispatch.reply.send(outcome));
@@ -90,12 +90,12 @@ impl Thread {
     }
 
     async fn next_job(&mut self) -> Option<Dispatch> {
-        let Address { link, kind, number } = &self.address;
+        let Address { process, kind, number } = &self.address;
         let mut offer = self.pool.offer(*kind, *number);
         tokio::select! {
             biased;
             dispatch = self.pool.unless_over(&mut offer.dispatch) => dispatch?.ok(),
-            () = link.until(Phase::Retired) => None,
+            () = process.until(Phase::Retired) => None,
             () = sleep(IDLE_MAX), if *kind != self.pool.main_kind => None,
         }
     }
@@ -104,13 +104,13 @@ impl Thread {
     /// around each attempt, has exited. If that takes too long, or the process has used too much memory, the process gets no
     /// more jobs and is replaced.
     async fn until_ready(&mut self) {
-        let link = &self.address.link;
+        let process = &self.address.process;
         match self.pool.unless_over(timeout(HOOK_MAX, self.answers.recv())).await {
             Some(Ok(Some(Answer::Ready { megabytes }))) => {
                 if self.options.max_megabytes.is_some_and(|max| megabytes > max)
-                    && link.advance(Phase::Retired)
+                    && process.advance(Phase::Retired)
                 {
-                    info!(jobs = link.jobs(), megabytes, "a process is replaced after its running jobs");
+                    info!(jobs = process.jobs(), megabytes, "a process is replaced after its running jobs");
                 }
                 return;
             }
@@ -118,7 +118,7 @@ impl Thread {
             Some(Err(_)) => warn!("after its job, a process was not ready within {HOOK_MAX:?}"),
             Some(Ok(None)) | None => {}
         }
-        link.advance(Phase::Retired);
+        process.advance(Phase::Retired);
     }
 
     /// Runs one job, and stops it at its timeout, at a cancellation, or when the grace period of the worker's shutdown ends.
@@ -140,9 +140,9 @@ impl Thread {
             }
         };
 
-        let (answer, was_heard) = self.stop(stop).await;
+        let (answer, has_responded) = self.stop(stop).await;
         let outcome = match answer {
-            None if self.address.link.fault().is_none() => Err(self.crashed(&format!(
+            None if self.address.process.fault().is_none() => Err(self.crashed(&format!(
                 "its process was killed, since it did not stop at its type's timeout of {limit:?}"
             ))),
             answer => self.outcome(answer).await?,
@@ -156,7 +156,7 @@ impl Thread {
             // The process did not respond to the request to stop, so another of its jobs may have blocked it. This timeout
             // therefore does not count as an attempt. The job's next attempt gets a process to itself, and if it times out
             // there too, that counts.
-            (Err(Failure::Transient(_)), Stop::Timeout) if !was_heard => Err(self.stalled()),
+            (Err(Failure::Transient(_)), Stop::Timeout) if !has_responded => Err(self.stalled()),
             (outcome, _) => outcome,
         })
     }
@@ -164,16 +164,17 @@ impl Thread {
     /// Tells the job to stop, and waits for its end. Returns two values: the job's response, or `None` if its process ends
     /// first, and whether the process has reacted to the request within `STOP_TIME`.
     async fn stop(&mut self, stop: Stop) -> (Option<Answer>, bool) {
-        let (Address { link, kind, number }, deadline) = (self.address.clone(), Instant::now() + STOP_TIME);
-        let pong = pin!(link.pong(number));
+        let (Address { process, kind, number }, deadline) =
+            (self.address.clone(), Instant::now() + STOP_TIME);
+        let pong = pin!(process.pong(number));
         match (kind, stop) {
             (Kind::Threaded, _) => self.address.tell(Instruction::Stop(stop)),
             // A process that runs one job at a time raises the timeout in its handler by itself. The worker only has to kill it
             // if it has not ended by the deadline.
-            (Kind::Solo, Stop::Timeout) => link.kill_by(deadline),
+            (Kind::Solo, Stop::Timeout) => process.kill_by(deadline),
             (Kind::Solo, Stop::Interrupt) => {
-                link.interrupt();
-                link.kill_by(deadline);
+                process.interrupt();
+                process.kill_by(deadline);
             }
         }
         if let Ok(answer) = timeout_at(deadline, self.answers.recv()).await {
@@ -182,19 +183,19 @@ impl Thread {
             }
             return (answer, true);
         }
-        let was_heard = tokio::select! {
+        let has_responded = tokio::select! {
             biased;
             () = pong => true,
             () = sleep_until(deadline) => kind == Kind::Solo,
         };
-        link.kill_by(deadline);
-        if link.advance(Phase::Stuck) && kind == Kind::Threaded && !self.pool.is_over() {
+        process.kill_by(deadline);
+        if process.advance(Phase::Stuck) && kind == Kind::Threaded && !self.pool.is_over() {
             warn!(
                 "a job has not stopped, so its process is replaced, and is killed once its other jobs have ended"
             );
         }
         self.keep_alive = None;
-        (self.answers.recv().await, was_heard)
+        (self.answers.recv().await, has_responded)
     }
 
     /// Converts the process's response into the job's outcome. It also ends the process if that has refused the job, has broken
@@ -213,7 +214,7 @@ impl Thread {
                 None
             }
             Some(Answer::Ready { .. } | Answer::Pong {}) | None => {
-                let fault = self.address.link.fault().unwrap_or(UNEXPECTED_ANSWER);
+                let fault = self.address.process.fault().unwrap_or(UNEXPECTED_ANSWER);
                 Some(Err(self.crashed(&format!("its process {fault}"))))
             }
         };
@@ -224,7 +225,7 @@ impl Thread {
     /// Gives the process no more jobs, and returns when it has ended. The caller has to wait for that, since threads and
     /// programs that the handler has started may run until then.
     async fn end_process(&mut self) {
-        self.address.link.advance(Phase::Retired);
+        self.address.process.advance(Phase::Retired);
         self.keep_alive = None;
         while self.answers.recv().await.is_some() {}
     }
@@ -242,15 +243,15 @@ impl Address {
     /// Sends the job to the process, and returns whether it could be written.
     async fn start(&self, job: &Assignment) -> bool {
         match self.kind {
-            Kind::Solo => self.link.send(job).await,
+            Kind::Solo => self.process.send(job).await,
             Kind::Threaded => {
-                self.link.send(&ToThread { thread: self.number, instruction: Instruction::Run(job) }).await
+                self.process.send(&ToThread { thread: self.number, instruction: Instruction::Run(job) }).await
             }
         }
     }
 
     fn tell(&self, instruction: Instruction) {
-        drop(self.link.send(&ToThread { thread: self.number, instruction }));
+        drop(self.process.send(&ToThread { thread: self.number, instruction }));
     }
 
     /// Completes when another job of the same process has ignored a request to stop, and this thread has then not responded to
@@ -260,9 +261,9 @@ impl Address {
         if self.kind == Kind::Solo {
             return pending().await;
         }
-        self.link.until(Phase::Stuck).await;
+        self.process.until(Phase::Stuck).await;
         loop {
-            let pong = self.link.pong(self.number);
+            let pong = self.process.pong(self.number);
             self.tell(Instruction::Ping {});
             if timeout(patience, pong).await.is_err() {
                 return;

@@ -34,7 +34,7 @@ enum Request {
 /// A process that has not failed is kept running for as long as one of these exists.
 pub(super) type KeepAlive = watch::Receiver<()>;
 
-pub(super) struct Link {
+pub(super) struct SharedProcess {
     requests: mpsc::UnboundedSender<Request>,
     pongs: Vec<Notify>,
     phase: watch::Sender<Phase>,
@@ -50,14 +50,14 @@ pub(super) struct Link {
 /// process running. The channel closes only after the process and all programs that it started have ended.
 pub(super) type Inbox = (mpsc::UnboundedReceiver<Answer>, KeepAlive);
 
-impl Link {
+impl SharedProcess {
     /// Shares `process` among the tasks that drive its threads. Returns their common handle, an inbox for each thread, and a
     /// future that owns the process and completes when the process has ended.
     pub fn new(mut process: Process, threads: usize) -> (Arc<Self>, Vec<Inbox>, impl Future<Output = ()>) {
         let ((requests, unwritten), alive) = (mpsc::unbounded_channel(), watch::Sender::new(()));
         let inbox = |(sender, answers)| (sender, (answers, alive.subscribe()));
         let (senders, inboxes): (Vec<_>, _) = (0..threads).map(|_| inbox(mpsc::unbounded_channel())).unzip();
-        let link = Arc::new(Self {
+        let shared = Arc::new(Self {
             requests,
             pongs: (0..threads).map(|_| Notify::new()).collect(),
             phase: watch::Sender::default(),
@@ -66,17 +66,17 @@ impl Link {
             offers: AtomicU64::default(),
             jobs: AtomicU64::default(),
         });
-        (Arc::clone(&link), inboxes, async move {
+        (Arc::clone(&shared), inboxes, async move {
             tokio::select! {
                 biased;
                 () = alive.closed() => {}
-                fault = link.relay(&mut process, unwritten, &senders) => {
+                fault = shared.relay(&mut process, unwritten, &senders) => {
                     warn!("a process {fault}");
-                    link.fault.get_or_init(|| fault);
+                    shared.fault.get_or_init(|| fault);
                 }
             }
-            link.advance(Phase::Retired);
-            let kill_at = *link.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
+            shared.advance(Phase::Retired);
+            let kill_at = *shared.kill_at.lock().unwrap_or_else(PoisonError::into_inner);
             process.end_by(kill_at.unwrap_or_else(|| Instant::now() + STOP_TIME)).await;
         })
     }
