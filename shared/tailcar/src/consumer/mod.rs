@@ -5,15 +5,18 @@
 //! completion. The response names exactly the messages that must stay in the queue. So effects in PostgreSQL happen once,
 //! however often a message is delivered, and a bad message or job does not affect the others.
 //!
-//! ```text
-//! record ──▶ claim ───────┬─ Won ──▶ prepare ──▶ apply + complete ──▶ acknowledge
-//!                         │            └─ fails ──▶ retry or give back ──▶ as early; bury ──▶ acknowledge
-//!                         ├─ Suspect ──▶ claimed alone, last ──▶ as Won
-//!                         ├─ finished, superseded, now dead ──▶ acknowledge
-//!                         ├─ held, early by up to a minute ──▶ keep, until the job may run
-//!                         ├─ early by more, or paused ──▶ event NEW again ──▶ acknowledge
-//!                         └─ unmatched ──▶ keep, until it goes to the dead-letter queue
-//! ```
+//! What happens to a message depends on what the claim finds:
+//!
+//! | the job | what follows |
+//! |---|---|
+//! | was claimed | its handler runs. After a success, or if the job becomes DEAD, the message is deleted |
+//! | may have crashed its last process, or is large | it is claimed again after the rest of the batch, and runs alone |
+//! | is finished, redriven since, or made DEAD by the claim | the message is deleted |
+//! | is claimed by another consumer, or due within a minute | the message stays, and comes back when the job may run |
+//! | is due later, or paused | its outbox event is set back to NEW for a later message, and this message is deleted |
+//! | does not exist | the message stays, until SQS moves it to the dead-letter queue |
+//!
+//! A job that has failed and will be retried is treated like any job that is due at the time of its retry.
 //!
 //! An [`Engine`] lives as long as its process, and makes a `batch` for each invocation. The batch reads the messages
 //! (`delivery`), claims and prepares their jobs, and hands those to the `finisher` for their transactions. Jobs that must run

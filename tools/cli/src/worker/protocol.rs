@@ -10,7 +10,7 @@
 //!                ←      ready, or refused
 //! an Assignment  →      runs the handler; a transaction also completes the job
 //!                ←      done, failed, or refused if it has not begun
-//!                ←      ready, once its hook has ended
+//!                ←      ready, once the user's hook around the attempt has exited
 //! SIGINT         →      stops the handler
 //! end of input   →      exits
 //! ```
@@ -22,7 +22,7 @@
 //! ```text
 //! stop           →      sets the job's stop signal, and cancels an async handler
 //! ping           →
-//!                ←      pong, to either, from the event loop if the job is waiting for that
+//!                ←      pong, after stop or ping. It comes from the event loop if the job depends on that loop
 //! ```
 //!
 //! With `preload`, the child does not connect to the database. Once it is ready, it only forks new processes on request. A
