@@ -28,12 +28,13 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 38] = [
+const NOT_PASSED: [(&str, &str); 39] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
     ("window::newest_windows.", "the monitor only reads"),
     ("backend::", "only reads"),
+    ("open_transactions::", "only reads, and only while an old snapshot makes rescans slow"),
     ("watchdog::", "only reads, on a connection of its own"),
     (
         "exchange::commit.",

@@ -128,6 +128,24 @@ async fn stored_night_changes_no_session_once_the_setting_is_off(db: PgPool) {
 }
 
 #[testkit::test(Shared)]
+async fn gap_that_was_told_without_the_setting_is_kept_and_not_told_again_once_its_night_is_collected(
+    db: PgPool,
+) {
+    let (mut without, gap) =
+        (pipeline(&db, ""), "select to_jsonb(price_trigger) from price_trigger where extended_hours is null");
+    without.config.datasets[0].session = Config::load(BUNDLED).unwrap().datasets.remove(0).session;
+    trade(&without, &[(CLOSE - 1, "100"), (OPEN, "106")]).await;
+    let (stored, told) = (without.rows(gap).await, sent(&without).await);
+    assert_eq!((stored.len(), told.len()), (1, 1));
+    let with = pipeline(&db, "");
+
+    trade(&with, &[(400, "105"), (401, "105"), (OPEN + 1, "106")]).await;
+
+    assert_eq!(with.rows(gap).await, stored);
+    assert_eq!(sent(&with).await.iter().filter(|notice| **notice == told[0]).count(), 1);
+}
+
+#[testkit::test(Shared)]
 async fn newest_day_has_the_evening_first_until_the_next_open(db: PgPool) {
     let pipeline = pipeline(&db, "");
     trade(&pipeline, &[(CLOSE, "100"), (400, "105"), (401, "105"), (402, "108")]).await;

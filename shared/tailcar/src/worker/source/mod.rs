@@ -8,6 +8,7 @@
 
 #[doc(hidden)]
 pub mod exchange;
+mod open_transactions;
 mod outbox;
 mod poller;
 mod reorder;

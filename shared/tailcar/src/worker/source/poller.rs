@@ -3,7 +3,8 @@
 //! An ordinary poll sees only the events that became due in the last few seconds. A *rescan* reads further back, and so finds
 //! events that were committed late, at a position which the destination's cursor has already passed. A rescan reads from the very
 //! start of the index whenever that is cheap. While an old snapshot keeps vacuum from removing dead rows, it is slow. Most
-//! rescans then begin two minutes back, or at an older event that is known to be due.
+//! rescans then begin two minutes back. They begin earlier at an event that is known to be due, or if a longer transaction has just
+//! ended.
 //!
 //! The poller takes no jobs itself: it only wakes destinations and moves their cursors back. If its statement fails, it does both
 //! for every destination. Each destination then runs its own statement, and reports the error if that fails too.
@@ -13,11 +14,11 @@ use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::open_transactions::{OpenTransactions, Start};
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
@@ -43,17 +44,16 @@ const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
 /// events of transactions that took no longer than this. Events of longer transactions are found by a rescan, which reads further
 /// back.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
-/// How far back a rescan, which searches for events that were committed late, reads at least. The events of a transaction that
-/// took longer than this are found only when a rescan reads the index from its very start.
+/// How far back a rescan, which searches for events that were committed late, reads at least. This covers the short
+/// transactions that begin and end between two checks of [`OpenTransactions`].
 const RESCAN_REACH: Duration = Duration::from_mins(2);
 
 /// The names of the destinations that have due events. If a destination was searched for older events too, its name comes with
 /// the position at which its due events begin.
 type Found = Vec<(String, Option<Cursor>)>;
 
-/// The destinations to search for events that were committed late, each with the due time at which its search begins. `None`
-/// stands for the very start of the index.
-type Starts = BTreeMap<String, Option<DateTime<Utc>>>;
+/// The destinations to search for events that were committed late, each with the due time at which its search begins.
+type Starts = BTreeMap<String, Start>;
 
 #[derive(Default)]
 pub(in crate::worker) struct Poller {
@@ -85,11 +85,21 @@ impl Poller {
     async fn rescan(&self, db: &BoundedPool) -> Infallible {
         let (mut schedule, mut from_start, mut starts) =
             (PollSchedule::new(), Throttle::default(), Starts::new());
+        let mut transactions = OpenTransactions::default();
         loop {
             let (began, is_from_start) = (Instant::now(), from_start.is_due());
             if is_from_start || schedule.is_rescan_due() {
                 for name in self.first_due().keys() {
                     starts.entry((*name).to_owned()).or_default();
+                }
+                // After an error, the next check finds the transactions that have ended.
+                if !is_from_start
+                    && let Ok(ended) = db.run(async |db| transactions.ended(db).await).await
+                    && let Some(earliest) = ended.into_iter().min()
+                {
+                    for start in starts.values_mut() {
+                        *start = earliest.min(*start);
+                    }
                 }
                 self.poll_and_rescan(db, &mut starts, is_from_start).await;
                 if is_from_start {
@@ -227,7 +237,7 @@ async fn ask(
         idle,
         interval(RECENT),
         &rescanned,
-        &since as &[Option<DateTime<Utc>>],
+        &since as &[Start],
         interval(RESCAN_REACH),
     );
     let mut found = Found::new();

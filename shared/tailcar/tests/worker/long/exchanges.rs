@@ -132,28 +132,54 @@ async fn slow_rescan_and_slow_upkeep_leave_a_connection_to_the_jobs(db: PgPool) 
     worker.stop().await;
 }
 
+/// Makes the rescans from the start slow, and only the first three of them find anything. The others read back for `reach`.
+async fn slow_down_rescans_from_the_start(db: &PgPool, reach: &str) {
+    let replace = format!(
+        "create sequence tailcar_outbox.from_start;
+         alter function tailcar_first_due rename to first_due;
+         create function tailcar_outbox.tailcar_first_due(queues text[], starts timestamptz[], reach interval)
+         returns table (queue text, due_at timestamptz, place bigint, next_start timestamptz) language plpgsql as $$ begin
+             if queues <> '{{}}' and starts[1] is null then
+                 perform pg_sleep(1);
+                 if nextval('tailcar_outbox.from_start') > 3 then
+                     return query select unnest(queues), null::timestamptz, null::bigint, now();
+                     return;
+                 end if;
+             end if;
+             return query select * from tailcar_outbox.first_due(queues, starts, {reach});
+         end $$"
+    );
+    execute(db, &replace).await;
+    until_true(db, "select last_value >= 3 from from_start").await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_of_a_transaction_that_outlasts_the_rescans_reach_waits_for_no_rescan_from_the_start(db: PgPool) {
+    let worker = Running::spawn(Service::quick().worker(&db));
+    worker.until_health("200").await;
+    slow_down_rescans_from_the_start(&db, "'0'").await;
+    let mut long =
+        db.begin_with("begin; select tailcar_enqueue_job('call', destination => 'calls')").await.unwrap();
+    sqlx::query("select pg_sleep(8)").execute(&mut *long).await.unwrap();
+    // This job moves the worker's cursor past the one that is not committed yet.
+    add(&db, Call {}, 1).await;
+    until_true(&db, ALL_DONE).await;
+
+    long.commit().await.unwrap();
+
+    until_true(&db, "select count(*) = 2 from job where status = 'SUCCEEDED'").await;
+    worker.stop().await;
+}
+
 #[testkit::test(OwnSchema)]
 async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_start(db: PgPool) {
-    // Only the first two rescans from the start find anything, and they are slow.
-    let slow_from_start = "
-        create sequence tailcar_outbox.from_start;
-        alter function tailcar_first_due rename to first_due;
-        create function tailcar_outbox.tailcar_first_due(queues text[], starts timestamptz[], reach interval)
-        returns table (queue text, due_at timestamptz, place bigint, next_start timestamptz) language plpgsql as $$ begin
-            if queues <> '{}' and starts[1] is null then
-                perform pg_sleep(1);
-                if nextval('tailcar_outbox.from_start') > 2 then return; end if;
-            end if;
-            return query select * from tailcar_outbox.first_due(queues, starts, reach);
-        end $$";
     let hour_old_pause = "update lane set pause_count = 1, paused_until = now() + interval '1 h';
                           select tailcar_enqueue_job('call', destination => 'calls');
                           update outbox_event set next_attempt_at = now() - interval '1 h'";
     let worker = Running::spawn(Service::quick().worker(&db));
     worker.until_health("200").await;
     execute(&db, hour_old_pause).await;
-    execute(&db, slow_from_start).await;
-    until_true(&db, "select last_value >= 2 from from_start").await;
+    slow_down_rescans_from_the_start(&db, "reach").await;
 
     execute(&db, "update lane set pause_count = 0, paused_until = null").await;
     until_true(&db, ALL_DONE).await;
