@@ -22,8 +22,8 @@ from .._libpq import close_and_wait, commits_at_once
 from .outages import watch_errors
 from .tenant import record_settings
 
-# Django's async ORM runs its queries in a separate thread. This is how long to wait for that thread to close its connections. If it
-# is still running a query of a handler that was stopped, it closes them after that query.
+# Django's async ORM runs its queries in a separate thread. This is how long to wait for that thread to close its connections. If
+# the thread is still running a query of a handler that was stopped, it closes the connections after that query.
 THREAD_SECONDS = 0.5
 
 
@@ -45,8 +45,8 @@ class Sessions:
     def listen(self) -> None:
         """Registers `adopt` as the last receiver of `connection_created`.
 
-        `adopt` records the role and the search path to which each job is reset. Running last, it sees the values that the service's
-        own receivers have set.
+        `adopt` records the role and the search path to which each job is reset. Since `adopt` runs last, it sees the values
+        that the service's own receivers have set.
         """
         connection_created.disconnect(self.adopt)
         connection_created.connect(self.adopt)
@@ -57,9 +57,9 @@ class Sessions:
         Threads that the service has started must close their connections themselves, as in a web request.
         """
         self._close_in_this_thread(only_obsolete)
-        # asgiref's one thread for the async ORM needs cleaning up only if jobs run one at a time, in the thread that called
-        # `start`. Where several jobs run in threads, each job's async queries run in its own thread, which the line above has
-        # covered.
+        # asgiref's one thread for the async ORM needs cleaning up only if jobs run one at a time. They then run in
+        # `self._thread`, the thread that called `Sessions.start` when the process began to run jobs. If several jobs run at once,
+        # each job's async queries run in that job's own thread, whose sessions the line above has closed.
         if self._of_other_threads and threading.get_ident() == self._thread:
             wait([SyncToAsync.single_thread_executor.submit(self._close_in_this_thread, only_obsolete)], THREAD_SECONDS)
 
@@ -68,21 +68,21 @@ class Sessions:
         if threading.get_ident() != self._thread:
             self._of_other_threads.add(connection)
         elif connection.alias == self._using and self.has_pool:
-            # The settings ask for a pool, for which Django demands a CONN_MAX_AGE of 0. Tailcar has turned the pool off, so that
-            # value would close the connection after each job. Keep it open instead, as the pool would have.
+            # The settings ask for a pool, for which Django demands a CONN_MAX_AGE of 0. Tailcar has turned the pool off, so the
+            # age of 0 would close the connection after each job. Keep the connection open instead, as the pool would have.
             connection.close_at = None
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             self._set_up(connection.connection)
             # Record the initial role and search path, which are restored between jobs. A session that is closed after this job
-            # needs no restoring, so save the query.
+            # needs no restoring, so skip the query that reads the two settings.
             if not is_obsolete(connection):
                 record_settings(connection)
 
     def _close_in_this_thread(self, only_obsolete: bool) -> None:
         """Closes this thread's sessions without sending a statement.
 
-        `close_old_connections` may send one as a health check, which would hang if the server has vanished.
+        Django's `close_old_connections` may send a statement as a health check, which would hang if the server has vanished.
         """
         for database in connections.all(initialized_only=True):
             ends = not only_obsolete or is_obsolete(database)
@@ -96,9 +96,9 @@ class Sessions:
 
 
 def before_each_session(using: str, update: Callable[[dict[str, Any]], None]) -> None:
-    """Calls `update` with the settings of the database `using` before each new session, so that it can change the login.
+    """Calls `update` with the settings of the database `using` before each new session, so that `update` can change the login.
 
-    This patches the backend's class, since each thread has an instance of its own.
+    This patches the class of Django's database backend, since each thread has its own instance of that class.
     """
     backend: Any = type(connections[using])
     original = backend.get_connection_params
@@ -117,7 +117,7 @@ def is_obsolete(database: BaseDatabaseWrapper) -> bool:
 
 def close_with_pool(database: BaseDatabaseWrapper) -> None:
     database.close()
-    # Close the pool only if it exists. `close_pool` would first create one, which raises if the settings do not allow it.
+    # Close the pool only if it exists. `close_pool` would first create a pool, which raises if the settings allow none.
     if database.alias in getattr(database, "_connection_pools", (database.alias,)) and hasattr(database, "close_pool"):
         database.close_pool()
 
