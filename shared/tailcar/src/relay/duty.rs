@@ -1,13 +1,20 @@
 //! With `Profile=on-demand`, the relay runs only while there is work. This module decides which of its invocations keeps
 //! running, and when that one may exit. That invocation is *on duty*: it holds the lease in the only row of `tailcar_wake_up`.
 //!
-//! A service that enqueues a job sends a *wake-up*, an SQS message that invokes the relay, between its insert and its commit.
-//! So the relay on duty finds a sign of every such job in one of three places: a recent wake-up, an open transaction, or the
-//! outbox. A job shows in them in that order, and the relay checks them in the same order, so it cannot miss one. A wake-up
-//! that arrives during the checks raises a counter, and the relay exits only if that counter has not changed.
+//! A service that enqueues a job first inserts it, then sends a *wake-up* (an SQS message that invokes the relay), and then
+//! commits. It skips the wake-up if it has sent one in the last two seconds. Before the relay on duty exits, it takes these
+//! steps in order, and stays if any of them shows that there may be work:
 //!
-//! Being on duty gives no right to send; each destination has a separate lease for that. So a fault in this module can only
-//! delay a job until the relay's next scheduled run.
+//! 1. It checks for a wake-up in the last three seconds. That covers the services that are skipping their wake-ups.
+//! 2. It checks for an open transaction that has written to the outbox.
+//! 3. It checks the outbox for committed work. A job that was inserted before step 2 is found by one of these two steps: its
+//!    transaction was either still open at step 2, or had committed by then.
+//! 4. It releases the lease, unless the counter of wake-ups has risen since step 1. A job that was inserted after step 2 has a
+//!    wake-up that arrives after step 1. That wake-up either raises the counter in time, or finds the lease released, so that
+//!    its own invocation goes on duty.
+//!
+//! Being on duty does not permit an invocation to send a destination's messages; each destination has a separate lease for that.
+//! So a bug in this module can only delay a job until the schedule next starts the relay, which it does once a minute.
 
 use std::time::Duration;
 
@@ -21,8 +28,9 @@ use crate::job::values::interval;
 
 /// The next step in deciding whether this invocation of the relay keeps running, or else the decision.
 ///
-/// The first step is `Arrive`. It counts the wake-up message that started the invocation, and tries to take the lease that says
-/// which invocation keeps running. `received` is the total of wake-up messages when the checks for work began.
+/// The first step is `Arrive`. If an SQS message (a wake-up) has started the invocation, `Arrive` raises a counter in the
+/// database. It also tries to take the lease that says which invocation keeps running. `received` is the value that the counter
+/// had when the checks for work began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Arrive,
@@ -46,8 +54,8 @@ pub enum Step {
     Exit,
 }
 
-/// One invocation's side of the lease that says which invocation of an on-demand relay keeps running. The other invocations
-/// exit.
+/// Takes, renews and releases a lease for one invocation of an on-demand relay. The invocation that holds the lease keeps
+/// running, and the other invocations exit.
 #[derive(Debug)]
 pub struct Duty<'a> {
     settings: &'a OnDemand,
@@ -81,7 +89,8 @@ impl<'a> Duty<'a> {
     /// Tries to take the lease that says which invocation of the relay keeps running. That succeeds if the lease has ended, and
     /// in two cases even if it has not:
     ///
-    /// - An invocation by the schedule always takes over. Otherwise a holder that has died would make it exit without sending.
+    /// - An invocation that the schedule has started always takes over. Otherwise the lease of a holder that has died would
+    ///   make this invocation exit without sending the waiting messages.
     /// - An invocation takes over if it was started by the same SQS message as the holder. SQS delivers that message again
     ///   because the holder has died.
     async fn arrive(&self, db: &mut PgConnection, lease: Duration) -> Result<Step, Error> {

@@ -1,9 +1,13 @@
 //! Polls all of a worker's idle destinations with one statement, and wakes those that have work.
 //!
+//! Each job has an *event*, a row in the outbox. A destination reads its events from an index, in the order of their due times,
+//! and keeps its position in a *cursor*. An event is due from the start of the transaction that wrote it, but becomes visible
+//! only at the commit. So an event that is committed late can appear at a position which the cursor has already passed.
+//!
 //! An ordinary poll sees only the events that became due in the last few seconds. A *rescan* reads further back, and so finds
-//! events that were committed late, at a position which the destination's cursor has already passed. A rescan reads from the very
-//! start of the index whenever that is cheap. While an old snapshot keeps vacuum from removing dead rows, it is slow. Most
-//! rescans then begin two minutes back. They begin earlier at an event that is known to be due, or if a longer transaction has just
+//! the late events. It reads from the very start of the index whenever that is cheap. Reading from the start is slow while an
+//! old snapshot keeps vacuum from removing dead rows, and most rescans then begin only two minutes back. They begin further back
+//! in two cases: at an older event that the last rescan found still due, or at the start of an older transaction that has just
 //! ended.
 //!
 //! The poller takes no jobs itself: it only wakes destinations and moves their cursors back. If its statement fails, it does both
@@ -33,7 +37,7 @@ use crate::worker::throttle::Throttle;
 const HINTED: Duration = Duration::from_millis(1);
 /// The pause before the first poll after a destination has taken or finished a job.
 const ACTIVE: Duration = Duration::from_millis(10);
-/// The pause between two rescans, which search for events that were committed late. It applies while they are cheap. Each rescan
+/// The pause between two rescans, which search for events that were committed late. Slow rescans get a longer pause. Each rescan
 /// also polls for new events, so this is how often an idle worker polls.
 const IDLE: Duration = Duration::from_millis(300);
 /// If no rescan (a search for events that were committed late) has ended for this long, the idle destinations get a separate
@@ -44,8 +48,9 @@ const BETWEEN_RESCANS: Duration = Duration::from_millis(350);
 /// events of transactions that took no longer than this. Events of longer transactions are found by a rescan, which reads further
 /// back.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
-/// How far back a rescan, which searches for events that were committed late, reads at least. This covers the short
-/// transactions that begin and end between two checks of [`OpenTransactions`].
+/// How far back a rescan, which searches for events that were committed late, reads at least. It reads further back if
+/// [`OpenTransactions`] reports that an older transaction has ended. This minimum covers the transactions that are never
+/// reported, because they begin and end between two of its checks.
 const RESCAN_REACH: Duration = Duration::from_mins(2);
 
 /// The names of the destinations that have due events. If a destination was searched for older events too, its name comes with
@@ -92,7 +97,8 @@ impl Poller {
                 for name in self.first_due().keys() {
                     starts.entry((*name).to_owned()).or_default();
                 }
-                // After an error, the next check finds the transactions that have ended.
+                // A transaction that has just ended may have committed events that are due since it began, so search from that
+                // time. If `ended` fails, nothing is lost: its next call reports the same transactions.
                 if !is_from_start
                     && let Ok(ended) = db.run(async |db| transactions.ended(db).await).await
                     && let Some(earliest) = ended.into_iter().min()
@@ -175,8 +181,9 @@ impl Poller {
         self.first_due.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the set of idle destinations without waking the tasks that wait in `until_due`. A destination adds or removes only
-    /// its own name, and each task waits only for its own name to go, so there is nobody to wake.
+    /// Changes the set of idle destinations without waking the tasks that wait in `until_due`. Each destination has one task,
+    /// which waits only for its own name to leave the set. A task that calls this changes only its own name, and is not waiting,
+    /// so there is nobody to wake.
     fn change_quietly(&self, change: impl FnOnce(&mut BTreeSet<&'static str>) -> bool) {
         self.idle.send_if_modified(|idle| {
             change(idle);
@@ -248,8 +255,9 @@ async fn ask(
         if is_rescan {
             starts.insert(row.destination.clone(), row.next_start);
         }
-        // The first half of the query returns a row for each destination in `starts`, even if it has no due event. The second
-        // half returns rows only for destinations that have work.
+        // Keep only the destinations that have work. A row with `is_rescan` comes from the SQL function `tailcar_first_due`,
+        // which returns a row for each destination in `starts`, and leaves `first` empty if it has found no event to take. Any
+        // other row comes from `tailcar_due_destinations`, which returns only destinations that have work.
         if first.is_some() || !is_rescan {
             found.push((row.destination, first));
         }
