@@ -20,7 +20,7 @@ struct State {
     trouble: Option<String>,
 }
 
-/// What a destination's loop should do next about child processes, while it has no finished job to complete.
+/// What a destination's loop should do next to get more jobs: wait for messages, or reserve child processes for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextStep {
     /// Wait for up to this many messages, perhaps none, before reserving processes for them.
