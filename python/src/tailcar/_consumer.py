@@ -98,8 +98,8 @@ class Consumer(Runner):
         arguments = [claim.job_id, claim.token, failure.kind, failure.with_frames(error), failure.wait, failure.reason]
         action, state = self._record(FAIL, arguments, deadline)
         if has_lost_outbox(error):
-            # The handler's ORM has lost the outbox's database, perhaps because the password has changed. Close our own connection
-            # too, since the credentials are read again only when it is reopened.
+            # The handler's ORM has lost the outbox's database, perhaps because the password has changed. The ORM logs in with the
+            # credentials that Tailcar reads when it opens its own connection. Close that connection, so that they are read again.
             self.database.close()
         if state == "dead":
             _log.dead(claim, error, self._pipeline._handlers[claim.job_type])

@@ -107,7 +107,7 @@ class StandInDialect(PGDialect):
 class _Checkout(PoolProxiedConnection):
     """Presents the job's connection to SQLAlchemy as if it had been checked out of a pool.
 
-    It keeps no direct reference to the psycopg connection. With psycopg2, Tailcar takes an extra reference as a sign that a handler
+    It keeps no direct reference to the psycopg connection. With psycopg2, an extra reference tells Tailcar that a handler
     still uses the connection, and would reconnect for the next job.
     """
 
