@@ -227,11 +227,32 @@ fn path_from(folder: &Path, template: &Path) -> Result<String, Error> {
     Ok(if path.is_empty() { ".".to_owned() } else { path })
 }
 
-/// Replaces the file by a rename, so that an interruption cannot leave the user's file half written.
+/// Replaces the file by a rename, so that an interruption cannot leave the user's file half written. If `path` is a symbolic
+/// link, the file that it leads to is replaced, so that the link stays one.
 fn write(path: &Path, text: &str) -> Result<(), Error> {
-    let draft = path.with_added_extension("new");
-    fs::create_dir_all(path.with_file_name(""))
+    let file = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let draft = file.with_added_extension("new");
+    fs::create_dir_all(file.with_file_name(""))
         .and_then(|()| fs::write(&draft, text))
-        .and_then(|()| fs::rename(&draft, path))
+        .and_then(|()| fs::rename(&draft, &file))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_behind_a_symbolic_link_is_replaced_and_the_link_stays() {
+        let folder = std::env::temp_dir().join(format!("tailcar-init-{}", uuid::Uuid::new_v4()));
+        let (file, link) = (folder.join("shared.yaml"), folder.join("template.yaml"));
+        write(&file, "old").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+
+        write(&link, "new").unwrap();
+
+        assert!(link.is_symlink());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "new");
+        fs::remove_dir_all(folder).unwrap();
+    }
 }
