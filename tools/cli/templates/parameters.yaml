@@ -1,23 +1,24 @@
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      aurora: the stack creates an Aurora cluster, which costs money even when idle and stays when the stack is deleted. Of the
-      database's and the network's parameters, then give only DatabaseName. none: it uses a server that you have.
+      With none, the stack uses a server that you have. With aurora, it creates an Aurora cluster, which costs money even when
+      idle and stays when the stack is deleted. Then give DatabaseName, and no other parameter of the database or the network.
     Type: String
     Default: none
     AllowedValues: [none, aurora]
   DatabaseSecretArn:
     Description: >-
       The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
-      logs in with it; so do all functions, unless DatabaseResourceId or FunctionSecretArn is given. Empty: give DatabaseOwner or NewDatabase.
+      logs in with it. So do the other functions, unless DatabaseResourceId or FunctionSecretArn is given. Leave it empty if you
+      give DatabaseOwner or NewDatabase.
     Type: String
     Default: ""
     AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$|^$
     ConstraintDescription: must be the whole ARN of a secret, with the hyphen and six characters at its end
   DatabaseHost:
     Description: >-
-      The database's endpoint, as host or host:port. Empty: the one in the secret; a secret that RDS manages has none.
-      In a VPC, a port other than 5432 has to be given here.
+      The database's endpoint, as host or host:port. If it is empty, the endpoint is read from the secret, but a secret that
+      RDS manages has none. In a VPC, a port other than 5432 has to be given here.
     Type: String
     Default: ""
     AllowedPattern: ^([A-Za-z0-9.-]+(:[0-9]+)?)?$
@@ -30,22 +31,22 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     {% endif %}
   DatabaseResourceId:
     Description: >-
-      Recommended with RDS, once IAM authentication is on: the resource id of the instance, cluster or proxy (db-…,
-      cluster-…, prx-…). Each function but the migrator then logs in as its own user. Empty: they use a secret.
+      The resource id of an RDS instance, cluster or proxy that has IAM authentication on (db-…, cluster-…, prx-…). Each function
+      but the migrator then logs in by IAM as its own user, which is recommended. If it is empty, the functions use a secret.
     Type: String
     Default: ""
   DatabaseOwner:
     Description: >-
-      Instead of DatabaseSecretArn, where the master user has no password, as in Aurora's express configuration: its name,
-      such as postgres. The migrator then logs in by IAM too.
+      The name of a master user that has no password, such as postgres in Aurora's express configuration. Give it instead of
+      DatabaseSecretArn. The migrator then logs in by IAM too.
     Type: String
     Default: ""
     AllowedPattern: ^[A-Za-z0-9_]*$
     ConstraintDescription: must be empty or the name of a database user
   FunctionSecretArn:
     Description: >-
-      Without IAM: a second secret, for all functions but the migrator, of a user that owns nothing. docs/database.md says
-      how to create it. Empty: they use the first.
+      A second secret, with the login of a user that owns nothing; docs/database.md says how to create it. Without IAM, all
+      functions but the migrator log in with it. If it is empty, they use DatabaseSecretArn.
     Type: String
     Default: ""
     AllowedPattern: ^(arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6})?$
@@ -53,28 +54,30 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   PoolerHost:
     Description: >-
       The host of RDS Proxy or pgbouncer in transaction mode, on the database's port. All functions but the migrator connect
-      to it. Empty: there is none.
+      to it. Leave it empty if there is no pooler.
     Type: String
     Default: ""
   VpcId:
-    Description: "The database's VPC. Empty: the functions run outside of any VPC and reach only public addresses."
+    Description: "The database's VPC. If it is empty, the functions run outside of any VPC and reach only public addresses."
     Type: String
     Default: ""
     AllowedPattern: ^(vpc-[0-9a-f]+)?$
   SubnetIds:
-    Description: "With VpcId: two or more private subnets of it, separated by commas without spaces."
+    Description: "Two or more private subnets of the VPC in VpcId, separated by commas without spaces."
     Type: String
     Default: ""
     AllowedPattern: ^(subnet-[0-9a-f]+(,subnet-[0-9a-f]+)*)?$
   DatabaseSecurityGroupId:
-    Description: "With VpcId: the database's security group. The stack adds a rule that lets the functions in. Empty: you add it."
+    Description: >-
+      The database's security group in that VPC. The stack adds a rule to it that lets the functions in. If it is empty, add that
+      rule yourself.
     Type: String
     Default: ""
     AllowedPattern: ^(sg-[0-9a-f]+)?$
   VpcEndpoints:
     Description: >-
-      With VpcId, how the functions reach AWS. none: by a NAT gateway, or endpoints that are there. Otherwise the stack creates
-      them: give the subnets' route tables (rtb-…,rtb-…), or interface if these have an endpoint for S3 already.
+      How functions in a VPC reach AWS. Give none if the VPC has a NAT gateway or the endpoints already. To have the stack create
+      the endpoints, give the subnets' route tables (rtb-…,rtb-…), or the word interface if those already have an endpoint for S3.
     Type: String
     Default: ""
     AllowedPattern: ^(none|interface|rtb-[0-9a-f]+(,rtb-[0-9a-f]+)*)?$
@@ -89,7 +92,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "Who gets an email when an alarm fires or clears; AWS asks them to confirm. Empty: nobody."
+    Description: "The address that gets an email when an alarm fires or clears. AWS first asks it to confirm."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
@@ -104,15 +107,15 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     MaxValue: 1000
   Profile:
     Description: >-
-      standard: messages are sent in a fraction of a second. economy: in about a minute, at less cost. on-demand: as fast
-      as standard and as idle as economy, for a pipeline whose service wakes the relay. local and manual are for tests: short
-      times; with manual, {{ "collector and relay run" if kind == "market" else "the relay runs" }} only when invoked.
+      With standard, messages are sent in a fraction of a second. With economy that takes about a minute, and costs less. With
+      on-demand, your service wakes the relay, which is as fast as standard and as cheap when idle as economy. The profiles local
+      and manual have short times, for tests. With manual, {{ "collector and relay run" if kind == "market" else "the relay runs" }} only when invoked.
     Type: String
     Default: standard
     AllowedValues: [standard, on-demand, economy, local, manual]
   {% if kind == "binaries" %}
   DatabaseUrl:
-    Description: "Instead of DatabaseSecretArn. Whoever may read a function's configuration can read its password."
+    Description: "A database URL, instead of DatabaseSecretArn. Whoever may read a function's configuration can read its password."
     Type: String
     Default: ""
     NoEcho: true
