@@ -82,6 +82,11 @@ class Site:
         with running(command, cwd=self.folder, env=self.variables | variables) as (_, log):
             yield log
 
+    def arguments(self) -> str:
+        """The command lines of all of Tailcar's processes."""
+        listed = subprocess.check_output(["ps", "-wweo", "args"], text=True)
+        return "\n".join(re.findall(r".*tailcar(?: worker| run|\._).*", listed))
+
     def configure_django(self, settings: str) -> None:
         with open(self.folder / "settings.py", "a") as file:
             file.write(f'DATABASES["default"].update(NAME="{DATABASE}", USER="postgres", {settings})')

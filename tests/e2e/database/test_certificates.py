@@ -34,8 +34,11 @@ CERTIFICATES = {
     "by-expired-root": ("expired-root", "db", NAMES, 2),
     "beyond-its-issuers-limit": ("limited", "db", NAMES, 2),
     "version-1-by-intermediate": ("intermediate", "localhost", "", 2),
+    "p-521": (None, "localhost", AUTHORITY, 2),
+    "by-p-521": ("p-521", "db", NAMES, 2),
 }
-SERVERS = list(CERTIFICATES)[list(CERTIFICATES).index("usual") : -1]
+NAMED = list(CERTIFICATES)
+SERVERS = NAMED[NAMED.index("usual") : NAMED.index("version-1-by-intermediate")]
 AUTHORITY_CONFIG = "[ca]\ndefault_ca = own\n[own]\ndatabase = index\ncrlnumber = number\ndefault_md = sha256\n"
 UNENCRYPTED = "select count(*) from pg_stat_ssl join pg_stat_activity using (pid) where application_name ~ 'tailcar' and not ssl"
 WORKER = ("tailcar", "worker", "jobs", "--processes=1")
@@ -54,7 +57,8 @@ def root_of(name):
 def files(scratch):
     folder = scratch()
     for name, (issuer, common_name, extensions, days) in CERTIFICATES.items():
-        key = ["-newkey", "rsa:2048"] if name in ("root", "version-1") else ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+        curve = f"ec_paramgen_curve:{'P-521' if name == 'p-521' else 'P-256'}"
+        key = ["-newkey", "rsa:2048"] if name in ("root", "version-1") else ["-newkey", "ec", "-pkeyopt", curve]
         openssl(folder, "req", *key, "-nodes", "-subj", f"/CN={common_name}", "-keyout", f"{name}.key", "-out", "request")
         (folder / "extensions").write_text(extensions)
         signer = ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key", "-CAcreateserial"] if issuer else ["-signkey", f"{name}.key"]
@@ -85,6 +89,10 @@ class TestCertificates:
             sql.execute(server, f"alter system set {setting} = '{value}'")
         sql.execute(server, "select pg_reload_conf()")
         until(lambda: sql.execute(server, "show ssl") == [["on"]])
+
+    def serve_with_channel_binding(self):
+        self.serve("usual", logins="hostssl all all all scram-sha-256", password_encryption="scram-sha-256")
+        sql.execute(self.site.server, f"alter role postgres password '{self.site.server['password']}'")
 
     def url(self, query):
         return f"postgres://postgres@localhost:{self.site.server['port']}/{DATABASE}?{query}"
@@ -149,6 +157,44 @@ class TestCertificates:
 
         until(lambda: not self.verdicts("sslmode=verify-ca", **system)[1])
 
+    def test_no_demand_on_the_server_is_ignored(self):
+        self.serve("usual", ssl_max_protocol_version="TLSv1.2")
+        (self.site.folder / ".pg_service.conf").write_text(f"[s]\nsslmode=verify-full\nsslrootcert={self.files}/stranger.crt\n")
+
+        for query, variables, words in [
+            ("", {"PGSSLMODE": "verify_full"}, "correct PGSSLMODE"),
+            ("service=s", {}, "reads no service file"),
+            ("", {"PGSERVICE": "s"}, "reads no service file"),
+            ("sslmode=require&ssl_min_protocol_version=TLSv1.3", {}, "ssl_min_protocol_version"),
+            ("sslmode=require&channel_binding=require", {}, "cannot honour channel_binding"),
+            ("", {"PGGSSENCMODE": "require"}, "cannot honour gssencmode"),
+            ("require_auth=scram-sha-256", {}, "cannot honour require_auth"),
+        ]:
+            assert self.verdicts(query, **variables) == (False, False) and words in self.said.stderr, self.said
+
+    def test_public_authority_stands_in_for_channel_binding(self):
+        self.serve_with_channel_binding()
+        variables = {"PGPASSWORD": self.site.server["password"], "SSL_CERT_FILE": f"{self.files}/root.crt"}
+
+        assert self.verdicts("sslmode=require&channel_binding=require", **variables) == (True, True), self.said
+
+    @pytest.mark.parametrize(
+        ("name", "logins", "mode", "remedy"),
+        [
+            ("usual", "hostnossl", "prefer", "give sslmode=disable"),
+            ("p-521", "hostssl", "require", "P-521 neither for its key"),
+            ("by-p-521", "hostssl", "verify-full", "have it signed with"),
+        ],
+    )
+    def test_worker_exits_with_the_remedy_where_only_libpq_connects(self, name, logins, mode, remedy):
+        self.serve(name, logins=f"{logins} all all all trust")
+        query = f"sslmode={mode}&sslrootcert={self.files}/{root_of(name)}.crt"
+        assert self.verdicts(query) == (True, False)
+
+        ended = self.site.run(*WORKER, DATABASE_URL=self.url(query))
+
+        assert ended.returncode == 2 and remedy in ended.stderr, ended
+
     def test_worker_exits_with_the_remedy_if_it_cannot_verify_what_libpq_can(self):
         self.serve("version-1-by-intermediate")
         url = self.url(f"sslmode=verify-full&sslrootcert={self.files}/root.crt")
@@ -159,6 +205,14 @@ class TestCertificates:
         chain = ("intermediate", "root")
         (self.at_home / "root.crt").write_text("".join((self.files / f"{name}.crt").read_text() for name in chain))
         assert self.verdicts("sslmode=verify-full") == (True, True)
+
+    def test_command_under_django_verifies_the_server_if_django_demands_channel_binding(self):
+        self.serve_with_channel_binding()
+        login = f'PORT={self.site.server["port"]}, PASSWORD="{self.site.server["password"]}"'
+        self.site.configure_django(f'HOST="localhost", {login}, OPTIONS={{"channel_binding": "require"}}')
+
+        assert "cannot honour channel_binding" in self.site.run("python", "manage.py", "migrate").stderr
+        assert self.site.run("python", "manage.py", "migrate", PGSSLROOTCERT=f"{self.files}/root.crt").returncode == 0
 
     @pytest.mark.parametrize("host", [("worker", "--processes=1"), ("run",)], ids=lambda host: host[0])
     def test_django_migrates_and_runs_tasks_on_a_server_with_a_certificate_of_version_1(self, host):

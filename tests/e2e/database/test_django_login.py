@@ -51,7 +51,7 @@ def beside_a_long_job(site):
         (site.folder / "finish").touch()
         site.finish("long")
         assert (site.folder / "started").read_text() == "once"
-        assert site.server["password"] not in log.read_text()
+        assert site.server["password"] not in log.read_text() + site.arguments()
 
 
 def log_in_with(site, source):

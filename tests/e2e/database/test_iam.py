@@ -52,7 +52,13 @@ def test_jobs_run_after_the_first_token_has_expired(site, cluster, command):
         outlive_token(site)
 
         site.run_tasks("after")
-        assert "X-Amz" not in log.read_text()
+        assert "X-Amz" not in log.read_text() + site.arguments()
+
+
+def test_worker_exits_with_the_remedy_if_it_does_not_trust_the_server(site, cluster):
+    ended = site.run(*WORKER, DATABASE_TLS_ROOT="")
+
+    assert ended.returncode == 2 and "give the file of its authority as DATABASE_TLS_ROOT" in ended.stderr, ended
 
 
 def test_console_is_served_after_the_first_token_has_expired(site, cluster):

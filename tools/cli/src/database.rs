@@ -7,8 +7,10 @@
 //! | [`tls`] | reads the settings and files for TLS as libpq does |
 //! | [`verifier`], [`certificate`] | decide whether to trust a server |
 //! | [`tunnel`] | does TLS with that verifier on sqlx's behalf |
+//! | [`remedy`] | says what to change after a failure that no waiting would end |
 
 mod certificate;
+mod remedy;
 mod tls;
 mod tunnel;
 mod url_login;
@@ -100,7 +102,9 @@ impl Database {
         while let Err(error) = self.keeper.check().await {
             let explained = self.cannot_connect(&error);
             if let login::Error::Connect(error) = error
-                && (is_misconfigured(&error) || !tailcar::Error::from(error).is_transient())
+                && (is_misconfigured(&error)
+                    || self.remedy(&error).is_some()
+                    || !tailcar::Error::from(error).is_transient())
             {
                 return Err(explained);
             }
@@ -156,7 +160,7 @@ impl Database {
     /// then use.
     async fn pass_session_pooler(&self) -> Result<(), Error> {
         self.ask_for_float_digits(None);
-        if self.has_own_sessions().await.map_err(|error| self.cannot_connect(&error))? {
+        if self.has_own_sessions().await.map_err(|error| self.cannot_connect(&error.into()))? {
             return Ok(());
         }
         Err(format!("{self} is behind a pooler in transaction mode: migrate directly, or in session mode")
@@ -214,8 +218,18 @@ impl Database {
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect()).await.map_err(std::io::Error::from)?
     }
 
-    fn cannot_connect(&self, error: &(dyn std::error::Error + 'static)) -> Error {
-        format!("cannot connect to {self}: {}", Chain(error)).into()
+    fn cannot_connect(&self, error: &login::Error) -> Error {
+        let text = format!("cannot connect to {self}: {}", Chain(error));
+        if let login::Error::Connect(error) = error
+            && let Some(remedy) = self.remedy(error)
+        {
+            return format!("{}: {remedy}", without_server_line(&text)).into();
+        }
+        text.into()
+    }
+
+    fn remedy(&self, failure: &sqlx::Error) -> Option<&'static str> {
+        remedy::after(failure, self.url.as_ref().map(|url| &url.address))
     }
 }
 

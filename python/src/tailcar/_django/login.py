@@ -14,8 +14,12 @@ from django.db import connections
 
 from .._login import DEFAULTS, Fetch
 
-# These libpq parameters are copied from Django's connection into the URL for the `tailcar` executable, which supports them too.
-PASSED = ("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "options")
+# These libpq parameters are copied from Django's connection into the URL for the `tailcar` executable, so that it verifies the
+# server no less than Django does.
+PASSED = (
+    *("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "ssl_min_protocol_version"),
+    *("channel_binding", "gssencmode", "require_auth", "options"),
+)
 # The default file of root certificates, which libpq and the `tailcar` executable trust unless `sslrootcert` is given.
 DEFAULT_ROOTS = "~/.postgresql/root.crt"
 
@@ -27,6 +31,8 @@ def url_of(database: Any, application_name: str = "") -> str:
     info = database.connection.info
     given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
     login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
+    # Name even the default mode. The executable reads no service file, and so refuses to guess the mode while PGSERVICE is set.
+    login["sslmode"] = login["sslmode"] or "prefer"
     if login["sslrootcert"] == "system" and not os.path.exists(os.path.expanduser(DEFAULT_ROOTS)):
         # Leave `sslrootcert=system` out of the URL. Without a file of root certificates, the `tailcar` executable trusts the public
         # authorities anyway, and its releases before 0.1.4 would mistake `system` for a file's name.

@@ -10,7 +10,7 @@ use std::{env, fs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, ClientConfig};
+use rustls::{ALL_VERSIONS, CertificateError, ClientConfig, SupportedProtocolVersion};
 use sqlx::postgres::PgSslMode;
 use url::Url;
 
@@ -19,6 +19,14 @@ use crate::Error;
 
 /// The value of `sslrootcert` that stands for the operating system's certificate authorities.
 const SYSTEM: &str = "system";
+const ONLY_TLS_1_3: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
+/// libpq's settings that demand another proof of the server's identity than its certificate, each with its variable. sqlx can ask
+/// for none of these proofs. Ignoring such a demand would send the password to any server, so the certificate is verified instead.
+const OTHER_PROOFS: [(&str, &str); 3] = [
+    ("channel_binding", "PGCHANNELBINDING"),
+    ("gssencmode", "PGGSSENCMODE"),
+    ("require_auth", "PGREQUIREAUTH"),
+];
 
 /// The settings for TLS. A field that stands for a file holds either its path or its PEM text, since sqlx allows such text
 /// in the `PGSSL…` variables.
@@ -30,17 +38,21 @@ pub(super) struct Tls {
     revocations: Vec<String>,
     /// The client's certificate and its key.
     identity: Option<(String, String)>,
+    versions: &'static [&'static SupportedProtocolVersion],
+    /// The setting among [`OTHER_PROOFS`] for whose sake `mode` was raised.
+    raised_for: Option<&'static str>,
 }
 
 impl Tls {
-    pub fn of(url: &Url, mode: PgSslMode) -> Self {
-        let given = |names: &[&str], variable| {
-            let in_url = url.query_pairs().filter(|(name, _)| names.contains(&&**name)).last();
-            in_url
-                .map(|(_, value)| value.into_owned())
-                .or(env::var(variable).ok())
-                .filter(|file| !file.is_empty())
-        };
+    pub fn of(url: &Url) -> Result<Self, Error> {
+        let given = |names: &[&str], variable| setting(url, names, variable);
+        let mode = ssl_mode(url)?;
+        let raised_for = OTHER_PROOFS.into_iter().find_map(|(name, variable)| {
+            let is_demanded =
+                given(&[name], variable).is_some_and(|value| value != "disable" && value != "prefer");
+            (is_demanded && !verifies(mode)).then_some(name)
+        });
+        let mode = if raised_for.is_some() { PgSslMode::VerifyCa } else { mode };
         let roots = given(&["sslrootcert", "ssl-root-cert", "ssl-ca"], "PGSSLROOTCERT");
         let roots = roots.or(Some(at_home("root.crt")).filter(|file| exists(file)));
         let (mode, roots) = match (mode, roots) {
@@ -63,17 +75,23 @@ impl Tls {
         };
         let certificate = given(&["sslcert", "ssl-cert"], "PGSSLCERT").unwrap_or(at_home("postgresql.crt"));
         let key = given(&["sslkey", "ssl-key"], "PGSSLKEY").unwrap_or(at_home("postgresql.key"));
-        Self { mode, roots, revocations, identity: exists(&certificate).then_some((certificate, key)) }
+        let identity = exists(&certificate).then_some((certificate, key));
+        let versions = match given(&["ssl_min_protocol_version"], "PGSSLMINPROTOCOLVERSION") {
+            Some(oldest) if oldest.eq_ignore_ascii_case("TLSv1.3") => ONLY_TLS_1_3,
+            _ => ALL_VERSIONS,
+        };
+        Ok(Self { mode, roots, revocations, identity, versions, raised_for })
     }
 
-    /// Whether root certificates or a client certificate are in use. sqlx would handle them differently from libpq: it
-    /// trusts the public authorities beside any given root, and does not read the files in `~/.postgresql`.
-    pub fn has_files(&self) -> bool {
-        !matches!(self.mode, PgSslMode::Disable) && (self.roots.is_some() || self.identity.is_some())
+    /// Whether sqlx would handle these settings differently from libpq. It trusts the public authorities beside any given root,
+    /// does not read the files in `~/.postgresql`, and cannot demand a version of TLS.
+    pub fn is_beyond_sqlx(&self) -> bool {
+        !matches!(self.mode, PgSslMode::Disable)
+            && (self.roots.is_some() || self.identity.is_some() || self.versions != ALL_VERSIONS)
     }
 
     pub fn is_required(&self) -> bool {
-        matches!(self.mode, PgSslMode::Require | PgSslMode::VerifyCa | PgSslMode::VerifyFull)
+        matches!(self.mode, PgSslMode::Require) || verifies(self.mode)
     }
 
     pub fn config(&self) -> Result<ClientConfig, Error> {
@@ -81,7 +99,7 @@ impl Tls {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = Verifier { provider: Arc::clone(&provider), trust: self.trust()? };
         let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()?;
+            .with_protocol_versions(self.versions)?;
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let Some((certificate, key)) = &self.identity else { return Ok(config.with_no_client_auth()) };
         let key = read::<PrivateKeyDer<'_>>("sslkey", key)?.pop();
@@ -94,7 +112,7 @@ impl Tls {
     }
 
     fn trust(&self) -> Result<Option<Trust>, Error> {
-        if !matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull) {
+        if !verifies(self.mode) {
             return Ok(None);
         }
         let roots: Vec<CertificateDer<'_>> = match self.roots.as_deref() {
@@ -117,7 +135,8 @@ impl Tls {
         };
         let rustls::Error::InvalidCertificate(fault) = error else {
             return format!(
-                "the TLS handshake failed ({error}): check that the server trusts the issuer of sslcert, and has TLS 1.2 or newer"
+                "the TLS handshake failed ({error}): check that the server trusts the issuer of sslcert, has TLS 1.2 or what \
+                 ssl_min_protocol_version asks for, and uses the curve P-521 neither for its key nor as ssl_ecdh_curve"
             );
         };
         match fault {
@@ -132,12 +151,50 @@ impl Tls {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } | CertificateError::Revoked => {
                 "the server's certificate has expired, is revoked or is not valid yet: renew it, or correct this machine's clock".to_owned()
             }
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                "the signature of the server's certificate is of a kind that cannot be verified: have it signed with SHA-256 or \
+                 SHA-384, by a key of RSA (PKCS #1), P-256 or P-384"
+                    .to_owned()
+            }
             other => format!(
                 "the server's certificate cannot be verified with {roots} ({other}): put the certificate of its direct issuer \
-                 into sslrootcert, or give the server one of X.509 version 3, signed with SHA-256 or better"
+                 into sslrootcert, or give the server one of X.509 version 3"
             ),
         }
     }
+
+    /// Adds to the text of a failure why the server had to be verified, if `sslmode` has not asked for that.
+    pub fn with_reason(&self, failure: String) -> String {
+        match self.raised_for {
+            Some(setting) => format!(
+                "{failure} (this command cannot honour {setting}, and demands a trusted certificate instead)"
+            ),
+            None => failure,
+        }
+    }
+}
+
+/// Returns one of libpq's settings: the URL's last parameter with one of these `names`, or else the `variable`.
+pub(super) fn setting(url: &Url, names: &[&str], variable: &str) -> Option<String> {
+    let in_url = url.query_pairs().filter(|(name, _)| names.contains(&&**name)).last();
+    in_url.map(|(_, value)| value.into_owned()).or(env::var(variable).ok()).filter(|value| !value.is_empty())
+}
+
+/// Returns the `sslmode`. sqlx would silently take `prefer`, which verifies nothing, if `PGSSLMODE` is misspelt or the mode stands
+/// in a service file.
+fn ssl_mode(url: &Url) -> Result<PgSslMode, Error> {
+    match setting(url, &["sslmode", "ssl-mode"], "PGSSLMODE") {
+        Some(mode) => Ok(mode.parse().map_err(|_| format!("{mode} is not a value of sslmode: correct PGSSLMODE"))?),
+        None if setting(url, &["service"], "PGSERVICE").is_some() => {
+            Err("this command reads no service file of libpq: put the service's settings, with sslmode, into DATABASE_URL".into())
+        }
+        None => Ok(PgSslMode::Prefer),
+    }
+}
+
+fn verifies(mode: PgSslMode) -> bool {
+    matches!(mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
 }
 
 fn at_home(name: &str) -> String {

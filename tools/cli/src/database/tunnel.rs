@@ -116,6 +116,7 @@ async fn carry(mut client: TcpStream, key: String, server: Arc<Server>) -> io::R
     match timeout(OPEN_TIME, server.start(&startup)).await? {
         Ok(mut server) => copy_bidirectional(&mut client, &mut server).await.map(drop),
         Err(Failure { code, text }) => {
+            let text = if code == MISCONFIGURED { server.tls.with_reason(text) } else { text };
             let fields = format!("SFATAL\0VFATAL\0C{code}\0M{text}\0\0");
             client.write_all(&[b"E", &*with_length(fields.as_bytes())?].concat()).await
         }

@@ -10,7 +10,8 @@ use tailcar::database::login::{Source, is_refused};
 use tailcar::database::pool;
 use url::Url;
 
-use super::tls::Tls;
+use super::remedy::is_of_tls;
+use super::tls::{Tls, setting};
 use super::tunnel::{Server, Tunnel};
 use crate::Error;
 use crate::python::Django;
@@ -41,8 +42,8 @@ impl UrlLogin {
 
     fn new(url: String) -> Result<Self, Error> {
         let address = pool::parse(&url).ok().filter(|_| url.starts_with("postgres"));
-        let address =
-            address.ok_or(format!("DATABASE_URL is not a URL of PostgreSQL: {}", super::EXPORT_URL))?;
+        let address = address
+            .ok_or(format!("DATABASE_URL is not a URL of PostgreSQL with one host: {}", super::EXPORT_URL))?;
         let mut state = State { url, tunnel: None, login: address.clone() };
         state.route(None)?;
         Ok(Self { address, django: Django::of_manage_py(), state: Mutex::new(state) })
@@ -65,7 +66,7 @@ impl UrlLogin {
 }
 
 impl State {
-    /// Makes `login` from `url`. If certificate files are configured, or `failure` shows that sqlx's own TLS does not work,
+    /// Makes `login` from `url`. If sqlx would misread the settings for TLS, or `failure` shows that its TLS does not work,
     /// `login` points to a local proxy that does TLS as libpq does (the tunnel). `login` has no session settings of Tailcar's,
     /// since a pooler would refuse those.
     fn route(&mut self, failure: Option<&sqlx::Error>) -> Result<(), Error> {
@@ -75,10 +76,10 @@ impl State {
             self.login = login.ssl_mode(PgSslMode::Disable);
             return Ok(());
         }
-        let server = Arc::new(server(&url, &login));
+        let server = Arc::new(server(&url, &login)?);
         let tls = &server.tls;
         if self.tunnel.is_none()
-            && (tls.has_files() || failure.is_some_and(|failure| needs_tunnel(tls, failure)))
+            && (tls.is_beyond_sqlx() || failure.is_some_and(|failure| needs_tunnel(tls, failure)))
         {
             self.tunnel = Some(Tunnel::open(Arc::clone(&server))?);
         }
@@ -90,23 +91,17 @@ impl State {
     }
 }
 
-fn server(url: &Url, login: &PgConnectOptions) -> Server {
+fn server(url: &Url, login: &PgConnectOptions) -> Result<Server, Error> {
     let host = login.get_host().trim_matches(['[', ']']).to_owned();
-    let address = url.query_pairs().filter(|(name, _)| name == "hostaddr").last();
-    let address = address.map(|(_, address)| address.into_owned()).or(std::env::var("PGHOSTADDR").ok());
-    let address = address.filter(|address| !address.is_empty()).unwrap_or(host.clone());
-    Server { host, address, port: login.get_port(), tls: Tls::of(url, login.get_ssl_mode()) }
+    let address = setting(url, &["hostaddr"], "PGHOSTADDR").unwrap_or(host.clone());
+    Ok(Server { host, address, port: login.get_port(), tls: Tls::of(url)? })
 }
 
 /// Whether libpq might have connected where sqlx has failed with `failure`. If so, the next connection goes through the tunnel,
 /// a local proxy that does TLS as libpq does. If that fails too, its error at least explains the cause.
 fn needs_tunnel(tls: &Tls, failure: &sqlx::Error) -> bool {
-    match failure {
-        sqlx::Error::Tls(_) => true,
-        sqlx::Error::Io(error) => matches!(error.get_ref(), Some(cause) if cause.is::<rustls::Error>()),
-        // With `sslmode=allow`, libpq tries again with TLS after the server has refused a plain login. sqlx never does.
-        refusal => matches!(tls.mode, PgSslMode::Allow) && is_refused(refusal),
-    }
+    // With `sslmode=allow`, libpq tries again with TLS after the server has refused a plain login. sqlx never does.
+    is_of_tls(failure) || matches!(tls.mode, PgSslMode::Allow) && is_refused(failure)
 }
 
 impl Source for UrlLogin {
