@@ -182,6 +182,50 @@ def test_job_that_blocks_the_event_loop_for_a_while_costs_its_neighbours_no_leas
     assert [site.succeeded(job_id) for job_id in neighbours] == [(1, 0)] * 2
 
 
+def test_timeout_while_the_event_loop_is_blocked_costs_no_attempt(site: Site) -> None:
+    blocked_by_another = "asyncio.get_running_loop().call_soon(time.sleep, 4.5); await asyncio.sleep(600)"
+    job_id = site.add(f"if not Path('ran').exists(): note('ran'); {blocked_by_another}", TIMED_AWAITS)
+
+    site.start(THREADS)
+
+    assert site.succeeded(job_id) == (1, 0)
+
+
+def test_long_job_holds_up_no_other_while_its_process_nears_max_jobs(site: Site) -> None:
+    site.add("wait_at('gate')", CALLS)
+    site.start(THREADS, "--max-jobs=12", destinations="work,other")
+    site.noted("gate")
+
+    for _ in range(14):
+        assert site.succeeded(site.add("", CALLS)) == (1, 0)
+
+
+def test_third_process_waits_for_one_of_two_worn_out_ones_and_the_log_says_so(site: Site) -> None:
+    site.start(THREADS, "--max-jobs=1")
+    for gate in ("first", "second"):
+        site.add(f"wait_at('{gate}')", CALLS)
+        site.noted(gate)
+    late = site.add("", CALLS)
+
+    until(lambda: "a process cannot be replaced yet" in site.log())
+
+    assert site.outbox.job(late).status == "PENDING"
+    (site.folder / "first").unlink()
+    assert site.succeeded(late) == (1, 0)
+
+
+def test_hook_of_a_job_that_ends_during_a_shutdown_runs_to_its_end(site: Site) -> None:
+    site.add("wait_at('gate'); 1 / 0", CALLS, in_hook="time.sleep(0.5); note('reported')")
+    worker = site.start(THREADS)
+    site.noted("gate")
+    worker.terminate()
+    until(lambda: "stops after its running jobs" in site.log())
+
+    (site.folder / "gate").unlink()
+
+    assert worker.wait(60) == 0 and (site.folder / "reported").exists()
+
+
 def test_job_that_stops_at_its_timeout_or_cancellation_leaves_its_process_in_use(site: Site, outbox: Outbox) -> None:
     obeys = "note('{0}'); tailcar.stop_signal().wait(); note('{0}'); raise RuntimeError('stopped')"
     cleans_up = "note('{0}')\ntry: await asyncio.sleep(600)\nfinally: await asyncio.sleep(0.01); note('{0}')"

@@ -32,6 +32,10 @@ def serve(message: Message | None, attempts: Attempts, parent: Parent, size: int
                 threads[number] = _Thread(number, attempts, parent, loop, ready)
             threads[number].receive(message)
             message = parent.receive()
+        # A job's outcome is sent before its hook exits, so a thread may still be reporting its job's error. If one hangs, the
+        # worker's parent process kills this one.
+        for thread in threads.values():
+            thread.join()
 
 
 class _Job(LeaseClock):
@@ -69,7 +73,7 @@ class _Job(LeaseClock):
 class _Thread:
     def __init__(self, number: int, attempts: Attempts, parent: Parent, loop: SharedLoop, ready: Callable[[], Message]) -> None:
         self._number, self._attempts, self._parent, self._loop, self._ready = number, attempts, parent, loop, ready
-        self._jobs: SimpleQueue[_Job] = SimpleQueue()
+        self._jobs: SimpleQueue[_Job | None] = SimpleQueue()
         self._current: _Job | None = None
         # Run the thread in a copy of the current context. A new thread would start with an empty one, and its handlers would miss
         # the context variables that the service has set while it was imported.
@@ -87,6 +91,12 @@ class _Thread:
             if "stop" in message:
                 job.stop(message["stop"])
 
+    def join(self) -> None:
+        """Ends the thread after its current job, and waits for that."""
+        self._jobs.put(None)
+        if self._thread.is_alive():
+            self._thread.join()
+
     def _start(self, job: _Job) -> None:
         try:
             if self._thread.ident is None:
@@ -99,11 +109,11 @@ class _Thread:
 
     def _work(self) -> None:
         with suppress(ConnectionError):
-            while self._run(self._next_job()):
+            while (job := self._next_job()) and self._run(job):
                 self._current = None
                 self._send(self._ready())
 
-    def _next_job(self) -> _Job:
+    def _next_job(self) -> _Job | None:
         with suppress(Empty):
             return self._jobs.get(timeout=self._attempts.keep_seconds)
         self._attempts.database.close_all()

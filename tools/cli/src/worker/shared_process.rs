@@ -42,7 +42,6 @@ pub(super) struct SharedProcess {
     fault: OnceLock<String>,
     /// When the process is killed if it has not exited. This is late enough for every job that was told to stop to clean up.
     kill_at: Mutex<Option<Instant>>,
-    offers: AtomicU64,
     jobs: AtomicU64,
 }
 
@@ -63,7 +62,6 @@ impl SharedProcess {
             phase: watch::Sender::default(),
             fault: OnceLock::new(),
             kill_at: Mutex::default(),
-            offers: AtomicU64::default(),
             jobs: AtomicU64::default(),
         });
         (Arc::clone(&shared), inboxes, async move {
@@ -153,12 +151,6 @@ impl SharedProcess {
 
     pub fn fault(&self) -> Option<&str> {
         self.fault.get().map(String::as_str)
-    }
-
-    /// Counts that a thread of this process is about to wait for a job, and returns the total so far. `--max-jobs` limits this
-    /// total and not the jobs that have started, since every waiting thread may be given a job.
-    pub fn count_offer(&self) -> u64 {
-        self.offers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Counts a job that the process is given, and returns how many there have been.

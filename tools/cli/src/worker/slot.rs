@@ -20,6 +20,8 @@ use super::thread::{Address, Thread};
 /// How long a new process may take to become ready. This is generous, since all processes import the pipeline
 /// at once, perhaps on a share of one core.
 const START_MAX: Duration = Duration::from_mins(5);
+/// How long the start of a new process may wait for the old ones to end before the log says so.
+const WAIT_UNREPORTED: Duration = Duration::from_secs(10);
 /// The backoff before the next start, after a process has failed to start or has ended without running a job.
 pub(super) const RESTART: Backoff =
     Backoff { base: Duration::from_millis(200), cap: Duration::from_secs(10) };
@@ -59,9 +61,13 @@ pub(super) async fn keep_filled(
                     info!("a process is replaced after its running jobs, since Django's settings have another login");
                 }
             }
-            while processes.len() > retired_max {
-                processes.join_next().await;
+            let is_slow = timeout(WAIT_UNREPORTED, until_at_most(retired_max, &mut processes)).await.is_err();
+            if is_slow && kind == Kind::Threaded && !pool.is_over() {
+                warn!(
+                    "a process cannot be replaced yet, since both it and the one before it are still finishing their jobs"
+                );
             }
+            until_at_most(retired_max, &mut processes).await;
             if process.jobs() > 0 {
                 failures = 0;
             }
@@ -71,6 +77,12 @@ pub(super) async fn keep_filled(
         }
     }
     processes.join_all().await;
+}
+
+async fn until_at_most<T: 'static>(count: usize, processes: &mut JoinSet<T>) {
+    while processes.len() > count {
+        processes.join_next().await;
+    }
 }
 
 /// Starts a process, and returns it once it is ready. If that fails, it records the reason in the pool and

@@ -8,14 +8,13 @@
 //! - A process with a handler that may still be running takes no more jobs, and is killed once its other jobs have ended.
 
 use std::future::pending;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tailcar::Failure;
 use tailcar::foreign::{Assignment, ProcessError};
 use tokio::sync::{Mutex, mpsc};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use super::Options;
@@ -31,6 +30,8 @@ const HOOK_MAX: Duration = Duration::from_secs(30);
 /// long without a job.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// A threaded process that takes longer than this to acknowledge a request to stop counts as blocked.
+const RESPONSE_TIME: Duration = Duration::from_secs(1);
 const SHUT_DOWN: &str = "it was stopped, because its worker shut down";
 const BLOCKED: &str = "a job has blocked its process's interpreter or event loop";
 
@@ -73,8 +74,9 @@ impl Thread {
             turn = turn.lock() => turn,
         };
         let jobs_max = self.options.max_jobs.unwrap_or(u64::MAX);
-        while process.phase() == Phase::Open && process.count_offer() <= jobs_max {
+        while process.phase() == Phase::Open {
             let Some(mut dispatch) = self.next_job().await else { return };
+            // Other threads may have been given their jobs at the same moment, and still run them.
             if process.count_job() == jobs_max && process.advance(Phase::Retired) {
                 info!(jobs = jobs_max, "a process is replaced after its running jobs");
             }
@@ -162,11 +164,11 @@ impl Thread {
     }
 
     /// Tells the job to stop, and waits for its end. Returns two values: the job's response, or `None` if its process ends
-    /// first, and whether the process has reacted to the request within `STOP_TIME`.
+    /// first, and whether the process has acknowledged the request within [`RESPONSE_TIME`].
     async fn stop(&mut self, stop: Stop) -> (Option<Answer>, bool) {
         let (Address { process, kind, number }, deadline) =
             (self.address.clone(), Instant::now() + STOP_TIME);
-        let pong = pin!(process.pong(number));
+        let pong = process.pong(number);
         match (kind, stop) {
             (Kind::Threaded, _) => self.address.tell(Instruction::Stop(stop)),
             // A process that runs one job at a time raises the timeout in its handler by itself. The worker only has to kill it
@@ -177,17 +179,13 @@ impl Thread {
                 process.kill_by(deadline);
             }
         }
+        let has_responded = kind == Kind::Solo || timeout(RESPONSE_TIME, pong).await.is_ok();
         if let Ok(answer) = timeout_at(deadline, self.answers.recv()).await {
             if kind == Kind::Solo {
                 self.end_process().await;
             }
-            return (answer, true);
+            return (answer, has_responded);
         }
-        let has_responded = tokio::select! {
-            biased;
-            () = pong => true,
-            () = sleep_until(deadline) => kind == Kind::Solo,
-        };
         process.kill_by(deadline);
         if process.advance(Phase::Stuck) && kind == Kind::Threaded && !self.pool.is_over() {
             warn!(
