@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 39] = [
+const NOT_PASSED: [(&str, &str); 38] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -61,7 +61,6 @@ const NOT_PASSED: [(&str, &str); 39] = [
     ("explain::split::", "only reads, in a transaction that is struck just before and after it"),
     ("local::missed_news::", "only reads, and only in a watch list"),
     ("select::previewed.", "only reads, and what it reads never changes"),
-    ("copies::", "only reads or takes a lock"),
     ("select::dismissed.", "only reads"),
     ("permission::is_owner.", "only reads"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),
