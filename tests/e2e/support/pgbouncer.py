@@ -33,9 +33,9 @@ pool_mode = transaction
 ; The functions use named prepared statements, which the pooler must know on every connection.
 max_prepared_statements = 500
 ; Fewer than the tests have clients, so that they share connections, but enough for one test's open transactions.
-; The model of groups needs the most: it reads while three writers and a relay have not committed.
-default_pool_size = 5
-max_db_connections = 5
+; The model of groups needs the most: it reads while a snapshot is held, and three writers and a relay have not committed.
+default_pool_size = 6
+max_db_connections = 6
 max_client_conn = 2000
 ; Set by the tests' own connection pools. Functions behind a pooler set nothing.
 ignore_startup_parameters = extra_float_digits,options
