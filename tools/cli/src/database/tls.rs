@@ -189,6 +189,10 @@ fn ssl_mode(url: &Url) -> Result<PgSslMode, Error> {
         None if setting(url, &["service"], "PGSERVICE").is_some() => {
             Err("this command reads no service file of libpq: put the service's settings, with sslmode, into DATABASE_URL".into())
         }
+        // This is libpq's older way to write `sslmode=require`.
+        None if setting(url, &["requiressl"], "PGREQUIRESSL").is_some_and(|value| value.starts_with('1')) => {
+            Ok(PgSslMode::Require)
+        }
         None => Ok(PgSslMode::Prefer),
     }
 }
