@@ -39,8 +39,7 @@ impl Stack {
     /// With `AWS_ENDPOINT_URL`, it looks for the stack in a local emulator of AWS.
     pub async fn find(name: &str, account: &Account) -> Result<Self, Error> {
         let config = account.load().await;
-        let region =
-            config.region().ok_or(NoStack("no region: set AWS_REGION, or give --region".to_owned()))?;
+        let region = config.region().ok_or_else(|| NoStack(no_region(account)))?;
         let Description { outputs, parameters } = match cloudformation::describe(&config, name).await {
             Ok(description) => description,
             Err(cloudformation::Error::NoStack(message)) => {
@@ -136,6 +135,13 @@ fn not_found(message: &str, region: &str, account: &Account) -> String {
         flags if flags.is_empty() => format!("{message} in {region}"),
         flags => format!("{message} in {region}; to look where {} deploys, add {flags}", samconfig::FILE),
     }
+}
+
+/// Says why there is no region. The SDK does not tell a profile without a region from one that does not exist.
+fn no_region(account: &Account) -> String {
+    let cause =
+        account.profile().map(|profile| format!(", since the profile {profile} has none or does not exist"));
+    format!("no region{}: set AWS_REGION, or give --region", cause.unwrap_or_default())
 }
 
 /// Returns the response if its status is a success, and otherwise an error with the API's explanation.

@@ -231,6 +231,7 @@ async fn region_and_profile_override_the_environment_and_a_missing_stack_names_t
         ),
         ("--profile ops smoke --stack a", "for ops at ap-south-1".into()),
         ("--profile ops --region eu-west-1 dead --stack a", "for ops at eu-west-1".into()),
+        ("--profile opps dead --stack a", "the profile opps has none or does not exist".into()),
         ("worker jobs --profile ops", "set AWS_REGION and AWS_PROFILE".into()),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tailcar"));
