@@ -11,7 +11,7 @@ use tailcar::lambda::telemetry::Chain;
 
 use crate::account::Account;
 use crate::action::Action;
-use crate::database::{Database, without_server_line};
+use crate::database::Database;
 use crate::init::Init;
 use crate::jobs::{self, Search};
 use crate::open::Open;
@@ -140,7 +140,7 @@ pub async fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
-            eprintln!("tailcar: {}", table::plain(without_server_line(&Chain(error.as_ref()).to_string())));
+            eprintln!("tailcar: {}", table::plain(&Chain(error.as_ref()).to_string()));
             ExitCode::from(2)
         }
     }

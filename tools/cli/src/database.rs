@@ -108,10 +108,7 @@ impl Database {
             {
                 return Err(explained);
             }
-            tracing::warn!(
-                error = without_server_line(&explained.to_string()),
-                "the worker waits for its database"
-            );
+            tracing::warn!(error = explained.to_string(), "the worker waits for its database");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         Ok(())
@@ -223,7 +220,7 @@ impl Database {
         if let login::Error::Connect(error) = error
             && let Some(remedy) = self.remedy(error)
         {
-            return format!("{}: {remedy}", without_server_line(&text)).into();
+            return format!("{text}: {remedy}").into();
         }
         text.into()
     }
@@ -257,14 +254,5 @@ impl fmt::Display for Database {
         let options = self.url.as_ref().map_or(&*of_pool, |url| &url.address);
         let name = options.get_database().unwrap_or(options.get_username());
         write!(f, "the database {name} at {}:{}", options.get_host(), options.get_port())
-    }
-}
-
-/// Removes the "at line N" with which sqlx ends a database's error. That is a line of PostgreSQL's C source, but users would
-/// take it for a line of their own code.
-pub fn without_server_line(error: &str) -> &str {
-    match error.rsplit_once(" at line ") {
-        Some((text, line)) if text.contains("returned from database") && line.parse::<u32>().is_ok() => text,
-        _ => error,
     }
 }

@@ -20,7 +20,7 @@ use tracing_subscriber::prelude::*;
 
 use crate::Error;
 use crate::account::Account;
-use crate::database::{Database, without_server_line};
+use crate::database::Database;
 use crate::stack::{NoStack, Stack, checked};
 
 pub const DEFAULT_STACK: &str = "tailcar";
@@ -56,7 +56,7 @@ impl Target {
             Database::from_environment(account).await?.layout().await
         };
         let layout = layout.await.map_err(|error: Error| {
-            let error = without_server_line(&Chain(&*error).to_string()).to_owned();
+            let error = Chain(&*error);
             format!("{error}. Nothing was done; if you have a stack on AWS and mean that, add --stack {DEFAULT_STACK} or its name")
         })?;
         if layout == Some(Layout::Own) {
@@ -65,8 +65,8 @@ impl Target {
         match Self::stack(DEFAULT_STACK, account).await {
             Err(no_stack) if no_stack.is::<NoStack>() => {
                 let database = Database::from_environment(account).await;
-                Self::database(database.map_err(|error| format!("found no stack ({no_stack}), and {error}"))?)
-                    .await
+                let neither = |error: Error| format!("found no stack ({no_stack}), and {}", Chain(&*error));
+                Self::database(database.map_err(neither)?).await
             }
             Err(error) if layout.is_none() && Database::has_url() => {
                 let error = Chain(&*error);

@@ -17,6 +17,8 @@ use std::any::Any;
 use std::error::Error;
 use std::fmt;
 
+use sqlx::error::DatabaseError;
+
 /// Starts logging and metrics. The first line of every `main`; calling it again does nothing. A `tracing`
 /// subscriber that the program has installed before stays.
 #[cfg(feature = "lambda")]
@@ -76,13 +78,19 @@ pub struct Chain<'a>(pub &'a (dyn Error + 'static));
 
 impl fmt::Display for Chain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let causes = || std::iter::successors(self.0.source(), |cause| (*cause).source());
         let mut text = self.0.to_string();
-        for cause in std::iter::successors(self.0.source(), |cause| (*cause).source()) {
+        for cause in causes() {
             // Some libraries, sqlx among them, repeat the source in an error's own text.
             let cause = format!(": {cause}");
             if !text.ends_with(&cause) && text != cause[2..] {
                 text.push_str(&cause);
             }
+        }
+        // sqlx adds "at line N" to the message of a database. That is a line of PostgreSQL's C source, but users would take it
+        // for a line of their own code.
+        if let Some(error) = causes().find_map(|cause| cause.downcast_ref::<Box<dyn DatabaseError>>()) {
+            text = text.replace(&error.to_string(), error.message());
         }
         f.write_str(&text)
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde_json::json;
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
-use tailcar::{JobId, NewJob, WindowRef};
+use tailcar::lambda::telemetry::Chain;
+use tailcar::{Failure, JobId, NewJob, WindowRef};
 use testkit::Inbox;
 use testkit::inbox::{body, event};
 use testkit::jobs::{dead_reason_of, new_job, put_in_state, queued, queued_job, row, state_of};
@@ -259,6 +260,21 @@ async fn database_that_goes_away_under_every_job_fails_the_whole_invocation(db: 
     let error = bench.engine.consume(event(&[("m", body(&id, 0))]), left).await.unwrap_err();
 
     assert!(matches!(error, tailcar::consumer::Error::NoOutcome), "{error:?}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn text_of_a_refused_statement_has_no_line_of_the_servers_source(db: PgPool) {
+    let refused = async || sqlx::query("select 1 / 0").execute(&db).await.unwrap_err();
+    let said = "error returned from database: division by zero";
+    let failures: [(tailcar::Failed, String); 3] = [
+        (refused().await.into(), said.to_owned()),
+        (anyhow::Error::from(refused().await).into(), said.to_owned()),
+        (anyhow::Error::from(refused().await).context("not billed").into(), format!("not billed: {said}")),
+    ];
+
+    for (error, text) in failures {
+        assert_eq!(Chain(&Failure::from(error)).to_string(), text);
+    }
 }
 
 #[testkit::test(OwnSchema)]
