@@ -185,13 +185,12 @@ test-outdated: ## Run `make test-all` again, except what has passed on this comm
 
 .PHONY: faults
 faults: ## Kill, freeze or cut off components at every fault point and check for losses (N=100, POINTS_N=3, SEED=number, ONLY="words")
-	N=$(or $(N),100) POINTS_N=$(or $(POINTS_N),3) \
-		$(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
+	N=$(N) POINTS_N=$(POINTS_N) $(TOOL) run -- $(TOOL) with-temporal cargo test --quiet $(ALL_FEATURES) --test faults -- $(ONLY)
 
 .PHONY: chaos
 chaos: ## Run many real components while random ones are killed, then check for losses (MINUTES=5, SEED=number)
 	export SEED=$(or $(SEED),$(shell python3 -c "import random; print(random.randrange(10**6))")); \
-	MINUTES=$(or $(MINUTES),5) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
+	MINUTES=$(MINUTES) $(TOOL) run -- cargo test --quiet $(ALL_FEATURES) --test chaos && \
 	JOBS=5000 python3 -m tools.stack.python test -k chaos --capture=no --numprocesses=0 && \
 	JOBS=2000 THREADS=16 python3 -m tools.stack.python test -k chaos_among_workers --capture=no --numprocesses=0 && \
 	JOBS=2000 PRELOAD=1 python3 -m tools.stack.python test -k "worker and not spawned and not preloaded"

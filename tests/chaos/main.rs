@@ -1,14 +1,13 @@
 //! `make chaos`: real components work while random ones are killed. Afterwards the run counts what was lost.
 //!
-//! `MINUTES` sets the duration, `SEED` the faults: the same seed plans the same faults, and a failing run
-//! prints its seed and the file with its plan. Without `MINUTES` it is a short run with a fixed seed.
+//! `MINUTES` sets the duration (5 by default), `SEED` the faults: the same seed plans the same faults, and a
+//! failing run prints its seed and the file with its plan.
 //! The table goes to standard error, the JSON to standard output. The exit code is 1 if any property was
 //! violated.
 //!
-//! Sites share the servers: a `Pipeline` has jobs that behave as told, and the market collects its data. Beyond the short
-//! run, a second pipeline has only wake-ups to start its relay. What each process is doing when a fault hits it is not
-//! planned and differs from run to run. Then [`fleet`] strikes workers, and so does [`ordeal`], which waits too long for
-//! the short run.
+//! Sites share the servers: a `Pipeline` has jobs that behave as told, and the market collects its data. A second
+//! pipeline has only wake-ups to start its relay. What each process is doing when a fault hits it is not planned and differs
+//! from run to run. Then [`fleet`] and [`ordeal`] strike workers.
 
 mod backup;
 mod conductor;
@@ -33,14 +32,14 @@ use system_tests::{Result, settings};
 use journal::Journal;
 use site::Site;
 
-const SHORT_RUN: Duration = Duration::from_secs(20);
+const FLEET_JOBS: i64 = 10_000;
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let minutes: Option<f64> = settings::number("MINUTES")?;
-    let duration = minutes.map_or(Ok(SHORT_RUN), |minutes| Duration::try_from_secs_f64(minutes * 60.0));
-    let duration = duration.map_err(|error| format!("MINUTES: {error}"))?;
-    let seed = settings::seed(minutes.is_none())?;
+    let minutes: f64 = settings::number("MINUTES")?.unwrap_or(5.0);
+    let duration =
+        Duration::try_from_secs_f64(minutes * 60.0).map_err(|error| format!("MINUTES: {error}"))?;
+    let seed = settings::seed()?;
     let servers = Servers::new().await?;
     let plan = plan(seed, duration);
     let file = servers.components.folder.join(format!("chaos-{seed}.txt"));
@@ -49,11 +48,9 @@ async fn main() -> Result<()> {
         Site::open(&servers, "crowd", Consumers::Subject, &journal).await?,
         Site::open(&servers, "market", Consumers::Product, &journal).await?,
     ];
-    if duration != SHORT_RUN {
-        let mut on_demand = Site::open(&servers, "woken", Consumers::Subject, &journal).await?;
-        servers.add_wake_up_queue(&mut on_demand.world).await?;
-        sites.push(on_demand);
-    }
+    let mut on_demand = Site::open(&servers, "woken", Consumers::Subject, &journal).await?;
+    servers.add_wake_up_queue(&mut on_demand.world).await?;
+    sites.push(on_demand);
     eprintln!("seed {seed}: {} faults in {} s", plan.len(), duration.as_secs());
 
     let started = Instant::now();
@@ -64,21 +61,18 @@ async fn main() -> Result<()> {
         found.push(figures);
         violations.extend(broken);
     }
-    let jobs = if duration == SHORT_RUN { 1_000 } else { 10_000 };
-    let (figures, broken) = fleet::run(&servers, &journal, seed, jobs)
+    let (figures, broken) = fleet::run(&servers, &journal, seed, FLEET_JOBS)
         .await
         .unwrap_or_else(|error| (Value::Null, vec![format!("workers: {error}")]));
     found.push(figures);
     violations.extend(broken);
-    if duration != SHORT_RUN {
-        match Box::pin(ordeal::run(&servers, &journal, seed)).await {
-            Ok(counts) => {
-                let wrong = counts.iter().filter(|(_, count)| *count != 0);
-                violations.extend(wrong.map(|(name, count)| format!("workers: {name}: {count}")));
-                found.push(counts.into_iter().collect());
-            }
-            Err(error) => violations.push(format!("workers: {error}")),
+    match Box::pin(ordeal::run(&servers, &journal, seed)).await {
+        Ok(counts) => {
+            let wrong = counts.iter().filter(|(_, count)| *count != 0);
+            violations.extend(wrong.map(|(name, count)| format!("workers: {name}: {count}")));
+            found.push(counts.into_iter().collect());
         }
+        Err(error) => violations.push(format!("workers: {error}")),
     }
 
     for figures in &found {
@@ -89,8 +83,7 @@ async fn main() -> Result<()> {
     }
     if !violations.is_empty() {
         eprintln!(
-            "repeat this plan with: make chaos SEED={seed} MINUTES={}; it is in {}",
-            duration.as_secs_f64() / 60.0,
+            "repeat this plan with: make chaos SEED={seed} MINUTES={minutes}; it is in {}",
             journal.path.display()
         );
     }

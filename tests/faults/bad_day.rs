@@ -15,7 +15,7 @@ use system_tests::world::{FUNCTION_TIMEOUT, World};
 use testkit::network::Network;
 
 use crate::report::Finding;
-use crate::{Extent, SMALL, Scenario, scene};
+use crate::{Extent, Scenario, scene};
 
 const STEP: Duration = Duration::from_mins(2);
 /// The steps of the outage in which the mails are enqueued, and in which their destination is paused.
@@ -29,10 +29,10 @@ const RECEIVES_MAX: u32 = 20;
 
 pub fn all(servers: &Servers, extent: Extent) -> Vec<(&'static str, Scenario<'_>)> {
     // Its steps follow each other, so with 5,000 mails it outlasts one round of all other scenarios.
-    let mails = match (extent.n > SMALL, extent.points) {
-        (false, _) => 200,
-        (true, ..=1) => 1_000,
-        (true, _) => 5_000,
+    let mails = match (extent.n, extent.points) {
+        (..=20, _) => 200,
+        (_, ..=1) => 1_000,
+        _ => 5_000,
     };
     vec![
         ("bad day", Box::pin(bad_day(servers, mails)) as Scenario),

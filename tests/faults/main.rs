@@ -1,9 +1,9 @@
 //! `make faults`: kills real components at every fault point, then checks the result.
 //!
 //! `N` is how often each reference scenario runs (100 by default), `POINTS_N` how often each fault point is
-//! tested. Without either it is a short run with a fixed seed. `SEED` orders the faults, and chooses among them
-//! if a point gets only one. Arguments select the scenarios whose names contain one of them. The table goes to
-//! standard error, the JSON to standard output. The exit code is 1 if any property was violated.
+//! tested (3 by default). `SEED` orders the faults, and chooses among them if a point gets only one. Arguments
+//! select the scenarios whose names contain one of them. The table goes to standard error, the JSON to standard
+//! output. The exit code is 1 if any property was violated.
 
 mod artifacts;
 mod bad_day;
@@ -32,9 +32,6 @@ use system_tests::{Result, settings};
 
 use report::Finding;
 
-/// `N` in the short run.
-const SMALL: u32 = 20;
-
 #[derive(Clone, Copy)]
 pub struct Extent {
     /// Repetitions of a reference scenario.
@@ -48,10 +45,8 @@ type Scenario<'a> = std::pin::Pin<Box<dyn Future<Output = Result<Finding>> + 'a>
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let (n, points) = (settings::number("N")?, settings::number("POINTS_N")?);
-    let is_short = n.is_none() && points.is_none();
-    let (n, points) = (n.unwrap_or(SMALL), points.unwrap_or(if is_short { 0 } else { 3 }));
-    let seed = settings::seed(is_short)?;
+    let (n, points) = (settings::number("N")?.unwrap_or(100), settings::number("POINTS_N")?.unwrap_or(3));
+    let seed = settings::seed()?;
     let extent = Extent { n, points, seed };
     let chosen: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
 

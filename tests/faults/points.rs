@@ -24,7 +24,7 @@ use subjects::{Blow, Subjects};
 /// The points that any case has passed so far.
 pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 
-/// How many runs without a fault must pass a point. The short run has one.
+/// How many runs without a fault must pass a point. With `POINTS_N=0` there is only one such run.
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
@@ -146,7 +146,7 @@ async fn strike(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>, blow
     Ok(landed)
 }
 
-/// Every kind of fault for every passage, N times, in the order of the seed. In the short run the seed chooses one fault
+/// Every kind of fault for every passage, N times, in the order of the seed. With `POINTS_N=0` the seed chooses one fault
 /// for each point.
 fn blows(case: Case, passages: &BTreeSet<String>, extent: Extent) -> Vec<(String, Blow)> {
     let mut by_point = BTreeMap::<&str, Vec<_>>::new();

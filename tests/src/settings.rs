@@ -10,7 +10,7 @@ pub fn number<T: FromStr>(name: &str) -> Result<Option<T>> {
     text.map(|text| text.parse().map_err(|_| format!("{name}={text} is not a number").into())).transpose()
 }
 
-/// `SEED`, or else a new one. A short run always has the same, since every change has to pass it.
-pub fn seed(is_short: bool) -> Result<u64> {
-    Ok(number("SEED")?.unwrap_or_else(|| if is_short { 1 } else { fastrand::u64(..1_000_000) }))
+/// Returns `SEED`, or else a random seed.
+pub fn seed() -> Result<u64> {
+    Ok(number("SEED")?.unwrap_or_else(|| fastrand::u64(..1_000_000)))
 }
