@@ -1,4 +1,4 @@
-//! A pipeline in Lambda: one binary is each function of its stack.
+//! Runs a pipeline in Lambda. All functions of a stack share one binary, and `TAILCAR_FUNCTION` tells it which function to serve.
 
 use std::time::Duration;
 
@@ -13,13 +13,14 @@ use crate::lambda::{api, functions, relay};
 use crate::process::{Failed, function};
 use crate::relay::Settings;
 
-/// Two runs of the reconciler, so that a late one delays no periodic job.
+/// How far in advance periodic jobs are enqueued. This covers two runs of the reconciler, so that one late run delays no job.
 const TICKS_AHEAD: TimeDelta = TimeDelta::minutes(2);
-/// Likewise, so that a late one lets no older version change the job types or limits back.
+/// How long the reconciler's declaration of the job types and limits holds. This also covers two runs, so that one late run does
+/// not let an older release change them back.
 const TYPES_LAST: Duration = Duration::from_secs(150);
 
 impl Pipeline {
-    /// The consumer of one destination, for the market, whose functions are separate binaries.
+    /// Serves the consumer of one destination. This is for the market pipeline, which has a separate binary for each function.
     #[doc(hidden)]
     pub async fn serve_consumer(
         destination: &'static str,
@@ -59,7 +60,7 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
             .await
         }
         "api" | "operator" => api::operator().await,
-        // For `tailcar init`. It exits, since the program may have a server running beside the pipeline.
+        // `tailcar init` reads this output. Exit instead of returning, since the program may run a server beside the pipeline.
         "describe" => {
             println!("\n{}", serde_json::to_string(&needs(&pipeline))?);
             std::process::exit(0)
@@ -71,7 +72,8 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
     }
 }
 
-/// Ends with `cause`, unless this is the migrator, which has to report it to the deploy.
+/// Returns `cause` as an error, except in the migrator. The migrator has to keep running and report the cause to CloudFormation,
+/// or the deploy would wait for its response until it timed out.
 pub(super) async fn cannot_start(cause: Failed) -> Result<(), Failed> {
     match function::name().as_deref() {
         Some("migrator") => deploy::serve_failure(cause).await,

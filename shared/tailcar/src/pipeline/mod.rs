@@ -1,4 +1,8 @@
-//! The front door: a service's handlers in one value, and its hosts: Lambda, a worker, and a local run.
+//! [`Pipeline`], the entry point of a user's program. It collects a service's handlers, schedules and limits in one value.
+//!
+//! `run` decides whether the pipeline runs in Lambda (`function`) or as a local run for development (`local`). A worker takes the
+//! same value. In each of these hosts, a `router` finds the handler of each job. `foreign` builds a pipeline whose handlers are
+//! written in another language.
 
 mod failure_jobs;
 #[cfg(feature = "pipeline")]
@@ -34,7 +38,7 @@ use crate::process::Failed;
 use crate::process::telemetry::Chain;
 use crate::{Handler, Hook, Job, JobType, Limit, Payload};
 
-/// The job types of a service, each with its handler.
+/// A service's job types with their handlers, together with its schedules and limits.
 ///
 /// ```no_run
 /// # use tailcar::{Job, JobType, Payload, Pipeline};
@@ -48,30 +52,34 @@ use crate::{Handler, Hook, Job, JobType, Limit, Payload};
 /// }
 /// ```
 ///
-/// [`run`](Self::run) makes it any function of a stack. A [`Worker`](crate::Worker) runs it in your own process.
+/// [`run`](Self::run) serves any of the Lambda functions of a stack, or runs the whole pipeline locally for development. A
+/// [`Worker`](crate::Worker) runs the pipeline in a long-running process of your own.
 ///
-/// Types with the same destination share its queue, its consumer and its pauses. A job of a type or destination
-/// that the pipeline does not know, as during a deploy, waits until it is an hour old before it is DEAD.
+/// Job types with the same destination share a queue and a consumer, and are paused together. During a deploy, a job may arrive
+/// whose type or destination the running pipeline does not know yet. Such a job waits for a release that knows it, and becomes
+/// DEAD when it is an hour old.
 #[derive(Default)]
 #[must_use = "a pipeline does nothing until it is run"]
 pub struct Pipeline {
     handlers: Vec<(JobType, MakeHandler)>,
-    /// They also take the jobs of their types that were enqueued for another destination, as Django's tasks can be.
+    /// Handlers that every destination's router gets. They also run the jobs of their types that were enqueued for another
+    /// destination, as Django's tasks can be.
     movable: Vec<Arc<dyn AnyHandler>>,
     pub(crate) event_queues: Vec<String>,
     migrations: Option<&'static Migrator>,
     pub(crate) artifacts: bool,
     pub(crate) for_workers: BTreeSet<String>,
     pub(crate) periodic: PeriodicJobs,
-    /// By destination, with the place of its first.
+    /// The limits of each destination, and the location in the source code at which its first limit was declared.
     limits: BTreeMap<String, (Limits, String)>,
-    /// By job type.
+    /// The timeout of each job type that has one.
     timeouts: BTreeMap<String, Duration>,
     failure_jobs: FailureJobs,
     hook: Option<Arc<MakeHook>>,
-    /// Each begins with its place in the source.
+    /// The errors that the builder methods have found, which `check` reports together. A builder method begins its message with
+    /// the location of the faulty call in the source code.
     mistakes: Vec<String>,
-    /// They run the jobs of a local run, in place of `handlers`.
+    /// The consumers of a pipeline in another language. If set, a local run passes its jobs to them instead of to `handlers`.
     #[cfg(feature = "pipeline")]
     foreign: Option<std::rc::Rc<dyn foreign::Consumers>>,
 }
@@ -79,7 +87,7 @@ pub struct Pipeline {
 type MakeHandler = Box<dyn FnOnce(&Start) -> LocalBoxFuture<'_, Result<Box<dyn AnyHandler>, Failed>>>;
 
 impl Pipeline {
-    /// A pipeline without handlers.
+    /// Creates a pipeline without handlers.
     pub fn new() -> Self {
         Self::default()
     }
@@ -87,16 +95,17 @@ impl Pipeline {
     /// Adds a handler whose only effects are outside the database. It runs at least once for each job.
     ///
     /// `run` is an `async fn` or an async closure that takes a `Job<P>` or a `&Job<P>`, and returns `Result<(), E>` with any
-    /// error. Its future must be `Send`, and what it captures must be `Clone + Send + Sync`. You never implement
-    /// `ExternalClosure` or name `Form`: they stand for these rules. [`external`](crate::external()) has an example.
+    /// error type. Its future must be `Send`, and what it captures must be `Clone + Send + Sync`. `ExternalClosure` and `Form`
+    /// only express these rules, so you never implement or name them. [`external`](crate::external()) has an example.
     pub fn external<P: Payload, Form: 'static>(self, run: impl ExternalClosure<P, Form> + 'static) -> Self {
         self.handler(crate::external(run))
     }
 
-    /// Adds a handler whose rows commit with the job's completion. It may run again, but its rows are written once.
+    /// Adds a handler that writes rows in the transaction that completes its job. The handler may run more than once for a job,
+    /// but the rows of that transaction are committed only once.
     ///
-    /// `apply` is an `async fn` or an async closure that takes a `&mut PgConnection` and then the job. Otherwise the rules
-    /// of [`external`](Self::external) hold, and `TransactionClosure` stands for them.
+    /// `apply` is an `async fn` or an async closure that takes a `&mut PgConnection` and then the job. Otherwise it follows the
+    /// same rules as for [`external`](Self::external), which the trait `TransactionClosure` expresses.
     /// [`transaction`](crate::transaction()) has an example.
     pub fn transaction<P: Payload, Form: 'static>(
         self,
@@ -105,14 +114,16 @@ impl Pipeline {
         self.handler(crate::transaction(apply))
     }
 
-    /// Adds a value that implements [`Handler`], for a job that both calls a service and writes rows. For only one of the
-    /// two, use [`external`](Self::external) or [`transaction`](Self::transaction).
+    /// Adds a value that implements [`Handler`], for a job that both calls another service and writes rows. If a job does only
+    /// one of these, use [`external`](Self::external) or [`transaction`](Self::transaction).
     pub fn handler(self, handler: impl Handler + 'static) -> Self {
         self.handler_with(Handler::job_type(&handler), async |_| Ok(handler))
     }
 
-    /// Adds a handler that needs connections, clients or settings. `make` runs only where the jobs of its destination do,
-    /// so the other functions of a stack need none of them.
+    /// Adds a handler that needs connections, clients or settings, and that `make` builds at startup.
+    ///
+    /// `make` is called only in a process that runs the jobs of the handler's destination. So the other functions of a stack do
+    /// not need those settings.
     ///
     /// ```
     /// # use tailcar::{Job, JobType, Payload, Pipeline};
@@ -132,7 +143,8 @@ impl Pipeline {
         self.handler_with(H::Payload::TYPE, make)
     }
 
-    /// Like [`handler_from`](Self::handler_from), for a payload that is no [`Payload`].
+    /// Like [`handler_from`](Self::handler_from), for a handler whose payload type does not implement [`Payload`]. You pass the
+    /// job type instead.
     pub fn handler_with<H: Handler + 'static>(
         mut self,
         job_type: JobType,
@@ -143,21 +155,25 @@ impl Pipeline {
         self
     }
 
-    /// Enqueues a job with `payload` at each tick of a cron expression, such as `0 3 * * *`.
+    /// Enqueues a job with `payload` on a cron schedule, such as `0 3 * * *`. Each time at which the schedule is due is called a
+    /// *tick*.
     ///
-    /// Times are in UTC unless the expression begins with a zone: `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`. A sixth
-    /// field in front is the second. When the clocks change, a time of day that is skipped runs just after the change,
-    /// and one that is repeated runs once.
+    /// Times are in UTC unless the expression begins with a time zone: `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`. An optional sixth
+    /// field at the front gives the second. If a change to or from daylight saving time skips a time of day, its job is due just
+    /// after the change. If the change repeats a time of day, that time gets only one job.
     ///
-    /// After an outage, each missed tick of the last hour gets its job, and of the earlier ones only the last; but
-    /// none that is older than its type's `max_age`. A schedule that is new, changed or back waits for its next tick. A
-    /// job does not wait for that of the tick before.
+    /// After an outage, every missed tick of the last hour gets a job, and of the earlier ticks only the latest does. A tick that
+    /// is older than its job type's `max_age` gets none. A schedule that you add, change or restore does not catch up, and begins
+    /// with its next tick.
+    ///
+    /// A job does not wait for the job of the previous tick, so the two can overlap. [`every_in_group`](Self::every_in_group) can
+    /// prevent that.
     #[track_caller]
     pub fn every(self, schedule: &str, payload: impl Payload + Clone) -> Self {
         self.every_with(schedule, move |_| payload.clone())
     }
 
-    /// Like [`every`](Self::every), with a payload that is made from the time of its tick.
+    /// Like [`every`](Self::every), but calls `payload` with the time of each tick to build that tick's payload.
     #[track_caller]
     pub fn every_with<P: Payload>(
         mut self,
@@ -170,8 +186,8 @@ impl Pipeline {
         self
     }
 
-    /// Like [`every`](Self::every), with the jobs in a [group](crate::JobRequest::group). With a [`Limit`], a job then waits
-    /// for that of the tick before.
+    /// Like [`every`](Self::every), but puts the jobs in a [group](crate::JobRequest::group). If their destination has a
+    /// [`Limit`] such as `concurrency(1)`, a job then waits while the job of the previous tick is running.
     #[track_caller]
     pub fn every_in_group<P: Payload + Clone>(mut self, group: &str, schedule: &str, payload: P) -> Self {
         if let Err(refusal) = check_group(group) {
@@ -184,20 +200,25 @@ impl Pipeline {
         self
     }
 
-    /// Adds a limit to `destination`. It can have one of `concurrency`, `in_order` and `latest`, and each of the two rates.
+    /// Adds a limit to `destination`. A destination can have one of `concurrency`, `in_order` and `latest`, and in addition a
+    /// `group_rate` and a `destination_rate`.
     ///
-    /// A limit holds for all consumers and workers together. One that is changed or removed applies to the jobs that
-    /// already wait.
+    /// A limit holds for all consumers and workers together. If you change or remove a limit, that also affects the jobs that are
+    /// already waiting.
     #[track_caller]
     pub fn limit(mut self, destination: &str, limit: Limit) -> Self {
         self.add_limit(destination, limit, Location::caller());
         self
     }
 
-    /// Stops the handler of a job of the type `job_type` that has run for `timeout`, which costs the job an attempt.
+    /// Limits how long the handler of `job_type` may run in one attempt. A handler that reaches `timeout` is stopped, and its
+    /// attempt counts as failed.
     ///
-    /// It counts `prepare` and `apply` together, and no wait before them. By default a worker has no limit, and in Lambda
-    /// the function's own timeout always holds too.
+    /// The timeout covers the handler's `prepare` and `apply` together. Time that the job spends waiting before either of them,
+    /// as for a database connection, does not count.
+    ///
+    /// Without a timeout, a worker lets a handler run for any length of time. In Lambda, the function's own timeout always
+    /// applies as well.
     #[track_caller]
     pub fn timeout(mut self, job_type: &str, timeout: Duration) -> Self {
         if timeout.is_zero() {
@@ -226,19 +247,21 @@ impl Pipeline {
     /// let pipeline = Pipeline::new().external(upload).transaction(mark_failed).on_failure("upload", "upload-failed");
     /// ```
     ///
-    /// The transaction that records the death enqueues it, so there is exactly one for each death, also after a crash or an
-    /// expiry. It has the dead job's payload, and [`Job::death`] says why that job has died. A cancelled or stale job gets none.
+    /// The failure job is enqueued in the transaction that makes the job DEAD. So each death gets exactly one failure job, even
+    /// if the cause was a crash or the job's `max_age`. The failure job has the dead job's payload, and [`Job::death`] says why
+    /// that job has died. A job that was cancelled or is stale gets no failure job.
     ///
-    /// It is skipped if the dead job is redriven before it starts. Both types need a handler in this pipeline.
+    /// If the dead job is redriven before its failure job starts, the failure job is skipped. Both job types need a handler in
+    /// this pipeline.
     #[track_caller]
     pub fn on_failure(mut self, job_type: &str, failure_type: &str) -> Self {
         self.add_failure_job(job_type, failure_type, Location::caller());
         self
     }
 
-    /// Calls `begin` before each attempt, for a [`Hook`] that surrounds its handler and learns how it has ended.
+    /// Calls `begin` before each attempt to create a [`Hook`], which wraps the handler and is told how the attempt has ended.
     ///
-    /// That is for reporting errors and for traces, and cannot change what becomes of the job. A pipeline has only one.
+    /// Use this for error reporting and tracing. A hook cannot change the outcome of the job. A pipeline can have only one hook.
     #[track_caller]
     pub fn around<H: Hook>(
         mut self,
@@ -250,58 +273,66 @@ impl Pipeline {
         self
     }
 
-    /// Names a queue that the service [publishes](crate::publish()) to. A local run logs its events in place of
-    /// sending them; a stack has a parameter for its ARN. The name of a FIFO queue ends with `.fifo`.
+    /// Declares a queue to which the service [publishes](crate::publish()) integration events. The name of a FIFO queue ends with
+    /// `.fifo`.
+    ///
+    /// The stack gets a parameter for the queue's ARN. A local run logs the events instead of sending them.
     pub fn event_queue(mut self, name: impl Into<String>) -> Self {
         self.event_queues.push(name.into());
         self
     }
 
-    /// Has the migrator function and a local run apply the service's sqlx migrations, with their usual record.
-    /// A local run then also installs a missing outbox. Leave this out if the service migrates by itself; a worker
-    /// applies none.
+    /// Has the stack's migrator function, and a local run, apply the service's own sqlx migrations and record them in sqlx's
+    /// usual table. A local run then also installs the outbox if the database has none.
+    ///
+    /// Leave this out if the service applies its migrations itself. A worker never applies them.
     pub fn migrations(self, migrations: &'static Migrator) -> Self {
         Self { migrations: Some(migrations), ..self }
     }
 
-    /// Gives its stack a bucket for [artifacts](crate::artifact), with the sweeper.
+    /// Gives the pipeline's stack an S3 bucket for [artifacts](crate::artifact), and the sweeper function, which deletes
+    /// left-over objects.
     pub fn artifacts(self) -> Self {
         Self { artifacts: true, ..self }
     }
 
-    /// Has its stack leave the jobs of `destination` to [workers](crate::Worker), where they may run for hours. The stack
-    /// keeps their queue, their alarms and their repair, and outputs the queue's URL and a policy to read it.
+    /// Leaves the jobs of `destination` to [workers](crate::Worker), where they may run for hours, instead of to a Lambda
+    /// function.
+    ///
+    /// The stack still provides the destination's queue and alarms, and still repairs its lost messages. The stack's outputs
+    /// include the queue's URL and a policy that allows reading from the queue.
     pub fn leave_to_workers(mut self, destination: &str) -> Self {
         self.for_workers.insert(destination.to_owned());
         self
     }
 
-    /// Its job types, in the order in which they were added.
+    /// Returns the pipeline's job types, in the order in which their handlers were added.
     pub fn job_types(&self) -> Vec<JobType> {
         self.handlers.iter().map(|(job_type, _)| *job_type).collect()
     }
 
-    /// Runs the pipeline: the last line of a `main`.
+    /// Runs the pipeline. This is usually the last line of `main`.
     ///
-    /// **In Lambda** it is the function that `TAILCAR_FUNCTION` names.
+    /// **In Lambda** it serves the function that the environment variable `TAILCAR_FUNCTION` names.
     ///
-    /// **Anywhere else**, also under `cargo lambda watch`,
-    /// it runs relay, consumers and repair on the database of `DATABASE_URL`, with queues in
-    /// memory, and serves the console on loopback. At Ctrl-C it finishes the running jobs and returns. This is for
-    /// development, and refuses the outbox of a deployed stack or of workers.
+    /// **Anywhere else**, including under `cargo lambda watch`, it starts a *local run* for development. That runs the relay, the
+    /// consumers and the automatic repair on the database at `DATABASE_URL`, with queues in memory, and serves the web console on
+    /// the loopback address. On Ctrl-C it finishes the running jobs and returns. A local run refuses an outbox that belongs to a
+    /// deployed stack or to workers.
     ///
-    /// The future is not `Send`. Beside a server, run a [`Worker`](crate::Worker).
+    /// The future is not `Send`. To run jobs in the same process as a server, use a [`Worker`](crate::Worker).
     ///
     /// # Errors
     ///
-    /// The pipeline, its settings or its database cannot be used. The text says why and what to do.
+    /// Fails if the pipeline or its settings are invalid, or if its database cannot be used. The message says why, and what to
+    /// do.
     #[cfg(feature = "pipeline")]
     pub fn run(self) -> impl Future<Output = Result<(), Failed>> {
         run::anywhere(self)
     }
 
-    /// For tests: runs locally on the database of `db` until `stop` is ready, without console or signals. Then it
-    /// finishes the running jobs, and returns what `stop` returned.
+    /// For tests: runs the pipeline locally on the database of `db`, without the web console or signal handlers. When `stop` is
+    /// ready, it finishes the running jobs and returns the output of `stop`.
     ///
     /// In production, use [`Worker::run_until`](crate::Worker::run_until).
     #[cfg(feature = "pipeline")]
@@ -325,7 +356,7 @@ impl Pipeline {
         self.mistakes.extend(self.failure_jobs.add(job_type, failure_type, place).err());
     }
 
-    /// For the test kit: checks the pipeline, and gives the database its job types and their failure jobs.
+    /// For the test kit: checks the pipeline, and writes its job types, with the types of their failure jobs, to the database.
     #[doc(hidden)]
     pub async fn declare_job_types(&self, db: &sqlx::PgPool) -> Result<(), Failed> {
         self.check()?;
@@ -403,7 +434,8 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Creates the handlers of `destination`, and takes them out of the pipeline.
+    /// Builds the handlers of `destination`, and returns their router. They are removed from the pipeline, because the function
+    /// that builds a handler can be called only once.
     pub(crate) async fn router(
         &mut self,
         destination: &'static str,

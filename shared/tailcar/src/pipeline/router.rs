@@ -1,4 +1,4 @@
-//! The handlers of one destination, by job type.
+//! Finds the handler for a job among the handlers of one destination, and decides what happens to a job that has none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +10,17 @@ use crate::attempt::unfinished::NoHandler;
 use crate::handler::dispatch::{AnyHandler, Dispatch};
 use crate::handler::hook::MakeHook;
 
-/// How long a job waits for a deploy that knows its type or destination.
+/// A job of an unknown type or destination waits for a deploy that knows it, and becomes DEAD when it is this old.
 pub(crate) const UNKNOWN_GRACE: Duration = Duration::from_hours(1);
-/// Its waits double between these. That makes 18 deliveries, so its message stays out of the dead-letter queue.
+/// A job without a handler waits for as long as its current age, so its waits double from `WAIT_MIN` up to `WAIT_MAX`. That makes
+/// 18 deliveries within `UNKNOWN_GRACE`, which is too few for SQS to move its message to the dead-letter queue.
 const WAIT_MIN: Duration = Duration::from_secs(10);
 const WAIT_MAX: Duration = Duration::from_mins(5);
 
 pub(crate) struct Router {
     pub destination: &'static str,
     pub handlers: Vec<Arc<dyn AnyHandler>>,
-    /// By job type.
+    /// The timeout of each job type that has one.
     pub timeouts: BTreeMap<String, Duration>,
     pub hook: Option<Arc<MakeHook>>,
 }
@@ -34,7 +35,7 @@ impl Router {
         self.handlers.iter().any(|handler| handler.job_type().name == job_type && !handler.prepares())
     }
 
-    /// The name of `job_type` as its handler has it. `None` if it has no handler.
+    /// Returns the handler's own copy of the name `job_type`, which is `'static`, or `None` if the type has no handler.
     pub fn known(&self, job_type: &str) -> Option<&'static str> {
         self.handlers.iter().map(|handler| handler.job_type().name).find(|name| *name == job_type)
     }

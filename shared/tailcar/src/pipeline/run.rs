@@ -1,4 +1,4 @@
-//! Chooses between Lambda and a local run, and makes the error of either readable.
+//! Decides whether a pipeline runs in Lambda or locally, and turns the error that ends either into a readable message.
 
 use std::fmt;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use crate::process::function::is_lambda;
 use crate::process::telemetry::Chain;
 
 impl Pipeline {
-    /// For `tailcar run`: like [`run`](Self::run), but a local run takes `login` in place of `DATABASE_URL`.
+    /// For `tailcar run`: like [`run`](Self::run), but a local run connects with `login` instead of the login in `DATABASE_URL`.
     #[doc(hidden)]
     pub async fn run_with_login(self, login: Option<Arc<dyn Source>>) -> Result<(), Failed> {
         with_login(self, login).await
@@ -49,12 +49,14 @@ pub(super) async fn locally_until<T>(
     Box::pin(local::run_until(pipeline, db, stop)).await.map_err(Explained::boxed)
 }
 
-/// The compiler names this to whoever spawns [`Pipeline::run`], in place of all that it holds.
+/// The type of the future of [`Pipeline::run`], which is not `Send`. If a user tries to spawn that future, the compiler's error
+/// shows this trait's name as advice, instead of listing every type inside the future.
 pub(super) trait ToSpawnAPipelineUseAWorker: Future<Output = Result<(), Failed>> {}
 
 impl<F: Future<Output = Result<(), Failed>>> ToSpawnAPipelineUseAWorker for F {}
 
-/// An error with its causes as one sentence, also in the `Debug` form that a `main` prints.
+/// An error that prints itself and its causes as one sentence. Its `Debug` form does the same, because that is the form which
+/// Rust prints when `main` returns an error.
 #[derive(thiserror::Error)]
 #[error("{}", Chain(&**.0))]
 struct Explained(Failed);

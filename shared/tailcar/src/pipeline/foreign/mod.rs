@@ -1,5 +1,8 @@
-//! A pipeline whose handlers are written in another language. Its library describes it in JSON, and the command
-//! `tailcar` is all the rest: the stack's other functions, the worker, and the local run.
+//! Builds a pipeline whose handlers are written in another language, such as Python.
+//!
+//! That language's library describes the pipeline in JSON, and runs the handlers. From the description, the command `tailcar`
+//! provides everything else: the stack's functions other than the consumers, the worker, and the local run. A worker reaches the
+//! handlers through [`Processes`], and a local run through [`Consumers`].
 
 mod processes;
 
@@ -24,12 +27,14 @@ use crate::process::Failed;
 pub use crate::worker::capacity::{Capacity, CapacityGuard};
 use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
-/// Of the description. It rises when this code could not honour a newer one.
+/// The newest version of the JSON description that this code accepts. The version is raised whenever older code would not run a
+/// newer description correctly.
 const VERSION: u32 = 4;
 
-/// Stands for Lambda in a local run.
+/// Invokes the other language's consumers in a local run, as Lambda does in a stack.
 pub trait Consumers {
-    /// Has the consumer of `destination` work on an event of SQS, and ends it after `timeout`.
+    /// Passes `event`, an SQS event in Lambda's format, to the consumer of `destination`, and kills that consumer if it has not
+    /// finished after `timeout`.
     fn invoke(
         &self,
         destination: &str,
@@ -56,7 +61,7 @@ struct Description {
     failure_jobs: Vec<DescribedFailureJob>,
 }
 
-/// Its times are seconds.
+/// A job type in the description. Its durations are in seconds.
 #[derive(Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the description")]
 struct DescribedType {
@@ -82,7 +87,7 @@ struct DescribedSchedule {
     job_type: String,
     payload: Box<RawValue>,
     group: Option<String>,
-    /// File and line.
+    /// The file and line at which the schedule was declared, for error messages.
     place: String,
 }
 
@@ -100,7 +105,7 @@ struct DescribedLimit {
     place: String,
 }
 
-/// Its times are microseconds.
+/// The rule of a limit in the description. Its durations are in microseconds.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum DescribedRule {
@@ -111,12 +116,14 @@ enum DescribedRule {
     DestinationRate(u32, u64),
 }
 
-/// The pipeline of `description`. It leaks the names, so call it once.
+/// Builds a pipeline from its JSON `description`. A local run passes its jobs to `consumers`.
+///
+/// Each call leaks the names of the job types and destinations, so call it only once in a process.
 pub fn pipeline(description: &str, consumers: Option<Rc<dyn Consumers>>) -> Result<Pipeline, Failed> {
     Ok(Pipeline { foreign: consumers, ..read(description, None)? })
 }
 
-/// The worker of that pipeline, which gives each job to `processes`.
+/// Builds a worker for the pipeline in `description`. The worker passes each job to `processes`.
 pub fn worker(db: PgPool, description: String, processes: Arc<dyn Processes>) -> Worker {
     let (capacity, stop_time) = (processes.capacity(), processes.stop_time());
     let refused = |error: Failed| Pipeline { mistakes: vec![error.to_string()], ..Pipeline::new() };
@@ -153,7 +160,7 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     Ok(pipeline)
 }
 
-/// What the pipeline of `description` needs of its stack.
+/// Returns what a stack has to provide for the pipeline in `description`, such as its queues.
 pub fn needs(description: &str) -> Result<Needs, Failed> {
     Ok(function::needs(&pipeline(description, None)?))
 }

@@ -1,4 +1,5 @@
-//! The handlers of a worker that only pass each job on to another process.
+//! Lets a worker run handlers that are written in another language. For each job type the worker gets a proxy handler, which only
+//! passes the job on to another process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,38 +14,41 @@ use crate::{Death, ExternalHandler, Failure, Job, JobType};
 
 /// The processes that run the jobs of a worker.
 pub trait Processes: Send + Sync {
-    /// The worker takes only as many jobs as the capacity has ready processes.
+    /// Returns the shared count of free capacity. The worker claims only as many jobs as there are processes ready to run them.
     fn capacity(&self) -> Capacity;
 
-    /// How long the processes need to stop their jobs after the grace time. The worker waits, so as to release none that runs.
+    /// Returns how long the processes need to stop their jobs once the grace time of a shutdown is over. The worker waits that
+    /// much longer, so that it does not release a job that is still running.
     fn stop_time(&self) -> Duration;
 
-    /// Runs the job in one that is idle. `Ok` for a type with a transaction means that this has committed the job's
-    /// completion. The future is dropped if the claim is lost.
+    /// Runs the job in an idle process. The future is dropped if the job's claim is lost.
+    ///
+    /// If the job's handler has a transaction, `Ok` means that this transaction has committed the job's completion.
     fn run(&self, job: Assignment) -> BoxFuture<'_, Result<(), Failure>>;
 }
 
-/// What `tailcar_claim` would say of a job.
+/// A claimed job as it is sent to a process. It holds what the SQL function `tailcar_claim` would return for the job.
 #[derive(Serialize)]
 pub struct Assignment {
-    /// The name of its type.
+    /// The name of the job's type.
     pub job_type: String,
     /// Whether the job may have harmed the process of its previous attempt, and so must not share a process with other jobs.
     #[serde(skip)]
     pub needs_own_process: bool,
     job_id: String,
     token: String,
-    /// As text, so that no number is rounded on its way.
+    /// The payload stays JSON text, so that no number in it is rounded on the way.
     payload: String,
     key: Option<String>,
     group: Option<String>,
     attempt: i32,
     max_attempts: i32,
     deferrals: u32,
-    /// In seconds since 1970.
+    /// The time at which the job was enqueued, in seconds since the Unix epoch.
     enqueued_at: f64,
     trace_header: Option<String>,
-    /// The kind of handler that the worker expects. A process that was started later may have imported other code.
+    /// Whether the worker expects the handler to have a transaction. The process checks this, because it may have been started
+    /// after the worker, and may have imported different code.
     #[serde(skip_serializing_if = "Option::is_none")]
     has_transaction: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,9 +59,10 @@ pub struct Assignment {
 pub(super) struct Proxy {
     pub job_type: JobType,
     pub has_transaction: bool,
-    /// Whether the library takes `has_transaction` in an assignment. Version 0.1.2 fails on a field that it does not know.
+    /// Whether the library accepts the field `has_transaction` in an assignment. Version 0.1.2 fails on any field that it does
+    /// not know.
     pub checks_kind: bool,
-    /// Whether the library takes `death`, which those before 0.1.4 do not.
+    /// Whether the library accepts the field `death` in an assignment. Versions before 0.1.4 do not.
     pub reads_death: bool,
     pub processes: Arc<dyn Processes>,
 }
@@ -77,7 +82,8 @@ impl ExternalHandler for Proxy {
             return self.processes.run(assignment).await;
         }
         let claim = &job.claimed().claim;
-        // Its process may die after the commit, and then only the database knows.
+        // Record that the handler completes the job in its own transaction. Its process may die right after the commit, and then
+        // only the database knows whether the job is done.
         drop(Delegation::take(claim));
         self.processes.run(assignment).await.map(|()| claim.delegation().mark_committed())
     }

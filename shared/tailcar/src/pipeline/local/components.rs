@@ -24,7 +24,7 @@ use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 use crate::worker::upkeep::{STEP, Upkeep};
 
-/// Batches that run at the same time for each destination, so that one slow job does not stop its queue.
+/// How many batches of one destination run at the same time. With only one, a slow job would hold up its whole queue.
 const CONCURRENCY: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TICK: Duration = Duration::from_secs(1);
@@ -38,7 +38,8 @@ pub(super) struct Components {
     upkeep: Upkeep,
     takes_over: bool,
     is_stopping: Cell<bool>,
-    /// Consumers that hold a message while their process may still be starting.
+    /// How many consumers are in their first invocation of another language's handlers. Such a consumer holds a message while its
+    /// process may still be starting, so the message must not be taken for lost.
     starting: Cell<usize>,
 }
 
@@ -55,14 +56,15 @@ impl Components {
         let lanes: Vec<_> =
             destinations.into_iter().map(str::to_owned).chain(pipeline.event_queues).collect();
         let settings = relay::Settings {
-            // Short runs and leases: stopping waits for the run, and a restart after a kill for the lease.
+            // The relay's runs and leases are short, because a shutdown waits for the current run to end, and a restart after a
+            // kill waits for the old lease to expire.
             linger: TICK,
             send_timeout: TICK,
             lease: 2 * TICK,
             unknown_grace: UNKNOWN_GRACE,
             ..relay::Settings::new(lanes.iter().map(|name| (name.clone(), name.clone())).collect())
         };
-        // A pool of its own, so that handlers which hold every connection do not cost it its leases.
+        // The relay gets its own pool. Otherwise handlers that hold every connection would keep it from renewing its leases.
         let own = start.connections(2);
         own.set_connect_options((*own.connect_options()).clone().application_name(runner::LOCAL_RELAY));
         let relay = Relay::new(own, sender, settings);
@@ -90,7 +92,8 @@ impl Components {
         })
     }
 
-    /// Runs until `stop` is ready or a stack is deployed, and then until no claim and no lane is held.
+    /// Runs until `stop` is ready, or until a stack or a worker takes over the outbox, which is an error. It then waits for the
+    /// running batches and the relay to finish, so that no claim and no lane is still held.
     pub async fn run_until<T>(&self, stop: impl Future<Output = T>) -> Result<T, Failed> {
         let until_stopped = async {
             let ended = tokio::select! {
@@ -109,10 +112,10 @@ impl Components {
     async fn relay(&self) {
         let mut seen = self.lanes.clone();
         while !self.is_stopping.get() {
-            // A run returns at once after an error.
+            // After an error the relay returns at once, so the sleep keeps this loop from spinning.
             let (run, ()) = join(self.relay.run(STEP), sleep(TICK)).await;
             logged("relay", run.map_err(Failed::from));
-            // Here it is more likely a mistake than a deploy, so say it at once.
+            // In development an unknown destination is more likely a mistake than a deploy in progress, so warn at once.
             for event in burial::find_unroutable(&self.db, &seen, Duration::ZERO, 1).await.unwrap_or_default()
             {
                 tracing::warn!(
@@ -139,7 +142,8 @@ impl Components {
         }
     }
 
-    /// With no backlog, a job that is due and does not run has lost its message. So it need not wait for minutes.
+    /// Looks for jobs whose messages were lost. While no queue has a backlog, a job that is due and not running must have lost
+    /// its message, so it is repaired within seconds instead of minutes.
     async fn reconcile(&self) -> Infallible {
         let pace = Pace { safe_delay: 2 * TICK, longest_delay: 2 * TICK, ..Pace::default() };
         let (position, mut last_run) = (Mutex::default(), Instant::now());
@@ -154,7 +158,10 @@ impl Components {
         }
     }
 
-    /// Leaves a stack's job types and limits alone, and its history, whose retention may be longer than the default.
+    /// Runs the periodic maintenance.
+    ///
+    /// A run that has taken over a stack's outbox neither rewrites the job types and limits nor removes old rows, since the
+    /// stack's retention may be longer than the default.
     async fn keep_up(&self) -> Infallible {
         let upkeep = &self.upkeep;
         tokio::select! {
@@ -169,7 +176,7 @@ impl Components {
     async fn until_deployed(&self) -> Failed {
         loop {
             sleep(TICK).await;
-            // The other loops report a database that is unavailable.
+            // Database errors are ignored here, because the other loops already report them.
             if let Ok(Err(error)) = runner::mark_local(&self.db).await.map(super::require_local) {
                 return error;
             }

@@ -12,7 +12,7 @@ use crate::pipeline::{Pipeline, foreign};
 use crate::process::Failed;
 use crate::process::time_left::TimeLeft;
 
-/// As in a stack.
+/// The most messages in one batch, which is the same as in a stack.
 const BATCH_SIZE: usize = 10;
 
 pub(super) enum Consumer {
@@ -42,7 +42,8 @@ impl Consumer {
     }
 
     pub fn receive(&self) -> Option<Value> {
-        // A foreign one runs its jobs in turn, so those of a batch would wait while other consumers are idle.
+        // A consumer in another language runs the jobs of a batch one after another. It gets a single message, or jobs would wait
+        // in its batch while other consumers are idle.
         self.queue().receive(if matches!(self, Self::Rust(_)) { BATCH_SIZE } else { 1 })
     }
 

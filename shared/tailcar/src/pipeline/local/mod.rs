@@ -1,6 +1,8 @@
-//! A pipeline in one process, for development: the real relay, consumers and repair, with queues in memory.
+//! The *local run*: a whole pipeline in one process, for development.
 //!
-//! Those queues die with the process. That is the same as SQS losing messages, and the reconciler repairs it.
+//! `components` runs the real relay, consumers and reconciler, connected by the in-memory queues of `queue` instead of SQS.
+//! `pages` serves the web console, and `signals` handles Ctrl-C. The queues' messages are lost when the process ends. That is no
+//! different from SQS losing messages, and the reconciler repairs it.
 
 mod components;
 mod consumer;
@@ -27,10 +29,10 @@ use crate::process::function::is_watched;
 use crate::process::telemetry::{self, Chain, Times, failed};
 use crate::repair::operator;
 
-/// This is enough for a database that has to wake up.
+/// How long the first connection may take. This is enough for a suspended database to wake up.
 const CONNECT_TIME: Duration = Duration::from_secs(30);
 
-/// Runs with the settings of the environment, and with the pages, until a signal.
+/// Runs the pipeline with the settings from the environment, and serves the web console, until Ctrl-C or SIGTERM.
 pub(super) async fn run(pipeline: Pipeline, login: Option<Arc<dyn Source>>) -> Result<(), Failed> {
     telemetry::start_logging(Times::Shown);
     let settings = Settings::from_environment(login)?;
@@ -45,7 +47,7 @@ pub(super) async fn run(pipeline: Pipeline, login: Option<Arc<dyn Source>>) -> R
     }
 }
 
-/// Under `cargo lambda watch`, an invocation is a request to the operator.
+/// Serves the invocations that arrive under `cargo lambda watch`, and treats each as a request to the operator function.
 async fn answer_invocations(db: &PgPool) -> Result<(), Failed> {
     let answer = async |event: LambdaEvent<Value>| operator::answer(db, &event.payload).await.map_err(failed);
     Box::pin(lambda_runtime::run(service_fn(answer))).await

@@ -1,4 +1,4 @@
-//! The pages of a local run, on loopback and without a login.
+//! Serves the web console of a local run. It listens only on the loopback address, and asks for no login.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -13,10 +13,11 @@ use tokio::net::TcpListener;
 use crate::api;
 use crate::process::Failed;
 
-/// Beside the 4780 of `tailcar open`, to which a stack's alarms link.
+/// One above 4780, which is left free because `tailcar open` uses it and a stack's alarms link to it.
 const DEFAULT_PORT: u16 = 4781;
 
-/// Opens the port and returns the server. Without a `port` it takes any free one if the default is in use.
+/// Binds the port, and returns the future that runs the server. If no `port` is given and the default is in use, any free port is
+/// taken.
 pub(super) async fn listen(
     port: Option<u16>,
     db: PgPool,
@@ -41,7 +42,10 @@ async fn refuse_other_sites(request: Request, next: Next) -> Response {
     }
 }
 
-/// Any site in the developer's browser can post to loopback, or read from it by pointing its own name there.
+/// Whether the request names this machine as its host, and does not come from another site's page.
+///
+/// Listening on loopback is not enough: any site that is open in the developer's browser can post to that address, or read from
+/// it by pointing its own domain name there (DNS rebinding).
 fn is_from_here(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     matches!(host.split(':').next(), Some("127.0.0.1" | "localhost"))

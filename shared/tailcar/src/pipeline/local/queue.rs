@@ -1,4 +1,4 @@
-//! Queues in memory, in place of SQS and of Lambda's poller.
+//! The in-memory queues of a local run. They replace SQS, and the poller with which Lambda reads from SQS.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,12 +10,13 @@ use crate::consumer::{Queue, VisibilityChange};
 use crate::process::Failed;
 use crate::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 
-/// As in a stack.
+/// The size limit of a message, which is the same as in a stack.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The queue of one destination. A message's body is also its receipt handle, so no body is in it twice.
+/// The queue of one destination. A message's body also serves as its receipt handle, so the queue holds each body only once.
 ///
-/// Receiving a message removes it. It comes back if its consumer says when; otherwise the reconciler sends another.
+/// Receiving a message removes it. The message comes back only if its consumer changes its visibility timeout. If it is lost
+/// instead, the reconciler has a new one sent.
 #[derive(Clone, Default)]
 pub(super) struct MemoryQueue(Arc<Mutex<Messages>>);
 
@@ -26,7 +27,8 @@ struct Messages {
 }
 
 impl MemoryQueue {
-    /// Lambda's event for the next batch; `None` if no message is visible.
+    /// Removes up to `most` visible messages, and returns them as the event that Lambda would pass to a consumer. Returns `None`
+    /// if no message is visible.
     pub fn receive(&self, most: usize) -> Option<Value> {
         let mut messages = self.messages();
         let bodies = std::iter::from_fn(|| messages.pop_visible()).take(most).enumerate();
@@ -54,7 +56,8 @@ impl Queue for MemoryQueue {
 }
 
 impl Messages {
-    /// Of two copies the earlier stays.
+    /// Adds a message that becomes visible after `delay`. If the queue has that body already, the earlier of the two times is
+    /// kept.
     fn push(&mut self, body: &str, delay: Duration) {
         let wanted = Instant::now() + delay;
         let visible_at = self.visible_at.entry(body.to_owned()).or_insert(wanted);
@@ -74,7 +77,8 @@ impl Messages {
     }
 }
 
-/// The queues by destination, which stands for their URL. Any other is an event queue.
+/// Delivers the relay's messages to the in-memory queues, where a destination's name serves as its queue's URL. Any other name is
+/// taken for a queue of integration events, whose messages are only logged.
 pub(super) struct MemorySender(pub BTreeMap<&'static str, MemoryQueue>);
 
 impl Sender for MemorySender {

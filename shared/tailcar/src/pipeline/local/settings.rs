@@ -1,4 +1,4 @@
-//! Settings of a local run. All but the database's have defaults.
+//! The settings of a local run. Only the database has to be configured, and everything else has a default.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,23 +15,27 @@ use crate::lambda::postgres::settings::{Database, Tls};
 use crate::process::Failed;
 use crate::process::settings::{self, Reader};
 
-/// Short, since a job that a killed run had claimed waits for its lease.
+/// How much longer than the function's timeout a lease lasts. It is short because, after a local run was killed, the jobs that it
+/// had claimed cannot run again until their leases have expired.
 const LEASE_MARGIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Settings {
     database: Database,
-    /// In place of those that `database` describes.
+    /// If set, these options are used instead of the connection settings in `database`.
     connect_options: Option<PgConnectOptions>,
     login: Option<Arc<dyn Source>>,
     consumer: ConsumerSettings,
-    /// `TAILCAR_PORT`: where the pages are served.
+    /// `TAILCAR_PORT`: the port of the web console.
     pub port: Option<u16>,
-    /// `TAILCAR_TAKE_OVER`: run the jobs even if they are a deployed stack's.
+    /// `TAILCAR_TAKE_OVER`: whether to run the jobs even if the outbox belongs to a deployed stack or to workers.
     pub takes_over: bool,
 }
 
 impl Settings {
-    /// The command's own `login` replaces that of `DATABASE_URL`, unless `DATABASE_TLS` overrules the URL.
+    /// Reads the settings from the environment.
+    ///
+    /// The command `tailcar` may pass a `login` of its own, which is then used instead of the login in `DATABASE_URL`. That
+    /// `login` is ignored if `DATABASE_TLS` overrides the URL's TLS settings.
     pub fn from_environment(login: Option<Arc<dyn Source>>) -> Result<Self, Failed> {
         let ways = ["DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER"];
         if ways.iter().all(|way| settings::environment(way).is_none_or(|value| value.is_empty())) {
@@ -41,9 +45,11 @@ impl Settings {
         Ok(Self { login: login.filter(|_| settings.database.tls == Tls::AsUrl), ..settings })
     }
 
-    /// Connects as `db` does, and adds nothing for the session, since it may lead to a pooler.
+    /// Returns default settings that connect with the same options as `db`. No startup options are added to those, since `db` may
+    /// connect through a pooler.
     pub fn of_pool(db: &PgPool) -> Result<Self, Failed> {
-        // The URL is only a placeholder. One made from the pool would lose `options`, and with it the search path.
+        // This URL is only a placeholder. A URL built from the pool's options would lose the parameter `options`, and with it the
+        // search path.
         let variables = [("DATABASE_URL".to_owned(), "postgres://".to_owned())];
         let settings = Reader::run(variables.into(), Self::read)?;
         Ok(Self { connect_options: Some((*db.connect_options()).clone()), ..settings })
@@ -51,7 +57,7 @@ impl Settings {
 
     fn read(env: &mut Reader) -> Self {
         env.set_default("DATABASE_CONNECTIONS_MAX", "10");
-        // As in a stack, so that a job which is too slow there fails here.
+        // The default is the same as in a stack, so that a job which would time out there also fails in development.
         env.set_default("FUNCTION_TIMEOUT_SECONDS", "45");
         let function_timeout = env.timeout();
         let allowed = Duration::from_secs(3)..=Duration::from_mins(15);
@@ -71,7 +77,7 @@ impl Settings {
         Self { database, connect_options: None, login: None, consumer, port, takes_over }
     }
 
-    /// Returns what handlers are built from, and the keeper of its login. Calls nothing outside.
+    /// Returns the [`Start`] from which handlers are built, and the keeper that renews the database login. Makes no network call.
     pub async fn start(&self) -> Result<(Start, Keeper), Failed> {
         let aws = aws::load_without_calls().await;
         let postgres = Postgres::new(&self.database, &aws)?;

@@ -1,4 +1,4 @@
-//! Ctrl-C and SIGTERM: the first asks a local run to stop, and the second ends the process.
+//! Handles Ctrl-C and SIGTERM. The first signal asks a local run to stop gracefully, and the second ends the process at once.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use signal_hook::flag;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Becomes ready at the first signal. The second works even while a handler blocks the thread.
+/// Returns a future that becomes ready at the first signal. A second signal ends the process from within the signal handler, so
+/// it works even while a job's handler blocks the thread.
 pub(super) fn interrupted() -> io::Result<impl Future<Output = ()>> {
     let seen = Seen(Arc::default());
     for signal in [SIGINT, SIGTERM] {
@@ -27,7 +28,7 @@ pub(super) fn interrupted() -> io::Result<impl Future<Output = ()>> {
 
 struct Seen(Arc<AtomicBool>);
 
-/// Once nobody waits for a signal, the first one ends the process again.
+/// Sets the flag when the future is gone. Nothing waits for a signal any more, so the next one has to end the process as usual.
 impl Drop for Seen {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
