@@ -1,7 +1,8 @@
-//! Periodic jobs: one job for each tick, without a leader.
+//! Periodic jobs. Each *tick*, which is a time at which a cron schedule is due, gets one job, without any leader election.
 //!
-//! A row says up to when a job type's ticks are enqueued. One statement moves it by compare-and-set and enqueues the
-//! ticks in between, so runs may overlap or die. Ticks are enqueued ahead, as scheduled jobs, and so start on time.
+//! `schedule` computes the ticks, and `progress` keeps a row for each job type that says up to what time its ticks have been
+//! enqueued. One statement advances that row by compare-and-set and enqueues the ticks in between, so several processes may do
+//! this at the same time, and any of them may die. Ticks are enqueued in advance, as scheduled jobs, so that they start on time.
 
 mod progress;
 mod schedule;
@@ -21,7 +22,8 @@ use crate::job::tick;
 use crate::process::telemetry::panic_message;
 use crate::{Error, JobRequest, JobType, Payload};
 
-/// The schedules of each job type. They share the type's row, so a deploy that changes one repeats no tick.
+/// The schedules of each job type. All schedules of a type share one row of progress, so a deploy that changes a schedule does
+/// not enqueue a tick again.
 #[derive(Default)]
 pub struct PeriodicJobs(BTreeMap<&'static str, Vec<Periodic>>);
 
@@ -34,7 +36,7 @@ impl PeriodicJobs {
         self.add_with(P::TYPE, schedule, move |tick, key| payload(tick).key(key));
     }
 
-    /// `make` gets each tick with its key.
+    /// Adds a schedule whose jobs are built by `make`, which receives the time of a tick and the key that its job must have.
     pub(crate) fn add_with(
         &mut self,
         job_type: JobType,
@@ -60,7 +62,8 @@ impl PeriodicJobs {
             .collect()
     }
 
-    /// Enqueues the ticks up to `ahead` from now. A tick that fails stops no other.
+    /// Enqueues the jobs of all ticks up to `ahead` from now. If the job of one tick cannot be built, the other ticks still get
+    /// theirs, and the first error is returned at the end.
     pub async fn enqueue(&self, db: &PgPool, ahead: TimeDelta) -> Result<(), Error> {
         self.enqueue_on(&BoundedPool::whole(db), ahead).await
     }
@@ -78,7 +81,8 @@ impl PeriodicJobs {
 struct Periodic {
     job_type: JobType,
     schedule: Schedule,
-    /// Tells its keys from those of the type's other schedules.
+    /// The position of this schedule among those of its job type, counted from 1. It goes into the jobs' keys, so that two
+    /// schedules which are due at the same time get different jobs.
     number: usize,
     make: MakeJob,
 }
@@ -86,7 +90,7 @@ struct Periodic {
 type MakeJob = Box<dyn Fn(DateTime<FixedOffset>, &str) -> JobRequest>;
 
 impl Periodic {
-    /// The ticks up to `until` that get a job, and the last of those that are too late for one.
+    /// Returns the ticks up to `until` that get a job, and the latest of the missed ticks that are too old to get one.
     fn ticks(
         &self,
         progress: &Progress,
@@ -94,7 +98,8 @@ impl Periodic {
     ) -> (Vec<DateTime<FixedOffset>>, Option<DateTime<Utc>>) {
         let start = progress.start_of(&self.schedule);
         let ticks = self.schedule.ticks(start, progress.now, until);
-        // Only after a long outage does `ticks` leave some out.
+        // `Schedule::ticks` leaves ticks out only after an outage longer than `CATCH_UP`. The latest of those is the tick just
+        // before the first that it returns.
         let first = ticks.first().filter(|_| start < progress.now - CATCH_UP);
         let before_first =
             first.and_then(|first| self.schedule.last_until(first.to_utc() - TimeDelta::seconds(1)));
@@ -110,7 +115,8 @@ impl Periodic {
         (ticks, expired.last().map(DateTime::to_utc).or(before_first.filter(|tick| *tick > start)))
     }
 
-    /// The job of `tick`, if it can be enqueued.
+    /// Builds the job of `tick`. Fails if the user's function panics or if the job is invalid, so that a bad job is found here
+    /// and does not fail the statement that enqueues all the others.
     fn job(&self, tick: DateTime<FixedOffset>) -> Result<JobRequest, Error> {
         let key = tick::key(tick.to_utc(), self.number);
         let job = catch_unwind(AssertUnwindSafe(|| (self.make)(tick, &key))).map_err(|panic| {
@@ -141,7 +147,8 @@ async fn enqueue_type(
         for tick in ticks {
             match periodic.job(tick) {
                 Ok(job) => jobs.push(job),
-                // The next run tries this tick again. The keys of the later ones keep them from running twice.
+                // The progress stops just before this tick, so that the next run tries it again. Later ticks are enqueued all the
+                // same, and their keys keep that run from creating duplicates.
                 Err(error) => {
                     reached = reached.min(tick.to_utc() - TimeDelta::seconds(1));
                     outcome = outcome.and(Err(error));

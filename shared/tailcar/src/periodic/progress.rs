@@ -1,4 +1,4 @@
-//! The row that says up to when a job type's ticks are enqueued.
+//! Reads and advances a job type's row in `tailcar_schedule`, which says up to what time the type's ticks have been enqueued.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
@@ -16,7 +16,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// A type that is new has no past: its ticks begin now.
+    /// Reads the row of `job_type`. A missing row is created with the current time, so a new type does not catch up on earlier
+    /// ticks.
     pub(super) async fn read(db: &mut PgConnection, job_type: &str) -> Result<Self, Error> {
         let progress = sqlx::query_as!(
             Self,
@@ -39,19 +40,25 @@ impl Progress {
         Ok(progress)
     }
 
-    /// The time after which ticks have no job yet. A clock that was far ahead has left out those before its own time.
+    /// Returns the time after which ticks have no job yet.
+    ///
+    /// If the stored time is more than `CATCH_UP` in the future, the database's clock must have been far ahead when it was
+    /// written. The ticks between now and that time were then left out, so the schedule goes on from now.
     pub(super) fn start(&self) -> DateTime<Utc> {
         if self.enqueued_until > self.now + CATCH_UP { self.now } else { self.enqueued_until }
     }
 
-    /// The same for one schedule. If it is new or changed, it has missed nothing.
+    /// Like `start`, for a single schedule. A schedule that is new or has changed has missed no ticks, so it starts no earlier
+    /// than now.
     pub(super) fn start_of(&self, schedule: &Schedule) -> DateTime<Utc> {
         let is_known =
             self.expressions.as_ref().is_none_or(|known| known.iter().any(|text| text == schedule.as_str()));
         if is_known { self.start() } else { self.start().max(self.now) }
     }
 
-    /// Enqueues `jobs` and moves the row, unless another run was faster; then the jobs are that one's. Returns how many.
+    /// Advances the row to `until` and enqueues `jobs`, in one statement. Returns how many jobs were created.
+    ///
+    /// Does nothing if another run has advanced the row since it was read, because that run has enqueued the ticks itself.
     pub(super) async fn advance(
         &self,
         db: &mut PgConnection,
@@ -88,9 +95,10 @@ impl Progress {
     }
 }
 
-/// Deletes the rows of schedules that were removed, or their return would look like the end of an outage.
+/// Deletes the rows of job types that no longer have a schedule. Otherwise a schedule that is added again later would catch up on
+/// its old ticks, as after an outage.
 ///
-/// A row that is still ahead stays: another version may be running beside this one.
+/// A row whose time is still in the future is kept, because another release that has the schedule may be running beside this one.
 pub(super) async fn forget_others(db: &mut PgConnection, job_types: &[&str]) -> Result<(), Error> {
     sqlx::query!(
         r#"

@@ -1,4 +1,4 @@
-//! When a periodic job is due: a cron expression in a time zone.
+//! Parses a schedule, which is a cron expression in a time zone, and computes its ticks.
 
 use std::str::FromStr;
 
@@ -7,14 +7,14 @@ use chrono_tz::Tz;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 
-/// Ticks that are up to this late still get a job each.
+/// After an outage, every missed tick that is at most this old still gets its own job.
 pub(super) const CATCH_UP: TimeDelta = TimeDelta::hours(1);
 
 #[derive(Clone, Debug)]
 pub struct Schedule {
     cron: Cron,
     zone: Tz,
-    /// With its zone and single spaces.
+    /// The expression in normalised form: it always names its time zone, and its fields are separated by single spaces.
     text: String,
 }
 
@@ -43,16 +43,16 @@ impl Schedule {
         self.cron.iter_after(time.trunc_subsecs(0).with_timezone(&self.zone)).next().map(|tick| tick.to_utc())
     }
 
-    /// The last tick up to `time`.
+    /// Returns the latest tick at or before `time`.
     pub(crate) fn last_until(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
         let time = time.trunc_subsecs(0).with_timezone(&self.zone);
         self.cron.find_previous_occurrence(&time, true).ok().map(|tick| tick.to_utc())
     }
 
-    /// The ticks after `after` and up to `until` that get a job.
+    /// Returns the ticks that get a job, among those after `after` and up to `until`.
     ///
-    /// Of those more than [`CATCH_UP`] before `now` only the last does: a long outage neither floods the queue nor
-    /// loses a monthly job.
+    /// Of the ticks that are more than [`CATCH_UP`] before `now`, only the latest gets a job. So a long outage neither floods the
+    /// queue nor loses a monthly job.
     pub fn ticks(&self, after: DateTime<Utc>, now: DateTime<Utc>, until: DateTime<Utc>) -> Vec<DateTime<Tz>> {
         let start = after.max(now - CATCH_UP).trunc_subsecs(0).with_timezone(&self.zone);
         let missed = (start > after).then(|| self.cron.find_previous_occurrence(&start, true).ok()).flatten();
@@ -62,13 +62,14 @@ impl Schedule {
 }
 
 fn parse(fields: &[&str]) -> Result<Cron, String> {
-    // As in Vixie cron, "30 2,14 * * *" names times of day, which a change of the clocks neither skips nor repeats.
+    // As in Vixie cron, an expression such as "30 2,14 * * *" names fixed times of day. A change to or from daylight saving time
+    // neither skips nor repeats those.
     let parser =
         CronParser::builder().year(Year::Disallowed).fixed_time_rule(FixedTimeRule::NoWildcard).build();
     parser.parse(&fields.join(" ")).map_err(|error| error.to_string())
 }
 
-/// Names the field that is wrong, which the parser does not, by trying each alone.
+/// Returns an error message that names the invalid field. The parser's own error does not name it, so each field is parsed alone.
 fn locate(fields: &[&str]) -> Option<String> {
     let names = ["second", "minute", "hour", "day of the month", "month", "day of the week"];
     if !(5..=6).contains(&fields.len()) {
