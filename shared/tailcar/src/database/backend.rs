@@ -1,7 +1,7 @@
-//! The server's process that has a job's transaction.
+//! Identifies the *backend*, the PostgreSQL server process, that runs a job's transaction, and checks on it from outside.
 //!
-//! While a handler's statement runs, only another connection can tell what has become of that transaction. The statement
-//! may take hours, and one whose server has died never ends.
+//! While a handler's statement runs, only another connection can find out what has become of its transaction. Waiting for the
+//! statement does not help: it may take hours, and if its server has died, no response ever comes.
 
 use chrono::{DateTime, Utc};
 use sqlx::postgres::PgRow;
@@ -12,19 +12,19 @@ use crate::fault::FaultPoint;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Backend {
     pid: i32,
-    /// The start time tells servers apart, since another may use the same pid.
+    /// When the server was started. After a restart or a failover, an unrelated backend may have the same pid.
     server_started_ms: i64,
 }
 
 impl Backend {
-    /// The columns with which a backend describes itself.
+    /// The select list with which a statement identifies its own backend. `read` parses the result.
     pub const COLUMNS: &str = "pg_backend_pid() as pid, (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint as server_started_ms";
 
     pub fn read(row: &PgRow) -> sqlx::Result<Self> {
         Ok(Self { pid: row.try_get("pid")?, server_started_ms: row.try_get("server_started_ms")? })
     }
 
-    /// Those of `backends` that the server of `connection` does not have.
+    /// Returns those of `backends` that do not exist on the server to which `connection` is connected.
     pub async fn gone(connection: &mut PgConnection, mut backends: Vec<Self>) -> sqlx::Result<Vec<Self>> {
         let pids: Vec<_> = backends.iter().map(|backend| backend.pid).collect();
         let alive = sqlx::query_as!(
@@ -42,7 +42,8 @@ impl Backend {
         Ok(backends)
     }
 
-    /// Whether the backend has left the transaction that began at `start`, or runs a handler's statements that commit it.
+    /// Whether the backend has left the transaction that began at `start`, or is running SQL of a handler that contains a
+    /// `commit`.
     pub async fn has_left(self, connection: &mut PgConnection, start: DateTime<Utc>) -> sqlx::Result<bool> {
         sqlx::query_scalar!(
             r#"

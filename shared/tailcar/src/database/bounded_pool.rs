@@ -1,6 +1,6 @@
-//! Runs Tailcar's own statements on a pool that may be the service's, and takes only so many of its connections.
+//! Runs Tailcar's own statements on a pool that may belong to the service, and limits how many of its connections they use.
 //!
-//! A statement keeps its permit for as long as the server runs it, so the bound holds on the server too.
+//! A statement keeps its permit for as long as the server runs it, so the bound also holds for the backends on the server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::job::error::is_read_only;
 #[derive(Clone, Debug)]
 pub(crate) struct BoundedPool {
     pub watchdog: Watchdog,
-    /// The narrowest bound comes last, and is waited for first.
+    /// One semaphore for each nested call of `part`. The narrowest bound comes last, and its permit is acquired first.
     bounds: Vec<Arc<Semaphore>>,
 }
 
 impl BoundedPool {
-    /// All of `db`, bounded only by its size.
+    /// Wraps `db` with no bound other than the pool's own size.
     pub fn whole(db: &PgPool) -> Self {
         Self::watched_by(Watchdog::new(db, ANSWER_TIME))
     }
@@ -31,7 +31,7 @@ impl BoundedPool {
         Self { watchdog, bounds: Vec::new() }
     }
 
-    /// A part of this pool with at most `connections`, which count towards this pool's own bound too.
+    /// Returns a part of this pool that uses at most `connections`. They also count towards this pool's own bound.
     pub fn part(&self, connections: usize) -> Self {
         let mut part = self.clone();
         part.bounds.push(Arc::new(Semaphore::new(connections)));
@@ -42,7 +42,10 @@ impl BoundedPool {
         &self.watchdog.db
     }
 
-    /// Do not drop the future for being slow: its statement would go on, beyond the bound.
+    /// Runs `statements` on one connection, without a time limit.
+    ///
+    /// Do not drop the future because it is slow. That would free its permit while the server still runs the statement, and so
+    /// exceed the bound.
     pub async fn run<T>(
         &self,
         statements: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Error>,
@@ -50,7 +53,7 @@ impl BoundedPool {
         self.run_within(Duration::MAX, statements).await
     }
 
-    /// Gives the statements up after `limit`, for a host that has a deadline.
+    /// Like `run`, but gives up on the statements after `limit`. This is for a caller with a deadline, such as a Lambda function.
     pub async fn run_within<T>(
         &self,
         limit: Duration,
@@ -60,8 +63,10 @@ impl BoundedPool {
         self.run_on(pool::acquire(self.db()).await?, limit, statements).await
     }
 
-    /// After a failover, the open connections lead to a server that never answers, or that has become a reader. One of them
-    /// stands for all, so the pool's idle connections are closed with it.
+    /// Runs `statements` on a connection that the caller has acquired.
+    ///
+    /// After a failover, open connections lead to a server that never responds, or that has become read-only. If this connection
+    /// shows either symptom, the pool's other connections probably have it too, so the idle ones are closed along with it.
     pub async fn run_on<T>(
         &self,
         mut connection: PoolConnection<Postgres>,
@@ -80,7 +85,7 @@ impl BoundedPool {
         Err(error.into())
     }
 
-    /// Waits for the right to one connection, which lasts until the result is dropped.
+    /// Waits for permission to use one connection. The permission lasts until the returned permits are dropped.
     pub async fn reserve(&self) -> Vec<OwnedSemaphorePermit> {
         let mut permits = Vec::new();
         for bound in self.bounds.iter().rev() {

@@ -1,4 +1,4 @@
-//! All that a pipeline tells the database about itself.
+//! Writes everything that a pipeline declares about itself to the database: its job types, and the limits of its destinations.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ pub struct Declarations {
 }
 
 impl Declarations {
-    /// For code that is about to run, and may still fail to.
+    /// Adds the job types and limits that the database lacks. This is for a release that is about to start and may still fail to,
+    /// so it does not replace what the running release has declared.
     pub async fn add_missing(&self, db: &PgPool) -> Result<(), Error> {
         self.add_missing_on(&mut *db.acquire().await?).await
     }
@@ -25,12 +26,14 @@ impl Declarations {
         limits::add_missing(db, &self.limits).await
     }
 
-    /// For the code that runs, which calls this again within `lasting`.
+    /// Writes the job types and limits of the release that is running. The caller has to repeat this within `lasting`, or an
+    /// older release may change them back.
     pub async fn keep(&self, db: &PgPool, lasting: Duration) -> Result<(), Error> {
         self.write(&mut *db.acquire().await?, lasting, true).await
     }
 
-    /// The same, but what a newer version has replaced comes back only if it `may_return`.
+    /// Like `keep`, but `may_return` says whether to restore declarations that a newer release has replaced and no longer renews,
+    /// as after a rollback.
     pub(crate) async fn write(
         &self,
         db: &mut PgConnection,
@@ -41,7 +44,7 @@ impl Declarations {
         limits::write(db, &self.limits, lasting, Code::Runs { may_return }).await
     }
 
-    /// The job types that other running code has, and this has not.
+    /// Returns the job types that some other running pipeline or release declares, and this one does not.
     pub(crate) async fn foreign_types(&self, db: &mut PgConnection) -> Result<Vec<String>, Error> {
         let running = job_types::all(db)
             .await?

@@ -1,22 +1,23 @@
-//! Migrations that say `create index concurrently`.
+//! Cleans up after interrupted migrations that use `create index concurrently`.
 //!
-//! Such a build runs outside a transaction. If it is interrupted it leaves an invalid index, which no query
-//! uses and which `if not exists` takes for finished. Only the index that a migration names is repaired:
-//! any other invalid one may be a build of somebody else's that is still running.
+//! Such a build runs outside a transaction. If it is interrupted, it leaves an invalid index, which no query uses and which
+//! `if not exists` mistakes for a finished one. Only the index that a migration names is repaired, because any other invalid
+//! index may belong to somebody else's build that is still running.
 
 use sqlx::migrate::Migration;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-/// What earlier attempts at a build have left. The names are quoted by PostgreSQL.
+/// The invalid indexes that earlier attempts at one build have left behind. PostgreSQL has already quoted their names.
 pub(super) struct IndexBuild {
     /// The index, if it exists and is invalid.
     invalid: Option<String>,
-    /// Its copies from an interrupted `reindex`.
+    /// The invalid copies of the index that an interrupted `reindex concurrently` has left.
     copies: Vec<String>,
 }
 
 impl IndexBuild {
-    /// `None` if `migration` is no concurrent build.
+    /// Looks up what earlier attempts at `migration` have left. Returns `None` if the migration does not build an index
+    /// concurrently.
     pub async fn of(connection: &mut PgConnection, migration: &Migration) -> sqlx::Result<Option<Self>> {
         if !migration.no_tx {
             return Ok(None);
@@ -49,7 +50,7 @@ impl IndexBuild {
         .await
     }
 
-    /// Makes room for a pending migration to build the index again.
+    /// Drops the invalid index and its copies, so that a pending migration can build the index again.
     pub async fn discard(&self, connection: &mut PgConnection) -> sqlx::Result<()> {
         for index in self.copies.iter().chain(&self.invalid) {
             concurrently(connection, "drop", index).await?;
@@ -57,7 +58,8 @@ impl IndexBuild {
         Ok(())
     }
 
-    /// Rebuilds the invalid index of an applied migration. Dropping it first would lose it in a crash.
+    /// Rebuilds the invalid index of a migration that is recorded as applied. It uses `reindex`, because a crash between a drop
+    /// and a new build would lose the index for good.
     pub async fn repair(&self, connection: &mut PgConnection) -> sqlx::Result<()> {
         let Some(index) = &self.invalid else { return Ok(()) };
         for copy in &self.copies {

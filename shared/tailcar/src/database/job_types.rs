@@ -1,6 +1,10 @@
-//! Tells the database how the running code declares its job types, for writers in other languages.
+//! Stores the running release's job types in the database, where services in other languages look them up when they enqueue.
 //!
-//! No type is ever removed: another version or another service may still handle it.
+//! During a deploy, two releases may declare a type differently. So each row has a digest of its declaration, and remembers the
+//! digests that it has replaced. A replaced declaration can come back only after the newer one is no longer renewed, as after a
+//! rollback.
+//!
+//! No type is ever removed, because another release or another service may still handle it.
 
 use std::time::Duration;
 
@@ -22,7 +26,7 @@ pub struct Declaration {
     backoff_base: String,
     backoff_cap: String,
     schedules: Vec<String>,
-    /// Without one, the digest is the same as in releases that have no failure jobs.
+    /// This field is not serialised when it is `None`, so that the digest stays the same as in releases without failure jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure_job_type: Option<String>,
     digest: String,
@@ -44,7 +48,7 @@ impl Declaration {
         declaration.digested()
     }
 
-    /// The same, with the type of the job that the database enqueues when one of this type dies.
+    /// Sets the type of the failure job, which the database enqueues when a job of this type dies.
     #[must_use]
     pub fn on_failure(self, failure_job_type: Option<String>) -> Self {
         Self { failure_job_type, ..self }.digested()
@@ -56,13 +60,14 @@ impl Declaration {
     }
 }
 
-/// For a migrator, whose deploy may still fail and leave the old code running.
+/// Inserts the job types that the database lacks, and changes no others. This is for a migrator, whose deploy may still fail and
+/// leave the old release running.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
     write(db, declarations, None, false).await
 }
 
-/// For the code that runs, which calls this again within `lasting`. Until it stops, no version that it has replaced
-/// changes the types back.
+/// Writes the job types of the release that is running, which has to call this again within `lasting`. For as long as it does, no
+/// release that it has replaced changes the types back.
 pub async fn keep(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
@@ -71,7 +76,7 @@ pub async fn keep(
     write(db, declarations, Some(lasting), true).await
 }
 
-/// A job type as the database has it.
+/// A job type as it is stored in the database, with the progress of its schedules.
 pub(crate) struct Known {
     pub job_type: String,
     pub destination: String,
@@ -79,11 +84,11 @@ pub(crate) struct Known {
     pub max_age_seconds: Option<i64>,
     pub backoff_cap_seconds: i64,
     pub schedules: Vec<String>,
-    /// Code that declares it has called [`keep`] in time.
+    /// Whether a release that declares the type is running, which means that its last call of [`keep`] has not expired.
     pub is_running: bool,
-    /// Up to when its ticks have their jobs.
+    /// The time up to which the ticks of the type's schedules have been enqueued.
     pub enqueued_until: Option<DateTime<Utc>>,
-    /// A tick that got no job, because it was too late when it was found at `skipped_at`.
+    /// A tick that got no job, because it was already too old when it was noticed at `skipped_at`.
     pub skipped_tick: Option<DateTime<Utc>>,
     pub skipped_at: Option<DateTime<Utc>>,
 }

@@ -1,5 +1,5 @@
-//! Where the tables are. No statement about jobs depends on it: each finds them, or views of them, in the
-//! schema `tailcar_outbox`.
+//! Finds out which schema holds the outbox's tables. Statements about jobs do not depend on this, because the schema
+//! `tailcar_outbox` always has either the tables themselves or views of them.
 
 use sqlx::PgConnection;
 use sqlx::migrate::{Migration, Migrator};
@@ -15,14 +15,14 @@ pub(super) static MIGRATOR: Migrator = sqlx::migrate!("../../migrations");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// In `tailcar_outbox`, without the market.
+    /// The tables are in the schema `tailcar_outbox`, and the market's tables are not installed.
     Own,
-    /// In this schema, whose name is quoted, beside the market's tables and the service's.
+    /// The tables are in the named schema, beside those of the market and of the service. The name is already quoted.
     Shared(String),
 }
 
 impl Layout {
-    /// The layout of the database's outbox, whatever the search path; `None` if it has no outbox.
+    /// Returns the layout of the database's outbox, regardless of the search path, or `None` if the database has no outbox.
     pub async fn find(connection: &mut PgConnection) -> sqlx::Result<Option<Self>> {
         let schemas = sqlx::query_scalar!(
             r#"
@@ -47,7 +47,8 @@ impl Layout {
         }
     }
 
-    /// The layout of tables that are created without a schema name.
+    /// Returns the layout that results from creating tables without a schema name, which puts them in the search path's first
+    /// schema.
     pub(super) async fn of_search_path(connection: &mut PgConnection) -> sqlx::Result<Self> {
         let schema = sqlx::query_scalar!("-- layout::of_search_path\nselect quote_ident(current_schema())");
         let no_schema =

@@ -1,6 +1,7 @@
-//! Tells the database the limits of the running code's destinations, by which relays and workers admit jobs.
+//! Stores the limits of the running release's destinations in the database. Relays and workers admit jobs by those stored limits.
 //!
-//! A destination without limits is declared too. So only a pipeline that has the destination removes them.
+//! A destination without limits is declared too, and that is how limits are removed. So a pipeline cannot remove the limits of a
+//! destination that it does not have.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::job::limit::{Limits, Turns};
 use crate::job::values::{interval, interval_text};
 use crate::{Error, sha256_hex};
 
-/// Time for the code that has new limits to start and keep them. If it does not, the old code removes them again.
+/// How long a new release has to start and renew the limits that were added for it. If it does not, the old release removes them
+/// again.
 const DEPLOY_TIME: Duration = Duration::from_mins(10);
 
 /// The limits of a destination.
@@ -77,13 +79,14 @@ impl Declaration {
     }
 }
 
-/// For code that is about to run: limits a destination that has no limits yet, so that its first jobs do not run without.
+/// Writes the limits of those destinations that have none yet. This is for a release that is about to start, so that its first
+/// jobs do not run without their limits.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
     write(db, declarations, DEPLOY_TIME, Code::Starts).await
 }
 
-/// For the code that runs, which calls this again within `lasting`. Until it stops, no version that it has replaced
-/// changes the limits back.
+/// Writes the limits of the release that is running, which has to call this again within `lasting`. For as long as it does, no
+/// release that it has replaced changes the limits back.
 pub async fn keep(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
@@ -95,7 +98,8 @@ pub async fn keep(
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Code {
     Starts,
-    /// If its limits `may_return`, they replace newer ones that nobody keeps any more.
+    /// The release is running. If `may_return` is set, its limits also replace those of a newer release that no longer renews
+    /// them, as after a rollback.
     Runs {
         may_return: bool,
     },

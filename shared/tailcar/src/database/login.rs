@@ -57,7 +57,7 @@ pub fn is_refused(error: &sqlx::Error) -> bool {
 
 /// Where a login comes from.
 pub trait Source: Send + Sync {
-    /// Returns the parts of the login that are known before the first call of `fetch`.
+    /// Returns the parts of the login that are known before the first call of `current_login`.
     fn initial(&self) -> PgConnectOptions;
 
     /// How long a login that works is used before it is fetched again.

@@ -1,8 +1,8 @@
-//! Brings the schema up to this release: forward only, each migration once.
+//! Brings the database's schema up to date for this release. Migrations only go forward, and each is applied once.
 //!
-//! A migration that was edited after it was applied is refused: databases would differ from each other.
-//! Migrations that this release does not know are ignored, since after a rolled back deploy older code runs
-//! on the newer schema; every migration must allow that. Every migrator keeps the [`Layout`] that it finds.
+//! A migration that was edited after it was applied is refused, because databases would otherwise differ from each other.
+//! Migrations that this release does not know are ignored: after a deploy is rolled back, older code runs on the newer schema,
+//! and every migration must allow that. No migrator changes the [`Layout`] of an existing outbox.
 
 use sqlx::migrate::{Migrate, MigrateError, Migration, Migrator};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
@@ -26,48 +26,53 @@ const USE_UTF8: &str = "use a database that was created with `encoding 'UTF8' te
 /// The database that every server has.
 const ALWAYS_THERE: &str = "postgres";
 
-/// What a run of the migrator did and found.
+/// What a run of the migrator has applied, and what it has found out about the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Migrated {
-    /// The migrations that it applied, oldest first, as `number description`.
+    /// The migrations that this run has applied, oldest first, each in the form `number description`.
     pub applied: Vec<String>,
-    /// The role whose members may enqueue and publish. `None` if the owner may not create roles.
+    /// The role whose members may enqueue jobs and publish events. It is `None` if the role is missing because the outbox's owner
+    /// may not create roles.
     pub writer_role: Option<String>,
-    /// What a person should look at. Each is also logged.
+    /// Problems that did not stop the migration, but that somebody should look at. Each is also logged.
     pub warnings: Vec<String>,
 }
 
-/// Installs the outbox in the schema `tailcar_outbox`, or upgrades the one that the database has.
+/// Installs the outbox in the schema `tailcar_outbox`, or upgrades the outbox that the database already has.
 ///
-/// It leaves the service's tables and migration record alone, and may run at each start of any number of
-/// processes. It also creates a missing database, and restores lost roles, permissions and indexes.
+/// It does not touch the service's own tables or its record of migrations. Any number of processes may call it each time they
+/// start. It also creates the database if that is missing, and restores lost roles, permissions and indexes.
 ///
-/// An installation is one transaction. An upgrade takes one for each migration and holds a session lock, so it
-/// must not go through a transaction pooler.
+/// A first installation is a single transaction. An upgrade uses a transaction for each migration and holds a session-level lock,
+/// so it must not go through a pooler in transaction mode.
 ///
 /// # Errors
 ///
-/// [`Error::NoDatabase`]: the user may not create it. [`Error::Migration`]: a migration was edited or failed;
-/// calling this again continues there. [`Error::Database`]: no connection.
+/// - [`Error::NoDatabase`] if the database does not exist and the user may not create it.
+/// - [`Error::Migration`] if a migration has failed, or was edited after it was applied. The next call continues at that
+///   migration.
+/// - [`Error::Database`] if no connection can be opened.
 pub async fn install(db: &PgPool) -> Result<Migrated, Error> {
     run(db, Some(Layout::Own)).await
 }
 
-/// The work of [`migrate`](crate::migrate) as one SQL statement, for Flyway, Alembic, Prisma or Django.
+/// Returns the work of [`migrate`](crate::migrate) as one SQL statement, for a tool such as Flyway, Alembic, Prisma or Django.
 ///
-/// It applies whatever the database lacks, so the same text installs and upgrades. Being one transaction, an
-/// upgrade blocks writers while it builds an index. It refuses an outbox outside `tailcar_outbox`.
+/// The statement applies whichever migrations the database lacks, so the same text both installs and upgrades the outbox. It runs
+/// as one transaction, so an upgrade blocks writers while it builds an index. It refuses an outbox whose tables are outside the
+/// schema `tailcar_outbox`.
 pub fn migration_sql() -> String {
     Script::new(&Layout::Own).apply(&Layout::Own.migrations()).renew().sql()
 }
 
-/// The same without roles, which would outlive a test's database.
+/// Like [`migration_sql`], but only applies the migrations, and sets up no roles or permissions. This is for tests, since roles
+/// belong to the whole server and would outlive a test's database.
 pub fn migration_sql_without_roles() -> String {
     Script::new(&Layout::Own).apply(&Layout::Own.migrations()).sql()
 }
 
-/// A new outbox gets the layout `if_new`, or else that of the search path.
+/// Installs or upgrades the outbox. A new outbox gets the layout `if_new` or, if that is `None`, the layout of the search path.
 pub(super) async fn run(db: &PgPool, if_new: Option<Layout>) -> Result<Migrated, Error> {
     create_database(db).await?;
     let mut session = Session::begin(db).await?;
@@ -98,7 +103,8 @@ async fn bring_up_to_date(session: &mut Session, if_new: Option<Layout>) -> Resu
     Ok(Migrated { applied: pending.into_iter().map(name).collect(), writer_role, warnings })
 }
 
-/// PostgreSQL's own message names a table that many services have too.
+/// Replaces a "permission denied" error with advice. PostgreSQL's own message is misleading, since it names `_sqlx_migrations`,
+/// and many services have a table of that name too.
 fn explain_denial(error: MigrateError) -> MigrateError {
     match error {
         MigrateError::Execute(error) if is_denied(&error) => MigrateError::Source(
@@ -108,7 +114,8 @@ fn explain_denial(error: MigrateError) -> MigrateError {
     }
 }
 
-/// PostgreSQL's own message names only the bytes of a character in one of our comments.
+/// Replaces an encoding error with advice. PostgreSQL's own message names only the bytes of a character in one of our SQL
+/// comments.
 fn explain_encoding(error: MigrateError) -> MigrateError {
     match &error {
         MigrateError::Execute(sqlx::Error::Database(refusal))
@@ -122,7 +129,8 @@ fn explain_encoding(error: MigrateError) -> MigrateError {
     }
 }
 
-/// Not a refusal: ASCII text works, and `SQL_ASCII` is the default of a server that was set up without a locale.
+/// Returns a warning if the database's encoding is not UTF-8. That is no reason to refuse the database: ASCII text still works,
+/// and `SQL_ASCII` is the default on a server that was set up without a locale.
 async fn encoding_warning(connection: &mut PgConnection) -> sqlx::Result<Option<String>> {
     let encoding: String = sqlx::query_scalar("show server_encoding").fetch_one(connection).await?;
     Ok((encoding != "UTF8").then(|| {
@@ -133,7 +141,7 @@ async fn encoding_warning(connection: &mut PgConnection) -> sqlx::Result<Option<
     }))
 }
 
-/// Gives each migration a transaction of its own, so that the locks of one do not last through the next.
+/// Applies each pending migration in a transaction of its own, so that its locks are released before the next one starts.
 async fn upgrade(session: &mut Session, layout: &Layout, pending: &[&Migration]) -> Result<(), MigrateError> {
     session.keep_lock().await?;
     session.enter(layout).await?;
@@ -152,7 +160,7 @@ async fn upgrade(session: &mut Session, layout: &Layout, pending: &[&Migration])
     Ok(session.repair_indexes(layout).await?)
 }
 
-/// Returns whether it was missing.
+/// Creates the database if it does not exist, and returns whether it was missing.
 pub(crate) async fn create_database(db: &PgPool) -> Result<bool, Error> {
     match db.acquire().await {
         Err(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some(UNDEFINED_DATABASE) => {}
@@ -173,10 +181,10 @@ pub(crate) async fn create_database(db: &PgPool) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Applies the missing migrations of a pipeline, `own`.
+/// Applies those of a pipeline's `own` migrations that the database lacks, and returns their names.
 ///
-/// Run it after [`install`], so that they may refer to the protocol's tables. Their numbers are free, but a
-/// database holds only one pipeline and so one such set.
+/// Call this after [`install`], so that the migrations may refer to the protocol's tables. They may have any numbers, because
+/// they are recorded apart from Tailcar's. But a database holds only one pipeline, and so only one such set of migrations.
 pub async fn migrate_own(db: &PgPool, own: &Migrator) -> Result<Vec<String>, Error> {
     let mut session = Session::begin(db).await?;
     let applied = apply_own(&mut session, own).await;
@@ -199,7 +207,7 @@ async fn apply_own(session: &mut Session, own: &Migrator) -> Result<Vec<String>,
         session.apply(migration, record).await?;
     }
     if let Some(layout) = &shared {
-        // They may have granted something on the tables, which the views need too.
+        // The migrations may have granted permissions on the outbox's tables, and the views of those tables need the same.
         session.run(Script::new(layout).renew()).await?;
     }
     Ok(pending.into_iter().map(name).collect())

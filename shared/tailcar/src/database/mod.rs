@@ -1,4 +1,11 @@
-//! The outbox's database: its pools, its migrations, its roles, and who runs its jobs.
+//! Connects to the outbox's database, installs its schema, and records which code runs on it.
+//!
+//! - Connections: `pool` opens and checks them, and `login` keeps their credentials current. `bounded_pool` limits how many of
+//!   them Tailcar's own statements use, and `watchdog` and `backend` detect a connection that has been lost.
+//! - Schema: `migrate` applies the migrations, mostly as a `script` that runs in a locked `session`. `version` checks that the
+//!   schema is new enough, and `roles` creates the users that log in.
+//! - Running code: `job_types` and `limits` store what a pipeline declares, and `runner` records whether the outbox belongs to
+//!   production or to a local run.
 
 pub(crate) mod backend;
 pub(crate) mod bounded_pool;

@@ -1,11 +1,11 @@
-//! What the migrator does about permissions beside its script, which restores them.
+//! Reads what the migrator reports about permissions. The permissions themselves are granted by its script, in `permissions.sql`.
 
 use sqlx::PgConnection;
 
 use super::layout::Layout;
 use super::shared_layout::USERS_FROM;
 
-/// The role that lets its members enqueue; `None` if the owner could not create it.
+/// Returns the role whose members may enqueue, or `None` if the outbox's owner could not create that role.
 pub(super) async fn writer_role(connection: &mut PgConnection) -> sqlx::Result<Option<String>> {
     sqlx::query_scalar!(
         "-- permissions::writer_role\nselect to_regrole(tailcar_outbox.tailcar_role('writer'))::text"
@@ -14,8 +14,8 @@ pub(super) async fn writer_role(connection: &mut PgConnection) -> sqlx::Result<O
     .await
 }
 
-/// A warning for each role that reaches the outbox through default privileges. They are not revoked: a service
-/// may depend on them.
+/// Returns a warning for each role that has access to the outbox through default privileges. Those privileges are not revoked,
+/// because a service may depend on them.
 pub(super) async fn default_grants(
     connection: &mut PgConnection,
     layout: &Layout,

@@ -1,9 +1,11 @@
-//! Connection pools: few connections, opened when needed, with readable errors.
+//! Creates connection pools that hold few connections, open them only when needed, and report readable errors.
 //!
-//! Nothing connects before the first statement, so an unreachable database fails the invocation and does not
-//! crash the sandbox. The server enforces the limits on statements, locks and idle transactions, also while
-//! this sandbox is frozen. Whoever stops waiting for a statement must close its connection, which would be
-//! broken for the next user. A connection that is read-only or silent is never used again.
+//! Nothing connects before the first statement, so an unreachable database fails one invocation instead of crashing the Lambda
+//! sandbox. The timeouts for statements, locks and idle transactions are enforced by the server, so they also apply while the
+//! sandbox is frozen.
+//!
+//! Code that stops waiting for a statement must close its connection, which would be broken for its next user. A connection that
+//! has turned out to be read-only, or has stopped responding, is never used again.
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,7 +27,7 @@ const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Below the 350 s after which network paths silently drop an idle flow.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(4);
-/// A connection that takes longer to answer its check has been dropped on the way.
+/// If an idle connection takes longer than this to respond to its check, the network is assumed to have dropped it.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections are replaced regularly, so that a new address or password is noticed.
 const MAX_LIFETIME: Duration = Duration::from_mins(9);
@@ -38,10 +40,10 @@ pub(crate) const SESSION: [(&str, &str); 4] = [
     // JIT compilation takes ten times as long as running one of the monitor's statements.
     ("jit", "off"),
 ];
-/// Default, unless the URL has one.
+/// The `application_name` of a connection whose URL does not set one.
 const APPLICATION_NAME: &str = "tailcar";
 
-/// A pool of at most `max_connections` connections to `url`; none is opened yet.
+/// Creates a pool of at most `max_connections` connections to `url`, without opening any yet.
 ///
 /// An `application_name` in the URL wins over the default.
 ///
@@ -53,27 +55,27 @@ pub async fn connect(url: &str, max_connections: u32) -> Result<PgPool, Error> {
     Ok(lazy(with_limits(parse(url)?), max_connections))
 }
 
-/// Reads a database's URL in silence. sqlx would log the value of each parameter that it does not know, such as `sslpassword`,
-/// and bad lines of `.pgpass`.
+/// Parses a database URL with logging turned off. sqlx would otherwise log secrets: the value of each parameter that it does not
+/// know, such as `sslpassword`, and malformed lines of `.pgpass`.
 pub fn parse(url: &str) -> sqlx::Result<PgConnectOptions> {
     with_default(NoSubscriber::new(), || url.parse())
 }
 
 /// Adds the limits that the server enforces for each session.
 ///
-/// Not for a transaction pooler, which keeps no settings for a session. There the login user has them
-/// ([`crate::database::roles`]).
+/// Do not use this behind a pooler in transaction mode, which keeps no settings for a session. In that case the limits are set on
+/// the login user instead ([`crate::database::roles`]).
 pub fn with_limits(options: PgConnectOptions) -> PgConnectOptions {
     options.options(SESSION)
 }
 
-/// A pool of at most `max_connections` connections with `options`; none is opened yet.
+/// Creates a pool of at most `max_connections` connections with `options`, without opening any yet.
 pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections).connect_lazy_with(named(options))
 }
 
-/// Like [`lazy`], but sets each session's limits by statements. A login by IAM sends no startup options, and Supabase's pooler
-/// drops them in silence.
+/// Like [`lazy`], but sets the session's limits with `set` statements on each new connection. Startup options would not always
+/// work: an IAM login sends none, and Supabase's pooler silently drops them.
 #[cfg(feature = "lambda")]
 pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections)
@@ -84,9 +86,11 @@ pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) 
         .connect_lazy_with(named(options))
 }
 
-/// Waits for a full pooler as sqlx does for a full server. Meanwhile a connection of the pool may become free.
+/// Acquires a connection from `db`. If a pooler refuses a new connection because it is full, this retries, as sqlx does for a
+/// full server. One of the pool's own connections may become free in the meantime.
 ///
-/// An idle connection comes at once, unless its server is silent. Then sqlx would wait its whole time for each.
+/// An idle connection should be available at once. If it is not, its server has stopped responding, and all idle connections are
+/// closed. Otherwise sqlx would spend its whole acquire timeout on each of them.
 pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
     let mut retries = Retries::lasting(db.options().get_acquire_timeout());
     loop {
@@ -99,7 +103,7 @@ pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres
     }
 }
 
-/// Without a word to their server, which may be gone.
+/// Drops the pool's idle connections without the usual termination message, since their server may be gone.
 pub(crate) fn close_idle(db: &PgPool) {
     for idle in (0..db.num_idle()).map_while(|_| db.try_acquire()) {
         drop(idle.detach());
@@ -114,7 +118,7 @@ fn checked(max_connections: u32) -> PgPoolOptions {
         .acquire_timeout(ACQUIRE_TIMEOUT)
         .idle_timeout(IDLE_TIMEOUT)
         .max_lifetime(MAX_LIFETIME)
-        // The check replaces the ping: it finds a dead connection too, in the same one round trip.
+        // `Check` replaces sqlx's ping. It detects a dead connection just as well, and also needs only one round trip.
         .test_before_acquire(false)
         .before_acquire(move |connection, meta| {
             let check = Arc::clone(&check);
@@ -141,7 +145,7 @@ impl Pools {
         Self { main, others: Arc::default() }
     }
 
-    /// One more, with at most `max` connections.
+    /// Creates and adds another pool with the main pool's settings and login, and with at most `max` connections.
     pub fn another(&self, max: u32) -> PgPool {
         let like_main = self.main.options().clone().min_connections(0).max_connections(max);
         let pool = like_main.connect_lazy_with((*self.main.connect_options()).clone());
@@ -153,14 +157,14 @@ impl Pools {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).push(pool.clone());
     }
 
-    /// Whether one of them has all its connections in use.
+    /// Whether any of the pools has all its connections in use.
     pub fn any_is_exhausted(&self) -> bool {
         self.all()
             .iter()
             .any(|pool| pool.num_idle() == 0 && pool.size() >= pool.options().get_max_connections())
     }
 
-    /// Fails unless each of them can give a connection that works.
+    /// Fails unless each pool can provide a connection that works.
     pub async fn ping(&self) -> sqlx::Result<()> {
         for pool in self.all() {
             pool.acquire().await?.ping().await?;
@@ -168,7 +172,7 @@ impl Pools {
         Ok(())
     }
 
-    /// Opens a connection in each that has none.
+    /// Opens a connection in each pool that has none.
     #[cfg(feature = "lambda")]
     pub async fn open(&self) -> sqlx::Result<()> {
         for pool in self.all().into_iter().filter(|pool| pool.size() == 0) {
@@ -182,7 +186,7 @@ impl Pools {
         others.iter().chain([&self.main]).cloned().collect()
     }
 
-    /// Has the others open new connections as the main pool now does; returns how that is.
+    /// Copies the main pool's login to the other pools, for their new connections, and returns that login.
     pub fn share_login(&self) -> PgConnectOptions {
         let options = (*self.main.connect_options()).clone();
         for other in self.others.lock().unwrap_or_else(PoisonError::into_inner).iter() {
@@ -191,14 +195,15 @@ impl Pools {
         options
     }
 
-    /// New connections use `options`; open ones stay.
+    /// Makes all pools open their new connections with `options`. Connections that are already open are kept.
     pub fn connect_with(&self, options: PgConnectOptions) {
         replace_login(&self.main, options);
         self.share_login();
     }
 }
 
-/// The pool keeps its `application_name`, by which a local run and a development worker are recognised.
+/// Gives `pool` a new login, but keeps its `application_name`. The database recognises a local run and a development worker by
+/// that name.
 fn replace_login(pool: &PgPool, login: PgConnectOptions) {
     pool.set_connect_options(match pool.connect_options().get_application_name() {
         Some(name) => login.application_name(name),
@@ -209,17 +214,21 @@ fn replace_login(pool: &PgPool, login: PgConnectOptions) {
 /// The check of an idle connection before its next use.
 #[derive(Default)]
 struct Check {
-    /// When one last got no answer. What was idle then went the same way, and need not cost a second each.
+    /// When a check last timed out. Connections that were already idle then have probably been dropped too, so they are discarded
+    /// without waiting a second for each.
     silent_at: Mutex<Option<Instant>>,
 }
 
 impl Check {
-    /// A silent connection is an error, since sqlx would close any other politely.
+    /// Whether an idle connection still works and is writable.
+    ///
+    /// A connection that does not respond is reported as an error instead of `false`. On `false`, sqlx would try to close it
+    /// gracefully, which involves the server.
     async fn is_usable(&self, connection: &mut PgConnection, idle_for: Duration) -> sqlx::Result<bool> {
         let silent_at = || self.silent_at.lock().unwrap_or_else(PoisonError::into_inner);
         let dropped =
             || io::Error::new(ErrorKind::TimedOut, "the network may have dropped the connection").into();
-        // sqlx applies the idle timeout only in a task, which stands still while the sandbox is frozen.
+        // sqlx enforces the idle timeout only in a background task, which does not run while the Lambda sandbox is frozen.
         if idle_for >= IDLE_TIMEOUT || silent_at().is_some_and(|at| at.elapsed() <= idle_for) {
             return Err(dropped());
         }
@@ -230,8 +239,11 @@ impl Check {
     }
 }
 
-/// During a failover the database's name may still lead to the old writer, which is now a reader. Only a new
-/// connection looks the name up again. That one is used unchecked, so reads go on while there is no writer.
+/// Whether the connection's server accepts writes.
+///
+/// During a failover, the database's host name may still lead to the old writer, which is now read-only. Only a new connection
+/// resolves the name again, so the pool closes a read-only one. It does not check a new connection before its first use, so reads
+/// keep working while there is no writer.
 pub(super) async fn is_writable(connection: &mut PgConnection) -> sqlx::Result<bool> {
     let row = sqlx::raw_sql("show transaction_read_only").fetch_one(connection).await?;
     let writable = row.try_get::<&str, _>(0)? == "off";

@@ -1,11 +1,11 @@
-//! Repeats a step while the database is unavailable.
+//! Paces the retries of a database operation while the database is unavailable, and ends them at a time limit.
 
 use std::time::{Duration, Instant};
 
 use crate::job::Backoff;
 use crate::process::time_left::TimeLeft;
 
-/// Between two tries. Short at first, since a deadlock is over by then.
+/// The pauses between tries. The first are short, because a deadlock is over by the time it is reported.
 const PAUSES: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration::from_secs(1) };
 
 #[derive(Debug)]
@@ -20,12 +20,13 @@ impl Retries {
         Self { began: Instant::now(), time, tries: 0 }
     }
 
-    /// For what comes before the handlers, which must still have most of the invocation.
+    /// Allows retries for a third of the time that is left. This is for the steps before the handlers run, which have to leave
+    /// most of the invocation to the handlers.
     pub(crate) fn before_work(time_left: TimeLeft) -> Self {
         Self::lasting(time_left.remaining() / 3)
     }
 
-    /// Waits for the next try; `false` if there is no time for one.
+    /// Waits until the next try is due. Returns `false` at once if that would be after the time limit.
     pub(crate) async fn wait(&mut self) -> bool {
         self.tries += 1;
         let pause = PAUSES.delay(self.tries, fastrand::f64());

@@ -1,8 +1,8 @@
-//! Database permissions: a role for each component, created by the migrator, and users that log in with them.
+//! Database roles and their login users. The migrator creates a role for each component, such as the relay.
 //!
-//! Roles belong to the whole server, permissions to one database. A login user is a member of one role and adds
-//! only session limits, so that they apply behind a pooler too. Existing users are not changed: somebody may
-//! have created them by hand, with a password.
+//! Roles belong to the whole server, while permissions belong to one database. Each login user is a member of one role, and adds
+//! only the session's limits, which thus apply behind a pooler too. An existing user is never changed, because somebody may have
+//! created it by hand, with a password.
 
 use sqlx::PgPool;
 
@@ -10,19 +10,20 @@ pub use super::shared_layout::ROLES;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The user that logs in as `role`.
+/// Returns the name of the login user for `role`.
 pub fn login(role: &str) -> String {
     format!("{role}_login")
 }
 
-/// What the names of this installation's roles begin with.
+/// Returns the prefix of the names of this outbox's roles.
 pub async fn prefix(db: &PgPool) -> Result<String, Error> {
     let prefix =
         sqlx::query_scalar!("-- roles::prefix\nselect tailcar_outbox.tailcar_role('') as \"prefix!\"");
     Ok(prefix.fetch_one(db).fault_point("roles::prefix").await?)
 }
 
-/// The roles of those `components` whose permissions the current user lacks. One permission stands for each.
+/// Returns the roles of those `components` whose permissions the current user lacks. Only a sample of each role's permissions is
+/// checked.
 pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Error> {
     let roles = sqlx::query_scalar!(
         r#"
@@ -44,8 +45,8 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
     Ok(roles.fetch_all(db).fault_point("roles::lacking").await?)
 }
 
-/// Creates the missing login users. If the server has the role `rds_iam`, they log in with IAM tokens;
-/// elsewhere they have no password yet.
+/// Creates the login users that are missing. If the server has the role `rds_iam`, they log in with IAM tokens. On other servers
+/// they are created without a password.
 ///
 /// # Errors
 ///

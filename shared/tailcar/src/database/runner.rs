@@ -1,6 +1,7 @@
-//! Who runs an outbox's jobs: a process on a developer's machine, or production, which is a stack or workers.
+//! Records who runs an outbox's jobs: a process on a developer's machine, or production, which is a stack or workers.
 //!
-//! A `DATABASE_URL` that still points at production must not make a laptop take its jobs.
+//! A local run checks this mark, so that a laptop whose `DATABASE_URL` still points at production does not take production's
+//! jobs.
 
 #[cfg(feature = "lambda")]
 pub(crate) mod stacks;
@@ -14,7 +15,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
 
-/// The `application_name` by which the triggers of `lane` tell the relay of a local run from that of a stack.
+/// The `application_name` of a local run's relay. The triggers on the table `lane` use it to tell that relay from a stack's.
 pub const LOCAL_RELAY: &str = "tailcar local run";
 /// The `application_name` of `manage.py tailcar worker --reload`.
 const DEVELOPMENT_WORKER: &str = "tailcar development worker";
@@ -26,7 +27,7 @@ pub enum Runner {
     Stack,
 }
 
-/// Marks the outbox as local if no stack has migrated it and no relay has ever run; returns whose it is.
+/// Marks the outbox as local, unless it is marked already or a relay has ever run on it. Returns who runs its jobs now.
 pub async fn mark_local(db: impl PgExecutor<'_>) -> Result<Runner, Error> {
     let is_local = sqlx::query_scalar!(
         r#"
@@ -49,9 +50,10 @@ pub async fn mark_local(db: impl PgExecutor<'_>) -> Result<Runner, Error> {
     Ok(if is_local { Runner::Local } else { Runner::Stack })
 }
 
-/// Marks the outbox as in production, which ends any local run. Each migrator in Lambda does it, and each worker.
+/// Marks the outbox as belonging to production, which ends any local run on it. Every migrator in Lambda and every worker calls
+/// this.
 ///
-/// On the connection of a development worker it has the effect of [`mark_local`].
+/// On the connection of a development worker, it has the effect of [`mark_local`] instead.
 pub async fn mark_deployed(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -68,7 +70,8 @@ pub async fn mark_deployed(db: impl PgExecutor<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// How long ago the relay of a stack last ran. The mark does not say that: it stays after a stack has gone.
+/// Returns how long ago the relay of a stack last ran, or `None` if none ever has. The outbox's mark cannot tell whether a stack
+/// is still there, because the mark stays after the stack is deleted.
 pub async fn since_relay(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Error> {
     let since = sqlx::query_scalar!(
         r#"
@@ -82,14 +85,15 @@ pub async fn since_relay(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Er
     Ok(since.map(milliseconds))
 }
 
-/// Which worker looks for lost jobs.
+/// Says which worker acts as the reconciler, which looks for lost jobs: the calling worker or another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reconciler {
     This,
     Another { retention: Option<Duration> },
 }
 
-/// Makes `worker` the reconciler for `term`, unless the term of another still lasts.
+/// Makes `worker` the reconciler for the duration `term`, unless another worker's term has not ended yet. In that case it returns
+/// the other worker's retention, so that the caller can warn if its own is different.
 pub(crate) async fn volunteer(
     db: impl PgExecutor<'_>,
     worker: Uuid,

@@ -1,7 +1,7 @@
-//! The migrator's work as SQL, which it runs itself or prints for another tool.
+//! Builds the migrator's work as an SQL script, which the migrator either runs itself or prints for another tool.
 //!
-//! A script is one `do` statement. So it is atomic in any tool, passes through a transaction pooler, and
-//! needs no driver that can split statements. Running it again changes nothing.
+//! A script is a single `do` statement. So it is atomic in any tool, works through a transaction pooler, and needs no driver that
+//! can split statements. Running it again changes nothing.
 
 use sqlx::migrate::Migration;
 
@@ -9,7 +9,7 @@ use super::citus;
 use super::layout::Layout;
 use super::shared_layout::{self, without_shared_roles};
 
-/// Each of these queries returns the statements that are still to be run.
+/// Queries that restore roles and permissions. Each returns the SQL statements that are still needed, and the script runs those.
 const RENEWALS: [&str; 2] = [include_str!("roles.sql"), include_str!("permissions.sql")];
 
 pub(super) struct Script<'a> {
@@ -22,18 +22,21 @@ impl<'a> Script<'a> {
         Self { layout, steps: Vec::new() }
     }
 
-    /// Creates the schema and the record if they are missing, and applies those of `migrations` that it lacks.
+    /// Adds a step that creates the schema and the table of applied migrations if they are missing, and then applies those of
+    /// `migrations` that the table does not list.
     pub fn apply(mut self, migrations: &[&Migration]) -> Self {
         let rows: Vec<String> = migrations.iter().map(|migration| self.row(migration)).collect();
         self.steps.push(include_str!("apply.sql").replace("@MIGRATIONS@", &rows.join(",")));
         self
     }
 
-    /// Restores roles, permissions, views and, on Citus, the fence. Needs all migrations of this release.
+    /// Adds the steps that restore roles, permissions, views and, on Citus, the fence. All migrations of this release must have
+    /// been applied before these steps run.
     pub fn renew(mut self) -> Self {
         let run =
             |query| format!("foreach renewal in array array(\n{query}) loop execute renewal; end loop;\n");
-        // First: Citus cannot copy the schema to the workers once its owner has created roles in this transaction.
+        // The fence comes first, because Citus cannot copy the schema to its worker nodes once the owner has created roles in the
+        // same transaction.
         self.steps.push(citus::renew_fence());
         self.steps.extend(RENEWALS.into_iter().chain(shared_layout::RENEWALS).map(run));
         self

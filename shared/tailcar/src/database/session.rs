@@ -1,6 +1,7 @@
-//! The migrator's connection, and the lock that keeps other migrators out.
+//! The migrator's connection, and the advisory lock that keeps other migrators out.
 //!
-//! It begins in a transaction, which a pooler can pass on. Only work that needs several becomes a session.
+//! At first the lock belongs to a transaction, which also works through a transaction pooler. It becomes a session-level lock
+//! only if the work needs several transactions.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use super::layout::Layout;
 use super::script::Script;
 
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Writers queue up behind a migration that waits for a lock.
+/// Limits how long a migration waits for a lock, because the service's writers queue up behind it in the meantime.
 const LIMIT_LOCK_WAITS: &str = "set lock_timeout = '5s'";
 
 pub(super) struct Session {
@@ -25,11 +26,11 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Begins a transaction that holds the lock, and waits for as long as another migrator has it. The
-    /// connection never returns to the pool: closing it releases the lock, whatever happened.
+    /// Begins a transaction that holds the lock, and waits for as long as another migrator has the lock. The connection never
+    /// returns to the pool, so closing it releases the lock whatever has happened.
     ///
-    /// Polls, because a statement that waits for the lock holds a snapshot. A concurrent index build of the
-    /// lock's holder waits for all older snapshots, so the two would deadlock.
+    /// The lock is polled, because a statement that waits for it would hold a snapshot. If the lock's holder builds an index
+    /// concurrently, it waits for all older snapshots, so the two would deadlock.
     pub async fn begin(db: &PgPool) -> sqlx::Result<Self> {
         let mut connection = db.acquire().await?.detach();
         let database = sqlx::query_scalar!("-- session::begin\nselect current_database() as \"name!\"");
@@ -57,12 +58,12 @@ impl Session {
     pub async fn keep_lock(&mut self) -> sqlx::Result<()> {
         let lock = sqlx::query!("-- session::keep_lock\nselect from pg_advisory_lock($1)", self.lock_key);
         lock.execute(&mut self.connection).await?;
-        // An index on a big table may take longer than the statement timeout of the functions.
+        // Building an index on a big table may take longer than the statement timeout that Tailcar's sessions usually have.
         self.execute("commit; set statement_timeout = 0").await?;
         self.execute(LIMIT_LOCK_WAITS).await
     }
 
-    /// From now on, names without a schema mean those of `layout` first.
+    /// Puts the schema of `layout` at the front of the search path, for the rest of the session.
     pub async fn enter(&mut self, layout: &Layout) -> sqlx::Result<()> {
         let enter = sqlx::query!(
             "-- session::enter
@@ -72,7 +73,8 @@ impl Session {
         enter.execute(&mut self.connection).await.map(drop)
     }
 
-    /// The migrations that `record` lacks, by number. Fails if one that it has was edited or is half applied.
+    /// Returns those of `migrations` that the table `record` does not list. Fails if a migration that it does list has been
+    /// edited since, or was only partly applied.
     pub async fn pending<'m>(
         &mut self,
         mut migrations: Vec<&'m Migration>,
@@ -105,9 +107,11 @@ impl Session {
         sqlx::raw_sql(AssertSqlSafe(script.sql())).execute(&mut self.connection).await.map(drop)
     }
 
-    /// sqlx logs the text of any statement that takes a second, and an installation's has half a megabyte.
+    /// Like `run`, but with logging turned off. sqlx logs the text of any statement that takes a second, and the script of an
+    /// installation has half a megabyte.
     pub async fn run_unlogged(&mut self, script: Script<'_>) -> sqlx::Result<()> {
-        // Once any subscriber has been set, `tracing` stops passing records on to a service's logger of the crate `log`.
+        // If there is no subscriber, do not set even a silent one. Once any subscriber has been set, `tracing` stops passing
+        // records on to a logger that the service has installed with the crate `log`.
         if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
             return self.run(script).await;
         }
@@ -146,7 +150,8 @@ impl Session {
         self.execute(LIMIT_LOCK_WAITS).await
     }
 
-    /// Releases the lock and returns `outcome`, whose error says more than that of a broken connection.
+    /// Closes the connection, which releases the lock, and returns `outcome`. If both have failed, the error of `outcome` is
+    /// returned, since it says more than that of a broken connection.
     pub async fn close<T>(self, outcome: Result<T, MigrateError>) -> Result<T, crate::Error> {
         let closed = self.connection.close().await;
         let value = outcome.map_err(crate::Error::Migration)?;
@@ -154,8 +159,8 @@ impl Session {
         Ok(value)
     }
 
-    /// Lifts the lock timeout for a concurrent build or drop, which has to outwait every open transaction and blocks
-    /// no writer meanwhile.
+    /// Lifts the lock timeout if `migration` builds or drops an index concurrently, and returns what earlier builds have left.
+    /// Such a migration has to wait for every open transaction to end, but blocks no writer in the meantime.
     async fn prepare_for(&mut self, migration: &Migration) -> sqlx::Result<Option<IndexBuild>> {
         let build = IndexBuild::of(&mut self.connection, migration).await?;
         if build.is_some() || drops_index_concurrently(migration) {
@@ -179,7 +184,8 @@ fn drops_index_concurrently(migration: &Migration) -> bool {
     migration.no_tx && first.is_some_and(|line| line.to_lowercase().starts_with("drop index concurrently"))
 }
 
-/// The key that sqlx locks, so that its tools and the migrators of earlier releases are excluded too.
+/// Returns the same advisory lock key that sqlx uses, so that the lock also keeps out sqlx's tools and the migrators of earlier
+/// releases.
 fn lock_key(database: &str) -> i64 {
     0x3d32_ad9e * i64::from(Crc::<u32>::new(&CRC_32_ISO_HDLC).checksum(database.as_bytes()))
 }

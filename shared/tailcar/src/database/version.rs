@@ -1,4 +1,4 @@
-//! Which migrations a database has, and whether they are enough for this release.
+//! Reads which migrations a database has, and checks that they are enough for this release.
 
 use sqlx::PgPool;
 use sqlx::migrate::Migration;
@@ -9,10 +9,10 @@ use super::shared_layout::{has_market, is_base};
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The SQLSTATE when no migrator that knows `tailcar_outbox` has run.
+/// The SQLSTATE of a missing table. Here it means that no migrator which knows the schema `tailcar_outbox` has run yet.
 const UNDEFINED_TABLE: &str = "42P01";
 
-/// A digest of this release's migrations, in hex. A deploy compares it to know whether to migrate.
+/// Returns a digest of this release's migrations, in hex. A deploy runs the migrator when this digest has changed.
 pub fn schema_hash() -> String {
     let parts = MIGRATOR
         .iter()
@@ -24,8 +24,9 @@ pub fn schema_hash() -> String {
 ///
 /// # Errors
 ///
-/// [`Error::SchemaTooOld`]: run the migrator. [`Error::Database`]: the version could not be read, or
-/// the outbox is on Citus and lacks its fence or has distributed tables.
+/// - [`Error::SchemaTooOld`] if the migrator has to run first.
+/// - [`Error::Database`] if the version could not be read, or if the outbox is on Citus and either lacks its fence or has
+///   distributed tables.
 pub async fn require(db: &PgPool) -> Result<(), Error> {
     let applied = applied(db).await?;
     let has_market = has_market(&applied);
@@ -33,7 +34,8 @@ pub async fn require(db: &PgPool) -> Result<(), Error> {
     let is_missing =
         |migration: &&Migration| applied.iter().all(|(version, _)| *version != migration.version);
     let Some(needed) = needed.find(is_missing) else { return citus::require(db).await };
-    // Not the highest number: the market's are above those of newer base migrations.
+    // Report the last applied migration before the missing one. The highest applied number would mislead, because the market's
+    // migrations have higher numbers than even the newest of the outbox.
     let before = applied.iter().rfind(|(version, _)| *version < needed.version);
     Err(match before {
         Some((version, description)) => {
@@ -43,7 +45,7 @@ pub async fn require(db: &PgPool) -> Result<(), Error> {
     })
 }
 
-/// Number and description of each migration that was applied, oldest first.
+/// Returns the number and description of each applied migration, in the order of their numbers.
 pub async fn applied(db: &PgPool) -> Result<Vec<(i64, String)>, Error> {
     let applied = sqlx::query!(
         r"

@@ -22,19 +22,20 @@ use super::login;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// The time for a statement that neither waits for a lock nor does much.
+/// How long a statement may be expected to take if it neither waits for a lock nor does much work.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(10);
-/// The time to open a connection and ask the server on it.
+/// The time limit of a probe, which opens a connection and runs a query on it.
 const PROBE_TIME: Duration = Duration::from_secs(4);
-/// The response to a statement that has just ended may still be on its way.
+/// How long to keep waiting after a probe has not found the statement. If that has only just ended, its response may still be on
+/// the way.
 const DELIVERY_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Watchdog {
     pub db: PgPool,
-    /// How long a connection may be silent before the server is asked, and again between two questions.
+    /// How long a connection may be silent before the first probe, and also the interval between probes.
     probe_after: Duration,
-    /// All clones together open one connection at a time.
+    /// Held during a probe, so that all clones together open only one extra connection at a time.
     probing: Arc<Mutex<()>>,
 }
 
@@ -43,10 +44,12 @@ impl Watchdog {
         Self { db: db.clone(), probe_after, probing: Arc::default() }
     }
 
-    /// Waits for Tailcar's own `statements`. After an error, their connection has to be closed.
+    /// Waits for Tailcar's own `statements`, and fails if they get no response although the server no longer runs them. After
+    /// that error, the caller has to close their connection.
     pub async fn watch<T>(&self, statements: impl Future<Output = T>) -> sqlx::Result<T> {
         let (mut statements, heard_at) = (pin!(statements), watch::Sender::new(Instant::now()));
-        // `FuturesUnordered` polls a future only when that was woken, here by its socket.
+        // `FuturesUnordered` polls a future only after that future was woken, here by its socket. So `heard_at` records when the
+        // connection last showed any activity.
         let mut listening = FuturesUnordered::from_iter([poll_fn(|context| {
             heard_at.send_replace(Instant::now());
             statements.as_mut().poll(context)
@@ -58,7 +61,7 @@ impl Watchdog {
         }
     }
 
-    /// Asks `question` on a connection of its own, since those of the pool may all be busy or dead.
+    /// Runs the query `question` on a new connection, since those of the pool may all be busy or dead.
     pub async fn probe<T>(
         &self,
         question: impl AsyncFnOnce(&mut PgConnection) -> sqlx::Result<T>,
@@ -66,7 +69,7 @@ impl Watchdog {
         let _alone = self.probing.lock().await;
         let ask = async {
             let mut connection = self.db.connect_options().connect().await?;
-            // A role that the login assumes may not see the login's own sessions.
+            // If the login user switches to another role, that role may not be allowed to see the login user's sessions.
             let mut tx = connection.begin_with("begin; set local role none").await?;
             let answer = question(&mut tx).await;
             drop(tx.rollback().await);
@@ -77,7 +80,8 @@ impl Watchdog {
         answer.inspect_err(|_| login::report_failure())
     }
 
-    /// While the server cannot be asked, the wait goes on: another connection would fare no better.
+    /// Returns when the connection is silent and a probe shows that the server is not running its statement. While probes fail,
+    /// it keeps waiting, because a retry on another connection would fail too.
     async fn until_lost(&self, heard_at: impl Fn() -> Instant) {
         let (began, mut asked_at, mut has_warned) = (heard_at(), heard_at(), false);
         loop {
@@ -127,7 +131,9 @@ async fn is_running(db: &mut PgConnection, began: Instant, silent_since: Instant
     .await
 }
 
-/// A timeout that blames no server for a handler that has blocked this thread: however long, that uses up one slice.
+/// Like `tokio::time::timeout`, but does not blame the server for time during which a handler has blocked this thread.
+///
+/// The limit is split into ten slices. However long the thread is blocked, that uses up only one of them.
 pub(crate) async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Elapsed> {
     const SLICES: u32 = 10;
     let mut answer = pin!(answer);

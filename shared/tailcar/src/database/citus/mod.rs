@@ -1,8 +1,8 @@
-//! An outbox on a node of a Citus cluster: plain tables that commit atomically with distributed ones.
+//! Supports an outbox on a node of a Citus cluster, where its plain tables have to commit atomically with distributed tables.
 //!
-//! Citus does not count a plain table as a participant of a transaction. If one other node was written, it
-//! commits there and then here, and a crash in between leaves a row without its job. The *fence* is a
-//! trigger that makes Citus use two-phase commit. Without Citus none of it is installed.
+//! Citus does not count a plain table as a participant of a transaction. If the transaction has written to just one other node,
+//! Citus commits there first and then on this node, and a crash in between leaves a row without its job. The *fence* is a trigger
+//! that makes Citus use two-phase commit instead. Without Citus, none of this is installed.
 
 use sqlx::{AssertSqlSafe, PgPool};
 
@@ -17,12 +17,12 @@ pub(super) fn check() -> String {
     in_cluster(PRECONDITIONS)
 }
 
-/// PL/pgSQL that installs whatever the fence lacks. It needs a variable `renewal`.
+/// Returns PL/pgSQL that installs the missing parts of the fence. The enclosing block has to declare a text variable `renewal`.
 pub(super) fn renew_fence() -> String {
     in_cluster(&format!("foreach renewal in array array(\n{MISSING_PARTS}) loop execute renewal; end loop;"))
 }
 
-/// Fails, with the remedy, if a crash could separate a job from the rows of its transaction.
+/// Fails if, on Citus, a crash could separate a job from the rows of its transaction. The error says how to fix that.
 pub(super) async fn require(db: &PgPool) -> Result<(), Error> {
     let checks = in_cluster(&format!(
         "{PRECONDITIONS}
@@ -31,14 +31,17 @@ pub(super) async fn require(db: &PgPool) -> Result<(), Error> {
                             'run the migrator on this node (`tailcar migrate`, or invoke the stack''s migrator function)';
         end if;"
     ));
-    // Not `query!`: Citus's catalogs do not exist where the crate's statements are checked.
+    // `query!` cannot be used, because the database against which it checks statements lacks Citus's catalogs.
     let statement = format!("-- citus::require\ndo $require$ begin {checks} end $require$");
     sqlx::raw_sql(AssertSqlSafe(statement)).execute(db).fault_point("citus::require").await?;
     Ok(())
 }
 
-/// Two conditions, since PL/pgSQL resolves a statement's names only when it gets there. Without nodes, Citus
-/// has no distributed table, and creating the fence would make this server a coordinator.
+/// Wraps `statements` so that they run only on a Citus cluster that has nodes. Without nodes there are no distributed tables, and
+/// creating the fence would turn this server into a coordinator.
+///
+/// The two conditions are nested because PL/pgSQL resolves a statement's names only when it reaches that statement. A combined
+/// condition would fail where `pg_dist_node` does not exist.
 fn in_cluster(statements: &str) -> String {
     format!(
         "if to_regclass('pg_catalog.pg_dist_node') is not null then

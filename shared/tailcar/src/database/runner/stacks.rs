@@ -1,4 +1,5 @@
-//! The record of the stacks that were deployed on an outbox. It is read before any migration, so on any schema.
+//! Reads and writes the list of stacks that were deployed on an outbox. The list is read before any migration is applied, so
+//! reading has to work on every older schema too.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ const UNDEFINED: [&str; 2] = ["42P01", "42703"];
 pub(crate) struct Record {
     pub stacks: Vec<String>,
     pub since_change: Option<Duration>,
-    /// When the relay of any stack last ran, recorded or not.
+    /// When the relay of any stack last ran, even if that stack is not listed in `stacks`.
     pub relayed_at: Option<DateTime<Utc>>,
     pub since_relay: Option<Duration>,
 }
@@ -47,7 +48,8 @@ pub(crate) async fn read(db: &PgPool) -> Result<Record, Error> {
     })
 }
 
-/// An older schema has nothing to read. A user who may not read cannot migrate either, and is then told what to do.
+/// Treats a missing table, a missing column or a missing permission as "no row". An older schema has nothing to read. A user who
+/// may not read cannot migrate either, and the migration's error then says what to do.
 fn if_readable<T>(row: sqlx::Result<Option<T>>) -> sqlx::Result<Option<T>> {
     match row {
         Err(sqlx::Error::Database(error)) if error.code().is_some_and(|code| UNDEFINED.contains(&&*code)) => {
@@ -66,7 +68,8 @@ pub(crate) enum Replaced {
     Conflict,
 }
 
-/// Needs the row that [`super::mark_deployed`] writes.
+/// Replaces the list of stacks with `new`, provided that it still equals `old`. The row that [`super::mark_deployed`] writes has
+/// to exist already.
 pub(crate) async fn replace(db: &PgPool, old: &[String], new: &[String]) -> Result<Replaced, Error> {
     let replaced = sqlx::query!(
         r#"

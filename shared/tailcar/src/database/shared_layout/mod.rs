@@ -1,5 +1,5 @@
-//! All that exists only for the shared layout, in which the outbox's tables stand beside the market's and the
-//! service's. The market and `serve::migrator` install it, and a rollback needs it.
+//! The code that only the *shared layout* needs, in which the outbox's tables are in one schema with those of the market and the
+//! service. The market and `serve::migrator` install this layout, and a rollback needs it.
 
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 
@@ -7,14 +7,16 @@ use super::migrate::Migrated;
 use super::migrate::run;
 use crate::Error;
 
-/// Queries for the statements that give the tables and functions their names in `tailcar_outbox`.
+/// Queries that return the statements which create views of the tables, and wrappers of the functions, in `tailcar_outbox`, and
+/// which set their permissions.
 pub(super) const RENEWALS: [&str; 2] = [include_str!("views.sql"), include_str!("view_permissions.sql")];
-/// The record of a pipeline's own migrations, since Tailcar's has sqlx's usual name.
+/// The table that lists a pipeline's own migrations. In this layout, Tailcar's list has already taken sqlx's usual name.
 pub(super) const OWN_RECORD: &str = "_own_migrations";
 /// Migrations from this number on are those that users have added to the market's stack.
 pub(super) const USERS_FROM: i64 = 1000;
 
-/// One role for each component; the three consumers share one. All databases of a server share them.
+/// The roles of the shared layout: one for each component, and a single one for the market's three consumers. All databases of a
+/// server share these roles.
 pub const ROLES: [&str; 11] = [
     "tailcar_collector",
     "tailcar_relay",
@@ -39,7 +41,7 @@ pub async fn migrate(db: &PgPool) -> Result<Vec<String>, Error> {
     Ok(install_shared(db).await?.applied)
 }
 
-/// Whether a migration belongs to the outbox. The market's are 0002 and those from 0501.
+/// Whether a migration belongs to the outbox itself. The others, which are 0002 and those from 0501 on, belong to the market.
 pub(super) fn is_base(version: i64) -> bool {
     version != 2 && version <= 500
 }
@@ -73,8 +75,10 @@ pub(super) async fn create_roles(connection: &mut PgConnection) -> sqlx::Result<
     Ok(())
 }
 
-/// Migrations create and grant to roles that all databases of a server share. Naming the owner in their place
-/// makes that a no-op, which needs no `createrole`; the renewal then grants the same to the installation's own.
+/// Replaces the shared layout's roles in a migration's SQL with `current_user`, for an outbox that has its own schema.
+///
+/// Migrations create, and grant permissions to, roles that all databases of a server share. With the owner named instead, those
+/// statements do nothing, and need no `createrole`. `Script::renew` later grants the same permissions to the outbox's own roles.
 pub(super) fn without_shared_roles(sql: String) -> String {
     let replace =
         |sql: String, role: &&str| sql.replace(&format!("'{role}'"), role).replace(role, "current_user");
