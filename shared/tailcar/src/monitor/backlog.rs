@@ -1,6 +1,7 @@
-//! The size and the trend of a backlog, which the [gauges](super::gauges) stop counting early.
+//! Measures the size and the trend of each destination's backlog, which the [gauges](super::gauges) count only up to a low limit.
 //!
-//! The reconciler measures it, so that neither a page nor a scrape pays for a million rows.
+//! The reconciler takes this measurement and stores it, so that no page of the console and no scrape of the metrics has to read a
+//! million rows.
 
 use sqlx::PgExecutor;
 

@@ -1,6 +1,7 @@
-//! Destinations and job types that get no work done right now: most attempts fail, or the consumer cannot start.
+//! Finds the destinations and job types that get no work done right now, because most of their attempts fail or because their
+//! consumer cannot start.
 //!
-//! The alarm and the console's verdict both read this, so they agree.
+//! The alarm and the console's verdict both use this module, so that they agree.
 
 use std::time::Duration;
 
@@ -12,23 +13,24 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, unsigned};
 
-/// How far back attempts count. The starts of two runs of the monitor can be this far apart.
+/// How far back attempts are counted. Two consecutive runs of the monitor can start this far apart, and no failure between them
+/// should be missed.
 pub const SPAN: Duration = Duration::from_mins(2);
-/// Fewer failed attempts are what retries are for.
+/// The fewest failed attempts that are reported. Fewer than this are normal, and retries deal with them.
 pub const FAILURES_MIN: u32 = 5;
-/// If fewer jobs of a type fail, the fault may be their own.
+/// The fewest jobs that have to fail before their type is reported. With fewer, the fault may lie with those particular jobs.
 pub(crate) const JOBS_MIN: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailingAttempts {
     pub destination: String,
     pub failed: u64,
-    /// Fewer than `failed`.
+    /// How many jobs have succeeded in the meantime. This is always less than `failed`.
     pub succeeded: u64,
     /// How many jobs the failed attempts belong to.
     pub jobs: u64,
     pub last_failed_at: DateTime<Utc>,
-    /// The newest.
+    /// The error of the most recent failed attempt.
     pub error: String,
 }
 
@@ -39,15 +41,17 @@ pub struct FailedStart {
     pub error: String,
 }
 
-/// The destinations whose attempts mostly fail.
+/// Returns the destinations in which most attempts have failed within [`SPAN`].
 pub async fn attempts(db: impl PgExecutor<'_>) -> Result<Vec<FailingAttempts>, Error> {
     let all = attempts_by_type(db, SPAN).await?.into_iter();
     Ok(all.filter(|(job_type, _)| job_type.is_none()).map(|(_, attempts)| attempts).collect())
 }
 
-/// The job types whose attempts have mostly failed within `span` and, without a type, the destinations.
+/// Returns the job types in which most attempts have failed within `span`. An entry whose type is `None` is about a whole
+/// destination.
 ///
-/// Successes count only from the first failure on, so that a busy minute before an outage does not hide it.
+/// Successes are counted only from the first failure on, so that a busy minute before an outage does not hide the outage. They
+/// are always counted for at least the last 30 seconds.
 pub(crate) async fn attempts_by_type(
     db: impl PgExecutor<'_>,
     span: Duration,
@@ -72,8 +76,10 @@ pub(crate) async fn attempts_by_type(
     Ok(failing.collect())
 }
 
-/// A failed start counts while a job that was due then is unfinished: warm sandboxes may have done the work, and the
-/// consumers of earlier releases delete no row.
+/// Returns the destinations whose consumers have failed to start.
+///
+/// A failure is reported only while a job that was due at that time is still unfinished. Its row alone proves nothing: warm
+/// Lambda sandboxes may have done the work, and the consumers of earlier releases do not delete the row when they start.
 pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> {
     let starts = sqlx::query_as!(
         FailedStart,

@@ -1,13 +1,13 @@
-//! Gauges: how much there is in each state, and how old the oldest is.
+//! Reads the gauges: how many jobs and events are in each state, and how old the oldest of them is.
 //!
-//! Each statement reads a partial index of what is unfinished, new or dead, never the history. It counts at
-//! most [`COUNT_MAX`] rows of each destination, the oldest first, so that number means "this many or more".
-//! The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too;
-//! where there is no row, the caller reports zero.
+//! Each statement reads a partial index of the unfinished, new or dead rows, and never the history. It stops counting after
+//! [`COUNT_MAX`] rows of a destination, oldest first, so a count that reaches this limit means "this many or more". The number of
+//! SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too. For a destination without rows
+//! nothing is returned, and the caller reports zero.
 //!
-//! In an outage the statistics are still those of a healthy day, and promise next to no rows. The planner would
-//! then read the whole backlog for a `min()`, or sort it for a limit that it can see. Hence `order by 1 limit 1`,
-//! and the limit in a subquery.
+//! During an outage, the table statistics are still those of a healthy day, so the planner expects almost no rows. It would then
+//! read the whole backlog to compute a `min()`, or sort the backlog if it can see the value of a limit. That is why the
+//! statements use `order by 1 limit 1`, and hide their limits in subqueries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,11 +20,13 @@ use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{milliseconds, unsigned};
 
-/// Rows counted for each destination, so that a backlog of millions costs no more than this.
+/// The most rows that are counted for one destination, so that a backlog of millions is no more expensive to read than this.
 pub const COUNT_MAX: i64 = 2_000;
 
-/// A transaction for [`unfinished`], [`scheduled`] and [`new_events`]. The planner cannot see their limits, and in a backlog
-/// would spend a second on compiling each. Functions turn that off for their sessions, but a worker's pool is not ours.
+/// Begins a transaction without JIT compilation, for [`unfinished`], [`scheduled`] and [`new_events`].
+///
+/// The planner cannot see the limits of those statements, so with a backlog it would spend a second compiling each. The Lambda
+/// functions turn JIT off for their whole sessions, but a worker's pool belongs to the service.
 pub(crate) async fn begin(db: &PgPool) -> Result<Transaction<'static, Postgres>, Error> {
     let mut tx = db.begin().await?;
     sqlx::query!("-- gauges::begin\nset local jit = off")
@@ -46,9 +48,9 @@ pub struct Unfinished {
     /// PENDING, CLAIMED or RETRY.
     pub status: String,
     pub count: u64,
-    /// Of these: wait for their turn.
+    /// How many of these jobs are parked, waiting for their turn under a limit.
     pub parked: u64,
-    /// How long ago the oldest was enqueued or redriven. A wait that a limit asks for does not count.
+    /// How long ago the oldest of these jobs was enqueued or redriven. Time spent waiting because of a limit does not count.
     pub oldest: Duration,
 }
 
@@ -56,15 +58,16 @@ pub struct Unfinished {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dead {
     pub destination: String,
-    /// One word in capitals.
+    /// Why the jobs have died, as one word in capitals, such as `STALE`.
     pub reason: String,
-    /// Whether a person accepted them as dead.
+    /// Whether an operator has dismissed the jobs, which means accepting that they are dead.
     pub dismissed: bool,
     pub count: u64,
 }
 
 impl Dead {
-    /// Whether a person has to redrive or dismiss them. STALE and dismissed jobs need nobody.
+    /// Whether an operator still has to redrive or dismiss these jobs. That is not so for jobs that are STALE or already
+    /// dismissed.
     pub fn needs_somebody(&self) -> bool {
         !self.dismissed && self.reason != DeadReason::Stale.as_str()
     }
@@ -74,29 +77,29 @@ impl Dead {
 pub struct NewEvents {
     pub destination: String,
     pub count: u64,
-    /// How long ago the oldest was created.
+    /// How long ago the oldest of these events was created.
     pub oldest: Duration,
-    /// The same for integration events: no job shows how long they wait.
+    /// Like `oldest`, but only for integration events. They have no job whose age would show how long they have waited.
     pub oldest_for_others: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaneHealth {
     pub destination: String,
-    /// Errors in a row; above 0 the lane backs off.
+    /// How many errors in a row the relay has had on this lane. If that is above 0, the relay backs off.
     pub failures: u64,
-    /// Why the lane backs off.
+    /// The last error, which explains why the relay backs off.
     pub error: Option<String>,
     pub is_paused: bool,
-    /// The end of the pause, while it lasts.
+    /// When the pause ends, or `None` if the destination is not paused.
     pub paused_until: Option<DateTime<Utc>>,
-    /// Who paused it; `None` if a handler said busy.
+    /// Who has paused the destination. During a pause, `None` means that a handler has caused it by returning `Failure::busy`.
     pub paused_by: Option<String>,
 }
 
-/// The oldest unfinished jobs of each destination, by type and status, without those that are scheduled for later.
+/// Counts the oldest unfinished jobs of each destination, by type and status. Jobs that are scheduled for later are left out.
 ///
-/// A type is missing if its destination has [`COUNT_MAX`] older jobs of other types.
+/// A type is missing from the result if its destination has [`COUNT_MAX`] older jobs of other types.
 pub async fn unfinished(db: impl PgExecutor<'_>) -> Result<Vec<Unfinished>, Error> {
     first_unfinished(db, true).await
 }
@@ -126,8 +129,8 @@ async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<
     Ok(unfinished.collect())
 }
 
-/// DEAD jobs by destination and reason. Of those that are STALE or dismissed, only the newest [`COUNT_MAX`] of
-/// all destinations together are counted.
+/// Counts the DEAD jobs by destination and reason. Of the jobs that are STALE or dismissed, only the newest [`COUNT_MAX`] of all
+/// destinations together are counted.
 pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
     let rows = sqlx::query!(
         r#"
@@ -178,9 +181,9 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
     Ok(dead.collect())
 }
 
-/// How many jobs have SUCCEEDED, roughly, as of the last vacuum or analyze: there are too many to count.
+/// Estimates how many jobs have SUCCEEDED, since there are too many to count. The estimate is as of the last vacuum or analyze.
 ///
-/// In a table without statistics they are counted, up to 100,000.
+/// If the table has no statistics yet, the jobs are counted, up to 100,000.
 pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> {
     let jobs = sqlx::query_scalar!(
         r#"
@@ -203,7 +206,8 @@ pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> 
     Ok(unsigned(jobs))
 }
 
-/// NEW events by destination, those due first, without those of jobs that wait for their time, their turn or their next attempt.
+/// Counts the NEW events of each destination, beginning with those that are due first. An event is left out if its job is waiting
+/// for its scheduled time, for its turn or for its next attempt.
 pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error> {
     let rows = sqlx::query!(
         r#"

@@ -1,4 +1,5 @@
-//! Turns what was read into metrics. Every configured name gets a number, even if it is zero.
+//! Reads all gauges, and turns them into lines of CloudWatch metrics. Every configured destination gets its numbers, even if they
+//! are zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,27 +12,28 @@ use super::gauges::{self, Dead, LaneHealth, NewEvents, Unfinished};
 use crate::job::JobStatus;
 use crate::process::metrics::Line;
 
-/// Stands for all destinations without a consumer. No queue can have this name.
+/// The name under which the dead jobs of all destinations without a consumer are reported together. No queue can have this name.
 const OTHER: &str = "(other)";
 
 #[derive(Clone, Debug)]
 pub struct Gauges {
     /// Every configured destination.
     pub destinations: Vec<String>,
-    /// At most [`COUNT_MAX`](gauges::COUNT_MAX) for each destination, as in most of the others.
+    /// The unfinished jobs. Like most of the counts below, theirs stop at a limit for each destination, which is
+    /// [`COUNT_MAX`](gauges::COUNT_MAX).
     pub unfinished: Vec<Unfinished>,
     pub dead: Vec<Dead>,
-    /// An estimate.
+    /// The estimated number of SUCCEEDED jobs.
     pub succeeded: u64,
     pub new_events: Vec<NewEvents>,
     /// DEAD events by destination.
     pub dead_events: Vec<(String, u64)>,
     pub lanes: Vec<LaneHealth>,
-    /// The destinations whose consumer cannot start, or whose attempts mostly fail, if only those of one job type.
+    /// The destinations whose consumer cannot start, or in which most attempts fail, even if only for one of their job types.
     pub failing: BTreeSet<String>,
-    /// Messages that match no job.
+    /// How many messages are in quarantine because they match no job.
     pub quarantined: u64,
-    /// Messages in dead-letter queues by destination, where known.
+    /// How many messages are in each destination's dead-letter queue. A destination is missing if that number is unknown.
     pub depths: BTreeMap<String, u64>,
 }
 
@@ -62,8 +64,11 @@ impl Gauges {
         })
     }
 
-    /// One line for each destination, and one for what has none. All count towards the stack's own metrics. Only
-    /// dead jobs also have a metric for each destination, since one that waits for a person would hide all later ones.
+    /// Returns a line of metrics for each destination, and one for the numbers that belong to no destination. All of these count
+    /// towards the metrics of the whole stack.
+    ///
+    /// Only dead jobs also get a separate metric for each destination. With a single metric, one job that is waiting for an
+    /// operator would keep the alarm firing, and so hide all later deaths in other destinations.
     pub fn lines(&self) -> Vec<Line> {
         let destinations =
             self.all_destinations().into_iter().map(|destination| self.destination(destination));
@@ -82,7 +87,8 @@ impl Gauges {
     }
 
     fn stack(&self) -> Line {
-        // A relay that dies after it sent the last event leaves the failures of a lane that works again.
+        // A lane counts only if it has events to send. If a relay dies just after sending the last event, the lane keeps its old
+        // count of failures although it works again.
         let has_events =
             |lane: &&LaneHealth| self.new_events.iter().any(|new| new.destination == lane.destination);
         let backing_off = self.lanes.iter().filter(|lane| lane.failures > 0).filter(has_events).count();
@@ -96,7 +102,7 @@ impl Gauges {
             .count("LanesBackingOff", u64::try_from(backing_off).unwrap_or(u64::MAX))
     }
 
-    /// Jobs that no consumer will take.
+    /// Counts the jobs that no consumer will take, because their destination is not configured.
     fn jobs_of_unknown_destinations(&self) -> u64 {
         let is_unknown = |destination: &String| !self.destinations.contains(destination);
         let dead = self.dead.iter().filter(|dead| is_unknown(&dead.destination) && dead.needs_somebody());
@@ -130,7 +136,7 @@ impl Gauges {
             .count("UnfinishedJobs", self.unfinished_jobs(destination))
             .seconds("OldestUnfinishedJobAgeSeconds", self.oldest(destination))
             .count("DeadJobs", self.dead_jobs(destination));
-        // An unknown depth is not zero: the alarm must see that the number is missing.
+        // An unknown depth is left out instead of being reported as zero, so that the alarm sees that the number is missing.
         self.depths.get(destination).map_or(gauges.clone(), |depth| gauges.count("DeadLetterDepth", *depth))
     }
 
@@ -138,7 +144,7 @@ impl Gauges {
         self.unfinished_where(|job| job.destination == destination)
     }
 
-    /// Those that wait for a person.
+    /// Counts the dead jobs of `destination` that an operator still has to redrive or dismiss.
     pub(crate) fn dead_jobs(&self, destination: &str) -> u64 {
         self.dead_where(destination, Dead::needs_somebody)
     }

@@ -1,4 +1,8 @@
-//! Gauges for the alarms, and throughput for the console's charts.
+//! Measures the state of the outbox, for the alarms and for the web console.
+//!
+//! `gauges` counts jobs and events, `failing` finds destinations that get no work done, and [`Gauges`] turns both into the
+//! metrics that the alarms watch. For the console, `throughput` and `backlog` record counts over time, and `survey` sorts the
+//! unfinished jobs by their situation.
 
 pub(crate) mod backlog;
 pub mod failing;

@@ -1,9 +1,9 @@
-//! The unfinished jobs of each destination, sorted into classes of jobs that are in the same situation.
+//! Sorts the unfinished jobs of each destination into *classes* of jobs that are in the same situation.
 //!
-//! The verdict asks for the reason of each class's oldest job, and the metrics and pages add up the classes' sizes. A backlog
-//! of up to [`COUNT_MAX`] jobs is read whole, so it is never out of date. Of a larger one only the front is read, and the
-//! [reconciler](super::backlog) supplies the rest. That finds a password reset behind a million newsletters, and no page or
-//! scrape pays for the million.
+//! The console's verdict finds out why the oldest job of each class waits, and the metrics and pages add up the classes' sizes. A
+//! backlog of up to [`COUNT_MAX`] jobs is read whole, so its classes are never out of date. Of a larger backlog only the oldest
+//! jobs, its *front*, are read, and the rest comes from the survey that the [reconciler](super::backlog) has stored. That way a
+//! password reset is found even behind a million newsletters, although no page or scrape reads the million.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgExecutor;
@@ -13,7 +13,8 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 
-/// How many jobs of a destination are read while no reconciler runs. More would make the status slower than any other page.
+/// How many jobs of a destination are read if no reconciler has surveyed it recently. With more, the status page would be slower
+/// than any other.
 const UNMEASURED_MAX: i64 = 5_000;
 
 /// The jobs of one type that are in the same situation, as `tailcar_survey` describes them.
@@ -23,23 +24,25 @@ pub(crate) struct Class {
     pub destination: String,
     pub job_type: String,
     pub phase: Phase,
-    /// Whether their last attempts have failed.
+    /// Whether the last attempts of these jobs have failed.
     pub has_failed: bool,
-    /// Whether they wait for another attempt that their handlers have not asked for.
+    /// Whether these jobs are waiting for another attempt, for any reason other than a snooze.
     pub is_retrying: bool,
     pub jobs: u64,
-    /// How many of them have been due for over 15 minutes.
+    /// How many of these jobs have been due for over 15 minutes.
     pub old_jobs: u64,
     pub oldest_id: String,
     pub due_since: DateTime<Utc>,
-    /// False for the front of a large backlog, whose jobs are also in the reconciler's classes.
+    /// Whether this class is included in sums. It is not if it comes from the front of a large backlog, whose jobs are also in
+    /// the classes that the reconciler has stored.
     is_counted: bool,
     /// Whether the backlog goes on beyond the jobs that were read.
     is_partial: bool,
 }
 
 impl Class {
-    /// Whether both have the same type in the same phase. The front of a large backlog is like the reconciler's class for it.
+    /// Whether both classes have the same job type and phase. This matches a class from the front of a large backlog with the
+    /// class that the reconciler has stored for the same jobs.
     pub fn is_like(&self, other: &Self) -> bool {
         self.job_type == other.job_type && self.phase == other.phase
     }
@@ -88,7 +91,7 @@ impl Survey {
         Ok(Self(classes.collect()))
     }
 
-    /// All classes. In a large backlog two of them can have the same jobs, so do not add up their sizes.
+    /// Returns all classes. In a large backlog the same job can be in two of them, so use `select` to add up their sizes.
     pub fn classes(&self) -> &[Class] {
         &self.0
     }
@@ -98,7 +101,7 @@ impl Survey {
         Selection(self.0.iter().filter(|class| class.is_counted && holds(class)).collect())
     }
 
-    /// Whether a destination's counts mean "this many or more".
+    /// Whether only a part of the destination's backlog was counted, so that its counts mean "this many or more".
     pub fn is_partial(&self, destination: &str) -> bool {
         self.0.iter().any(|class| class.destination == destination && class.is_counted && class.is_partial)
     }
@@ -123,8 +126,8 @@ impl<'a> Selection<'a> {
         self.0.iter().copied().max_by_key(|class| class.jobs)
     }
 
-    /// For how long the oldest job has been due that waits for a start or for another attempt. A wait that a snooze or a
-    /// limit asks for does not count.
+    /// Returns for how long the oldest job has been due, among those that wait for their first or next attempt. Jobs that wait
+    /// because of a snooze or a limit do not count.
     pub fn longest_wait(&self, now: DateTime<Utc>) -> Option<TimeDelta> {
         let waiting = self.0.iter().filter(|class| matches!(class.phase, Phase::Ready | Phase::BackingOff));
         waiting.map(|class| (now - class.due_since).max(TimeDelta::zero())).max()

@@ -1,7 +1,8 @@
-//! Successes, failed attempts and waits by the minute, for each destination and each job type.
+//! Records the successes, failed attempts and waiting times of each minute, for each destination and each job type.
 //!
-//! They are counted afterwards from the rows that consumers write anyway. Counting a minute again replaces its row,
-//! so runs may overlap, die or be missed. The reconciler's function does it, since the monitor's may not write.
+//! They are counted afterwards, from the rows that consumers write anyway. Counting a minute again replaces its row, so runs may
+//! overlap, die or be missed. In a stack the reconciler function does this, because the monitor function has no permission to
+//! write.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::fault::FaultPoint;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// Spreads the catching up after a gap over several runs.
+/// The most minutes that one run counts. After a long gap, this spreads the catching up over several runs.
 const MINUTES_PER_RUN: usize = 30;
 
 type ByDestination = Json<BTreeMap<String, u64>>;
@@ -30,7 +31,7 @@ pub struct Minute {
     waited: Json<BTreeMap<String, Waited>>,
 }
 
-/// The times that some jobs took, as from due to done.
+/// A summary of how long a set of jobs took over some span, such as from being due to being done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Waited {
     jobs: u64,
@@ -76,7 +77,8 @@ impl Minute {
     }
 }
 
-/// Runs [`record`] in half of `time`, and only logs an error: a chart must never fail the repair that it follows.
+/// Runs [`record`] for at most half of the time that is left. An error is only logged, because the reconciler calls this after
+/// its repairs, and must not fail for the sake of a chart.
 pub(crate) async fn record_within(db: &PgPool, time: TimeLeft) {
     match tokio::time::timeout(time.remaining() / 2, record(db)).await {
         Ok(Ok(())) => {}
@@ -85,8 +87,8 @@ pub(crate) async fn record_within(db: &PgPool, time: TimeLeft) {
     }
 }
 
-/// Counts the minutes of the last day that are missing or may have changed, newest first, and removes older ones. Also
-/// measures the backlogs.
+/// Counts those minutes of the last day that are missing or may have changed, newest first, and removes the rows of older
+/// minutes. Also measures the backlogs.
 pub async fn record(db: &PgPool) -> Result<(), Error> {
     let db = BoundedPool::whole(db);
     record_on(&db).await?;
@@ -110,7 +112,7 @@ async fn compact(db: impl PgExecutor<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the minute that it counted; `None` if there was none to count before `before`.
+/// Counts the newest minute before `before` that is missing or may have changed. Returns that minute, or `None` if there is none.
 async fn count(
     db: impl PgExecutor<'_>,
     before: Option<DateTime<Utc>>,
@@ -122,7 +124,8 @@ async fn count(
     Ok(counted)
 }
 
-/// The recorded minutes from `start` on, oldest first. If there are none, the last one before.
+/// Returns the recorded minutes from `start` on, oldest first. If there are none, it returns the last minute recorded before
+/// `start`.
 pub async fn since(db: impl PgExecutor<'_>, start: DateTime<Utc>) -> Result<Vec<Minute>, Error> {
     let minutes = sqlx::query_as!(
         Minute,
