@@ -1,12 +1,16 @@
-//! Starts a workflow for each job: in Temporal, in AWS Step Functions, or in any other service of yours.
+//! Starts a workflow for each job, in Temporal, in AWS Step Functions, or in any other service. [`Starter`] is the job's handler,
+//! and the trait [`Workflows`] connects it to the service.
 //!
 //! ```text
 //! your transaction: row + job ──▶ queue ──▶ prepare: start the workflow ──▶ apply: write its run into the row
 //! ```
 //!
-//! The workflow gets the job's payload as its input, and the id `<job id>-<generation>`. A process that dies
-//! between two steps repeats them, and the service returns the run that is there. So does a redrive: the
-//! generation rises only after a conflict or a refusal.
+//! The workflow gets the job's payload as its input, and `<job id>-<generation>` as its id. If a process dies between two of
+//! these steps, the next attempt repeats the start with the same id, and the service returns the existing run instead of starting
+//! another.
+//!
+//! A redrive normally uses the same id too. The generation in the id rises only if the job has died of a [`conflict`], or because
+//! the service has refused its input.
 //!
 //! ```
 //! use tailcar::workflow::{Starter, Workflows};
@@ -37,14 +41,15 @@ use crate::{Failure, Handler, Job, JobType};
 
 /// A service that runs workflows.
 pub trait Workflows: Send + Sync {
-    /// Starts the workflow `id` with `input`, a JSON object, and returns its run in the service's own words.
+    /// Starts the workflow `id` with `input`, a JSON object, and returns the identifier by which the service knows the run.
     ///
-    /// If it was started before with the same input, returns that run, even if it has ended. With other input it
-    /// returns [`conflict`].
+    /// If that workflow was started before with the same input, this has to return the existing run, even if the run has ended.
+    /// If it was started with different input, this has to fail with [`conflict`].
     fn start(&self, id: &str, input: &str) -> impl Future<Output = Result<String, Failure>> + Send;
 }
 
-/// DEAD(`WORKFLOW_CONFLICT`): the service has a workflow with this id and other input.
+/// Returns the failure for a workflow that already exists with this id and different input. It makes the job DEAD with the reason
+/// `WORKFLOW_CONFLICT`.
 pub fn conflict(id: &str) -> Failure {
     Failure::permanent("WORKFLOW_CONFLICT", format!("the workflow {id} was started before, with other input"))
 }
@@ -71,22 +76,22 @@ pub struct Starter<W> {
 }
 
 impl<W: Workflows> Starter<W> {
-    /// Starts a workflow in `workflows` for each job of `job_type`.
+    /// Creates a handler that starts a workflow in the service `workflows` for each job of `job_type`.
     pub fn new(job_type: JobType, workflows: W) -> Self {
         Self { job_type, workflows, record: None }
     }
 
-    /// Runs `statement` in the transaction that completes the job. `$1` is the run, a text; `$2` is the job's
-    /// payload, a `jsonb`.
+    /// Runs `statement` in the transaction that completes the job, so that you can store the run in your own row. `$1` is the
+    /// run's identifier as `text`, and `$2` is the job's payload as `jsonb`.
     ///
-    /// The workflow may have ended by then, and may have written to the same row.
+    /// By the time the statement runs, the workflow may already have ended, and may have written to the same row.
     pub fn recording(self, statement: &'static str) -> Self {
         Self { record: Some(statement), ..self }
     }
 }
 
 impl<W: Workflows> Handler for Starter<W> {
-    /// As text, so that every start has the same input, byte for byte.
+    /// The payload stays JSON text, so that a repeated start has the same input, byte for byte.
     type Payload = Box<RawValue>;
     type Prepared = String;
 

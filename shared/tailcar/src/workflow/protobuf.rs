@@ -1,4 +1,5 @@
-//! The messages of Temporal's API (`temporal.api.*.v1`) that a start needs, each with only the fields that it uses.
+//! The messages of Temporal's API (`temporal.api.*.v1`) that are needed to start a workflow. Each has only the fields that
+//! Tailcar uses.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +52,7 @@ pub struct Payload {
 #[derive(Clone, Copy, Debug, Enumeration)]
 pub enum WorkflowIdReusePolicy {
     Unspecified = 0,
-    /// An id is not used again after its workflow has ended.
+    /// Temporal refuses to use a workflow id again, even after its workflow has ended.
     RejectDuplicate = 3,
 }
 
@@ -72,7 +73,7 @@ pub struct WorkflowExecutionAlreadyStartedFailure {
 impl WorkflowExecutionAlreadyStartedFailure {
     const TYPE: &str = "/temporal.api.errordetails.v1.WorkflowExecutionAlreadyStartedFailure";
 
-    /// Finds it among the details of a gRPC error.
+    /// Finds and decodes this message among the details of a gRPC error.
     pub fn find(details: &[u8]) -> Option<Self> {
         let details = Status::decode(details).ok()?.details;
         let detail = details.iter().find(|detail| detail.type_url.ends_with(Self::TYPE))?;

@@ -1,4 +1,5 @@
-//! AWS Step Functions. It keeps the name of an execution until 90 days after its end, and starts no other with it.
+//! Starts workflows in AWS Step Functions, with the workflow's id as the name of the execution. Step Functions starts no second
+//! execution with the same name until 90 days after the first has ended.
 
 use std::error::Error;
 
@@ -11,25 +12,25 @@ use super::{Workflows, conflict};
 use crate::Failure;
 use crate::fault::FaultPoint;
 
-/// Starts executions of one state machine. A run is the ARN of its execution.
+/// Starts executions of one state machine in AWS Step Functions. The identifier of a run is the ARN of its execution.
 ///
-/// The function needs `states:StartExecution` and `states:DescribeStateMachine` for the state machine, and
+/// The IAM role that runs the handler needs `states:StartExecution` and `states:DescribeStateMachine` for the state machine, and
 /// `states:DescribeExecution` for its executions.
 #[derive(Debug)]
 pub struct StepFunctions {
     client: Client,
     state_machine_arn: String,
-    /// The ARN of an execution without its name.
+    /// The common prefix of the executions' ARNs, which lacks only an execution's name.
     executions_arn: String,
 }
 
 impl StepFunctions {
-    /// The ARN may name a version or an alias.
+    /// Creates a client for the state machine, and checks its type. `state_machine_arn` may name a version or an alias.
     ///
     /// # Errors
     ///
-    /// The state machine is gone, or an EXPRESS one. That takes a name any number of times, so that a repeated message
-    /// would be a second run.
+    /// Fails if the state machine does not exist or cannot be described, or if its type is EXPRESS. An EXPRESS state machine
+    /// accepts the same execution name any number of times, so a repeated message would start a second run.
     pub async fn new(aws: &SdkConfig, state_machine_arn: &str) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let client = Client::new(&crate::lambda::aws::with_call_timeouts(aws));
         let arn = state_machine_arn.split(':').take(7).collect::<Vec<_>>().join(":");
@@ -42,7 +43,8 @@ impl StepFunctions {
         Ok(Self { client, state_machine_arn: state_machine_arn.to_owned(), executions_arn })
     }
 
-    /// The execution that has the name already. Its state does not matter.
+    /// Returns the ARN of the existing execution `name`, whatever its state, or a conflict if it was started with different
+    /// input.
     async fn known(&self, name: &str, input: &str) -> Result<String, Failure> {
         let describe =
             self.client.describe_execution().execution_arn(format!("{}:{name}", self.executions_arn));
@@ -57,14 +59,16 @@ impl Workflows for StepFunctions {
             self.client.start_execution().state_machine_arn(&self.state_machine_arn).name(id).input(input);
         match start.send().fault_point("sfn::start_execution").await {
             Ok(started) => Ok(started.execution_arn),
-            // Also with the same input, if the execution has ended.
+            // Step Functions also returns this error for the same input, if the execution has ended. So it need not be a
+            // conflict.
             Err(error) if error.code() == Some("ExecutionAlreadyExists") => self.known(id, input).await,
             Err(error) => Err(failure(error)),
         }
     }
 }
 
-/// Only a refused input is the job's own fault. Whatever else is wrong is wrong for all jobs, so they wait.
+/// Converts an error of Step Functions into a failure. Only refused input is the job's own fault, and makes the job DEAD. Any
+/// other error would affect all jobs alike, so it pauses the destination.
 fn failure<E>(error: SdkError<E>) -> Failure
 where
     E: ProvideErrorMetadata + Error + Send + Sync + 'static,

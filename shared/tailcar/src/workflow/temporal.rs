@@ -1,10 +1,10 @@
-//! Temporal: your own server, or Temporal Cloud.
+//! Starts workflows in Temporal, either on your own server or in Temporal Cloud.
 //!
-//! Temporal recognises a repeated start by its request id and does not compare the input. So the request id is the
-//! digest of the input: a start with other input is another request, which Temporal refuses.
+//! Temporal recognises a repeated start by its request id, and does not compare the input. So the request id is made from a
+//! digest of the input. A start with different input is then a different request, which Temporal refuses.
 //!
-//! One call does it all, so its messages are declared here. The official client has 220 crates, and makes up a request
-//! id of its own for each start.
+//! Only one gRPC call is needed, so its messages are declared in `protobuf`. The official client is not used, because it brings
+//! in 220 crates and generates its own request id for each start.
 
 use std::error::Error;
 use std::time::Duration;
@@ -31,27 +31,30 @@ use crate::job::identity::sha256_hex;
 
 const START: &str = "/temporal.api.workflowservice.v1.WorkflowService/StartWorkflowExecution";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A start may take two calls, and the shortest timeout of a consumer is 6 s (`template.yaml`).
+/// Starting a workflow may take two calls, and both have to fit into the shortest timeout of a consumer, which is 6 s
+/// (`template.yaml`).
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// Begins the request ids of starters. Temporal makes up others when a workflow continues as a new run.
+/// The prefix of Tailcar's request ids. It tells them from the ids that Temporal generates when a workflow continues as a new
+/// run.
 const REQUEST: &str = "tailcar-";
 
-/// Where workflows run, and which.
+/// Says which Temporal server to connect to, and which type of workflow to start there.
 #[derive(Clone)]
 pub struct TemporalSettings {
-    /// Such as `https://eu-central-1.aws.api.temporal.io:7233`, or `http://…` for a server without TLS.
+    /// The server's URL, such as `https://eu-central-1.aws.api.temporal.io:7233`, or `http://…` for a server without TLS.
     pub address: String,
-    /// Where the workflows run, such as `default`.
+    /// The namespace in which the workflows run, such as `default`.
     pub namespace: String,
-    /// Needed by Temporal Cloud.
+    /// The API key, which Temporal Cloud requires.
     pub api_key: Option<String>,
-    /// The name under which the workers have registered the workflow.
+    /// The name under which your Temporal workers have registered the workflow.
     pub workflow_type: String,
-    /// The task queue of the workers that know this type.
+    /// The task queue of the Temporal workers that run this type of workflow.
     pub task_queue: String,
 }
 
-/// Starts workflows of one type. A run is `WORKFLOW_ID/RUN_ID`, as in the addresses of Temporal's pages.
+/// Starts workflows of one type in Temporal. The identifier of a run is `WORKFLOW_ID/RUN_ID`, as in the URLs of Temporal's web
+/// UI.
 pub struct Temporal {
     server: Grpc<Client<HttpsConnector<HttpConnector>, Body>>,
     headers: MetadataMap,
@@ -59,7 +62,7 @@ pub struct Temporal {
 }
 
 impl Temporal {
-    /// Connects when the first workflow is started.
+    /// Creates a client, which does not connect until the first workflow is started.
     pub fn new(settings: TemporalSettings) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let address = &settings.address;
         if !address.starts_with("http://") && !address.starts_with("https://") {
@@ -123,14 +126,16 @@ impl Workflows for Temporal {
     async fn start(&self, id: &str, input: &str) -> Result<String, Failure> {
         let request = self.request(id, input);
         let mut started = self.call(&request).await;
-        // Lambda may have frozen this process for so long that the connection is gone. Starting twice is harmless.
+        // After a transport error, try once more: Lambda may have frozen this process for so long that the connection is gone.
+        // Repeating a start is harmless.
         if started.as_ref().is_err_and(|status| status.source().is_some()) {
             started = self.call(&request).await;
         }
         match started {
             Ok(started) => Ok(run(id, &started.run_id)),
             Err(status) if status.code() == Code::AlreadyExists => known(id, status),
-            // Only a refused input is the job's own fault. Whatever else is wrong is wrong for all jobs, so they wait.
+            // Only refused input is the job's own fault. Any other error would affect all jobs alike, so it pauses the
+            // destination.
             Err(status) if status.code() == Code::InvalidArgument => {
                 Err(Failure::permanent("WORKFLOW_REFUSED", status))
             }
@@ -143,13 +148,15 @@ fn run(id: &str, run_id: &str) -> String {
     format!("{id}/{run_id}")
 }
 
-/// The workflow exists, but was not started by this request. The details name the request that did it, and the run.
+/// Interprets the error `AlreadyExists`, which means that a different request has started the workflow. The error's details name
+/// that request and the run. If the request was Tailcar's too, its input must have been different.
 fn known(id: &str, status: Status) -> Result<String, Failure> {
     match WorkflowExecutionAlreadyStartedFailure::find(status.details()) {
         Some(started) if started.start_request_id.starts_with(REQUEST) => Err(conflict(id)),
-        // Ours, which has continued as a new run.
+        // The request id is not Tailcar's, so this is taken to be our workflow, which has continued as a new run.
         Some(started) if !started.run_id.is_empty() => Ok(run(id, &started.run_id)),
-        // It may be ours, and after a conflict a redrive would start a second one.
+        // Without details it is unknown whether the workflow is ours. A conflict would be unsafe to report, because a redrive
+        // would then start a second workflow.
         _ => Err(Failure::transient(status)),
     }
 }
