@@ -1,7 +1,7 @@
-//! The fault points with the feature turned on.
+//! Implements the fault points when the feature `fault-points` is on.
 //!
-//! Passages are counted by name, within this process. Settings that cannot be read end the process with a
-//! message: a test that asks for a fault and gets none would prove nothing.
+//! The passages of each point are counted by its name, within this process. An invalid setting aborts the process with a message,
+//! because a test that asks for a fault and gets none would prove nothing.
 
 use std::collections::HashMap;
 use std::env;
@@ -19,7 +19,7 @@ static FAULT: LazyLock<Option<ArmedFault>> =
     LazyLock::new(|| Some(ArmedFault::parse(&env::var("TAILCAR_FAULT").ok()?)));
 static PASSAGES: LazyLock<Mutex<HashMap<String, u32>>> = LazyLock::new(Mutex::default);
 
-/// What to do, where and at which passage.
+/// The fault that `TAILCAR_FAULT` asks for: which signal the process sends itself, at which point, and at which passage of it.
 struct ArmedFault {
     point: String,
     signal: Signal,
@@ -72,12 +72,12 @@ fn log(name: &str) {
     }
 }
 
-/// Makes one write. `writeln!` would make two, between which another thread could append its line.
+/// Appends the line with a single write. `writeln!` would make two, and another thread could append its line between them.
 fn append_line(path: &Path, line: &str) -> io::Result<()> {
     OpenOptions::new().create(true).append(true).open(path)?.write_all(format!("{line}\n").as_bytes())
 }
 
-/// A future with a passage before and one after it.
+/// A future that passes the point `name.before` when it is first polled, and `name.after` when it is done.
 pub struct Guarded<F> {
     name: &'static str,
     started: bool,

@@ -1,11 +1,11 @@
-//! Fault points: named places at which a test can end or freeze this process.
+//! Fault points: named places in the code at which a test can kill or freeze this process.
 //!
-//! Without the feature `fault-points` they compile to nothing. With it, the environment selects one passage
-//! of one point; all others do nothing. A build without debug assertions refuses the feature, so no release
-//! can contain it.
+//! Without the feature `fault-points` they compile to nothing. With the feature, each time that the process reaches a point is a
+//! *passage*. `TAILCAR_FAULT` selects one passage of one point, and all others do nothing. A build without debug assertions
+//! refuses the feature, so no release can contain it.
 //!
-//! A point wraps the future of one statement or one AWS call and is passed twice: `….before`, when the future
-//! is first polled, and `….after`, when it is done but its result is not yet returned.
+//! A point usually wraps the future of one SQL statement or one AWS call, and is then passed twice: as `….before` when the future
+//! is first polled, and as `….after` when it is done but has not yet returned its result.
 //!
 //! ```text
 //! TAILCAR_FAULT=finish::complete.after:kill:3         end as kill -9 does (exit status 137) at the third passage
@@ -21,20 +21,20 @@ mod armed;
 #[cfg(feature = "fault-points")]
 pub use armed::{Guarded, point};
 
-/// The future of a [`FaultPoint`]. Without the feature, the future itself.
+/// The future that a [`FaultPoint`] returns. Without the feature `fault-points`, that is the original future.
 #[cfg(not(feature = "fault-points"))]
 pub type Guarded<F> = F;
 
-/// Marks a place that is not a call. Does nothing without the feature.
+/// Marks a fault point that wraps no future. Does nothing without the feature `fault-points`.
 #[cfg(not(feature = "fault-points"))]
 #[inline]
 pub const fn point(_name: &'static str) {}
 
 /// Puts a fault point around a future.
 pub trait FaultPoint: Future + Sized {
-    /// Passes `name.before` and `name.after` around this future.
+    /// Wraps this future so that it passes the point `name.before` when it starts, and `name.after` when it is done.
     ///
-    /// A statement's point is named after the statement, an AWS call's after its service and call.
+    /// The point of an SQL statement has the statement's name. The point of an AWS call is named after the service and the call.
     #[must_use = "a future does nothing unless it is awaited"]
     fn fault_point(self, name: &'static str) -> Guarded<Self>;
 }
