@@ -1,8 +1,7 @@
-//! Audit: compares the whole bucket with the rows, when somebody asks for it.
+//! The audit, which compares all artifacts in the bucket with their rows in the database. It runs only on request.
 //!
-//! Use it after restoring a database from a backup, or when in doubt. It changes nothing unless asked to
-//! reclaim: then it inserts the missing rows of objects, and the sweeper deletes those objects after its
-//! grace period.
+//! Use it after restoring a database from a backup, or when in doubt. It changes nothing unless [`AuditRequest::reclaim`] is set.
+//! In that case it inserts a row for each object that has none, and the sweeper deletes those objects after its grace period.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts, time: tailcar::lambda::time_left::TimeLeft) -> Result<(), tailcar::Failed> {
@@ -23,7 +22,7 @@ use super::rows::{Difference, adopt, compare};
 use super::sweeper::Error;
 use crate::process::time_left::TimeLeft;
 
-/// Time that one page may take.
+/// The time that one page of the bucket's listing may take. With less time left, the audit starts no further page.
 const PAGE_TIME: Duration = Duration::from_secs(25);
 
 /// Where an audit begins, and whether it may change anything.
@@ -32,7 +31,7 @@ const PAGE_TIME: Duration = Duration::from_secs(25);
 pub struct AuditRequest {
     /// Whether the sweeper should delete objects without a row.
     pub reclaim: bool,
-    /// Continue after this key, from the last report.
+    /// The key after which the audit starts. Leave it empty to start at the beginning, or pass [`AuditReport::next`] to continue.
     pub after: String,
 }
 
@@ -41,13 +40,14 @@ pub struct AuditRequest {
 pub struct AuditReport {
     /// How many objects of the bucket were compared with the rows.
     pub objects: usize,
-    /// The number of differences of each kind, and the first keys.
+    /// For each [kind of difference](Difference::kind), how many were found, and the keys of the first hundred.
     pub differences: BTreeMap<String, (i64, Vec<String>)>,
-    /// Set when time ran out. Ask again with this as `after`.
+    /// If time ran out, the last key that was compared. To continue, run the audit again with this key as
+    /// [`AuditRequest::after`].
     pub next: Option<String>,
 }
 
-/// Compares page by page until the end of the bucket, or until time runs out.
+/// Compares the bucket with the rows, one page of its listing at a time, until the listing ends or time runs out.
 pub async fn run(
     db: &PgPool,
     artifacts: &Artifacts,

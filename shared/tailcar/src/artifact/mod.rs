@@ -1,5 +1,9 @@
-//! Artifacts: objects in S3 that jobs refer to. The row comes first, then the object, then the reference.
-//! Only the [`sweeper`] deletes objects.
+//! Artifacts: objects in S3 that jobs refer to, such as data that is too large for a payload.
+//!
+//! S3 cannot take part in a database transaction, so an artifact is stored in three steps. [`objects::write`] first commits a row
+//! for the object, and then uploads the object. Your transaction then calls [`rows::refer`] to keep it. If that transaction never
+//! commits, the [`sweeper`] finds the object by its row and deletes it. Nothing else in Tailcar deletes objects. An [`audit`]
+//! compares the bucket with the rows.
 //!
 //! ```no_run
 //! # #[derive(serde::Serialize, serde::Deserialize)]

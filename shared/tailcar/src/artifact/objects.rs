@@ -1,7 +1,7 @@
-//! Artifacts in S3: each written once under a new key, and read by key.
+//! Writes and reads the objects of artifacts in S3. Each object gets a new key, and is never overwritten.
 //!
-//! The row comes first ([`crate::artifact::rows`]), so every object has one. Only this module calls S3 for
-//! artifacts.
+//! An object's row is committed before the upload ([`crate::artifact::rows`]), so every object has a row. Only this module calls
+//! S3 for artifacts.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts) -> Result<(), tailcar::Failed> {
@@ -22,12 +22,12 @@ use crate::fault::FaultPoint;
 use crate::job::Part;
 use crate::job::identity::sha256_hex;
 
-/// Prefix of all keys.
+/// The prefix of every artifact's key.
 pub const PREFIX: &str = "artifacts/";
 /// The most keys that S3 deletes in one call.
 pub const DELETE_MAX: usize = 1_000;
 
-/// An error from S3 or on the way to it.
+/// An error that S3 has returned, or that has kept a request from reaching S3.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The bucket that holds a stack's artifacts.
@@ -37,13 +37,15 @@ pub struct Artifacts {
     bucket: String,
 }
 
-/// The object may or may not exist. No row refers to it, so the sweeper removes it. Try again later.
+/// Why an artifact could not be written. The error is transient, so try again later.
+///
+/// The object may or may not exist. You need not clean up, because the sweeper deletes an object that nothing refers to.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// Without its row the object was not written either.
+    /// The artifact's row could not be written, so the upload was not started.
     #[error("the artifact's row was not written")]
     Row(#[from] crate::Error),
-    /// S3 did not confirm the object.
+    /// S3 has not confirmed the upload.
     #[error("the artifact was not written")]
     Object(#[source] BoxError),
 }
@@ -51,15 +53,15 @@ pub enum WriteError {
 /// Why an artifact could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum GetError {
-    /// Gone for good: an object is written before any row refers to it, so it cannot be late.
+    /// The object is gone for good. Retrying does not help, because an object is always written before any row refers to it.
     #[error("the artifact is missing")]
     Missing,
-    /// Try again later.
+    /// S3 is unavailable or has refused the request. Try again later.
     #[error("the artifact cannot be read now")]
     Unavailable(#[source] BoxError),
 }
 
-/// A call that S3 did not carry out.
+/// A request to S3 that was refused or got no response.
 #[derive(Debug, thiserror::Error)]
 #[error("S3 refused {action} or did not answer")]
 pub struct S3Error {
@@ -77,15 +79,17 @@ pub struct ListedObject {
     pub size_bytes: i64,
 }
 
-/// Writes objects. A trait, so that tests can do without S3.
+/// Uploads objects. This is a trait so that tests can replace S3.
 pub trait ObjectWriter: Sync {
-    /// Writes `body` under `key`, which never had other content. The object may exist already, after a crash.
+    /// Writes `body` under `key`. After a crash the object may exist already, but then it has the same content, and the call has
+    /// to succeed.
     fn put(&self, key: &str, body: Vec<u8>) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-/// Writes `body` as an artifact of `owner` and returns its key, which contains `name` for readability.
+/// Uploads `body` as an artifact, and returns its key. `owner` says what the artifact belongs to, and both `owner` and `name`
+/// become part of the key, to make it readable.
 ///
-/// The object is kept only if a transaction [refers](rows::refer) to it.
+/// The object is kept only if a transaction [refers](rows::refer) to it and commits.
 pub async fn write(
     db: &PgPool,
     objects: &impl ObjectWriter,
@@ -106,7 +110,8 @@ impl ObjectWriter for Artifacts {
         let put = self.s3.put_object().bucket(&self.bucket).key(key).if_none_match("*");
         let put = put.content_type("application/json").body(ByteStream::from(body));
         match put.send().fault_point("s3::put_object").await {
-            // An earlier try has written it: a key has only one content.
+            // An earlier try has already written the object. Its content is the same, since a key is never used for other
+            // content.
             Err(error) if error.code() == Some("PreconditionFailed") => Ok(()),
             other => other.map(|_| ()).map_err(Into::into),
         }
@@ -114,14 +119,14 @@ impl ObjectWriter for Artifacts {
 }
 
 impl Artifacts {
-    /// Makes no call, so a missing bucket shows only when it is used.
+    /// Creates a handle for `bucket`. This makes no request, so a missing bucket is noticed only when it is first used.
     pub fn new(s3: aws_sdk_s3::Client, bucket: &str) -> Self {
         Self { s3, bucket: bucket.to_owned() }
     }
 
     /// Reads part of an object.
     ///
-    /// A missing bucket or permission is [`GetError::Unavailable`]: it says nothing about the object.
+    /// A missing bucket or permission is reported as [`GetError::Unavailable`], because it does not show that the object is gone.
     pub async fn get(&self, part: &Part) -> Result<Vec<u8>, GetError> {
         let range = format!("bytes={}-{}", part.offset, part.offset + part.length - 1);
         let get = self.s3.get_object().bucket(&self.bucket).key(&part.key).range(range);
@@ -130,8 +135,9 @@ impl Artifacts {
         Ok(body.to_vec())
     }
 
-    /// Deletes at most [`DELETE_MAX`] objects; returns the keys that S3 refused to delete, with its reasons.
-    /// A missing object counts as deleted. After an error some of them may be deleted.
+    /// Deletes up to [`DELETE_MAX`] objects, and returns the keys that S3 has refused to delete, each with S3's error code.
+    ///
+    /// A missing object counts as deleted. If the call fails, some of the objects may have been deleted all the same.
     pub async fn delete(&self, keys: &[String]) -> Result<Vec<(String, String)>, S3Error> {
         let failed = |source: BoxError| S3Error { action: "a deletion (s3:DeleteObject)", source };
         let objects = keys.iter().map(|key| ObjectIdentifier::builder().key(key).build());

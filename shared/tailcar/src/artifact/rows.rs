@@ -1,8 +1,8 @@
-//! Artifacts: the row of every object in the bucket, committed before the object is written.
+//! The database rows of artifacts. Every object in the bucket has a row, which is committed before the object is written.
 //!
-//! A key is PENDING until a transaction refers to it. If that takes too long, the key becomes RECLAIMED and
-//! its object is deleted. A key leaves PENDING only once, and rows can refer only to REFERENCED keys. So
-//! objects that are needed stay, and all others are deleted.
+//! A row starts as PENDING, and becomes REFERENCED when a transaction [refers](refer) to its key. If that does not happen within
+//! the sweeper's grace period, the row becomes RECLAIMED and its object is deleted. A row leaves PENDING only once, and a job can
+//! refer only to a REFERENCED key. So the objects that are needed stay, and all others are deleted.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, key: &str) -> Result<(), tailcar::Failed> {
@@ -21,23 +21,23 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// An object to be written.
+/// Describes an object that is about to be written.
 #[derive(Clone, Copy, Debug)]
 pub struct NewArtifact<'a> {
-    /// A key that was never used.
+    /// The object's key, which must never have been used before.
     pub key: &'a str,
-    /// What it belongs to, for people.
+    /// A label that tells people what the object belongs to.
     pub owner: &'a str,
-    /// SHA-256 of its bytes, in hex.
+    /// The SHA-256 digest of the object's content, in hex.
     pub sha256: &'a str,
-    /// The object's size, which an audit compares with the bucket's.
+    /// The object's size, which an audit compares with the size that S3 reports.
     pub size_bytes: i64,
 }
 
-/// Inserts the row of a new object and returns its key. Commit it before you write the object.
+/// Inserts the row of a new object, and returns the key under which to write the object. Commit the row before you write it.
 ///
-/// If an earlier try left the same content PENDING, its key is returned. So a writer that keeps failing
-/// leaves one object, not one for each try.
+/// If an earlier try has left a PENDING row with the same owner and content, that row's key is returned instead of the new one.
+/// So a writer that keeps failing leaves one object behind, and not one for each try.
 pub async fn announce(db: impl PgExecutor<'_>, new: &NewArtifact<'_>) -> Result<String, Error> {
     let key = sqlx::query_scalar!(
         r#"
@@ -62,11 +62,13 @@ pub async fn announce(db: impl PgExecutor<'_>, new: &NewArtifact<'_>) -> Result<
     Ok(key)
 }
 
-/// Makes an object REFERENCED. Call it before you insert a row with its key, in the same transaction.
+/// Marks an object as REFERENCED, so that the sweeper keeps it. Call this before you insert a row that holds the object's key, in
+/// the same transaction.
 ///
 /// # Errors
 ///
-/// [`Error::ArtifactReclaimed`]: the sweeper deletes the object. Roll back and write it again under a new key.
+/// [`Error::ArtifactReclaimed`] if the sweeper has already taken the object for deletion, or if the key has no row. Roll back,
+/// and write the object again under a new key.
 pub async fn refer(tx: impl PgExecutor<'_>, key: &str) -> Result<(), Error> {
     let referred = sqlx::query!(
         r#"
@@ -81,7 +83,8 @@ pub async fn refer(tx: impl PgExecutor<'_>, key: &str) -> Result<(), Error> {
     if referred.rows_affected() == 1 { Ok(()) } else { Err(Error::ArtifactReclaimed) }
 }
 
-/// Reclaims keys that have been PENDING for longer than `grace`, oldest first; returns how many.
+/// Marks up to `limit` rows as RECLAIMED that have been PENDING for longer than `grace`, oldest first. Returns how many it has
+/// marked.
 pub async fn reclaim(db: impl PgExecutor<'_>, grace: Duration, limit: i64) -> Result<u64, Error> {
     let reclaimed = sqlx::query!(
         r#"
@@ -108,7 +111,7 @@ pub async fn reclaim(db: impl PgExecutor<'_>, grace: Duration, limit: i64) -> Re
     Ok(reclaimed.rows_affected())
 }
 
-/// Keys of reclaimed objects that are due for deletion.
+/// Returns the keys of up to `limit` reclaimed objects that are due for deletion.
 pub async fn read_deletable(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<String>, Error> {
     let keys = sqlx::query_scalar!(
         r#"
@@ -123,8 +126,10 @@ pub async fn read_deletable(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<S
     Ok(keys)
 }
 
-/// Records that S3 has deleted these objects. They are deleted a second time a day later, in case an upload
-/// arrived late, and then their rows are removed. After an error they are simply deleted again.
+/// Records that S3 has deleted these objects.
+///
+/// Each object is deleted a second time a day later, in case its upload arrived late, and only then is its row removed. If this
+/// call fails, the objects stay due and are simply deleted again.
 pub async fn mark_deleted(db: impl PgExecutor<'_>, keys: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -145,7 +150,7 @@ pub async fn mark_deleted(db: impl PgExecutor<'_>, keys: &[String]) -> Result<()
     Ok(())
 }
 
-/// Postpones objects that S3 refused to delete, so that they do not hold up the others.
+/// Postpones by an hour the deletion of objects that S3 has refused to delete, so that they do not hold up the others.
 pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -163,16 +168,17 @@ pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Resu
 /// Differences of one kind between the bucket and the rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// `WITHOUT_ROW`, `WITHOUT_OBJECT` or `OTHER_SIZE`.
+    /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a REFERENCED row whose object is
+    /// missing, or `OTHER_SIZE` if the two disagree about the size.
     pub kind: String,
-    /// How many there are, also beyond `keys`.
+    /// How many differences of this kind there are, including those that `keys` does not list.
     pub count: i64,
     /// The first hundred keys.
     pub keys: Vec<String>,
 }
 
-/// Compares a page of S3's listing (keys and sizes) with the rows from the key `after` up to the last key of
-/// the page. An empty page compares all rows after `after`.
+/// Compares one page of S3's listing, given as `keys` and their `sizes`, with the rows whose keys come after `after` and up to
+/// the page's last key. An empty page marks the end of the listing, and is compared with all remaining rows.
 pub async fn compare(
     db: impl PgExecutor<'_>,
     after: &str,
@@ -217,7 +223,8 @@ pub async fn compare(
     Ok(differences)
 }
 
-/// Inserts a PENDING row for each object that has none. If nobody refers to it, the sweeper deletes it.
+/// Inserts a PENDING row for each of `keys` that has no row. Unless a transaction refers to such an object within the grace
+/// period, the sweeper then deletes it.
 pub async fn adopt(db: impl PgExecutor<'_>, keys: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"

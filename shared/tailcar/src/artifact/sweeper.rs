@@ -1,7 +1,7 @@
-//! Sweeper: deletes objects whose writers died before their transaction committed.
+//! The sweeper, which deletes objects that nothing refers to, because their writers died or rolled back before they committed.
 //!
-//! It finds them by their rows and never lists the bucket. Several may run at once, since deleting an object
-//! twice does no harm.
+//! It finds those objects by their rows, and never lists the bucket. Several sweepers may run at the same time, since deleting an
+//! object twice does no harm.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts, time: tailcar::lambda::time_left::TimeLeft) -> Result<(), tailcar::Failed> {
@@ -20,21 +20,22 @@ use super::objects::{Artifacts, DELETE_MAX, S3Error};
 use super::rows::{mark_deleted, postpone_deletion, read_deletable, reclaim};
 use crate::process::time_left::TimeLeft;
 
-/// Time that one batch may take: four statements, and a call to S3 with its retries.
+/// The time that one batch may take, with its four statements and a call to S3 including retries. With less time left, the
+/// sweeper starts no further batch.
 const BATCH_TIME: Duration = Duration::from_secs(25);
 
-/// What one run did.
+/// What one run of the sweeper has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SweeperReport {
-    /// Keys that no row referred to in time.
+    /// How many objects were marked for deletion, because no transaction had referred to them within the grace period.
     pub reclaimed: u64,
-    /// Deletions. Each object is deleted twice, a day apart.
+    /// How many deletions S3 has carried out. Each object is deleted twice, a day apart, and is counted both times.
     pub deleted: usize,
-    /// Objects that S3 refused to delete; tried again in an hour.
+    /// How many objects S3 has refused to delete. They are tried again after an hour.
     pub refused: usize,
 }
 
-/// Why a run stopped. The next one continues.
+/// Why a run of the sweeper or of an audit has stopped early. The sweeper's next run continues the work.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The rows could not be read or changed.
@@ -45,8 +46,9 @@ pub enum Error {
     Bucket(#[from] S3Error),
 }
 
-/// Reclaims and deletes in batches until nothing is left or time runs out. `grace` must be longer than any
-/// upload with its transaction.
+/// Deletes, in batches, the objects that nothing has referred to within `grace`, until none is left or time runs out.
+///
+/// `grace` must be longer than any upload takes together with the transaction that refers to the object.
 pub async fn run(
     db: &PgPool,
     artifacts: &Artifacts,
