@@ -12,7 +12,7 @@ use crate::fault::FaultPoint;
 /// The SQLSTATE of a missing table. Here it means that no migrator which knows the schema `tailcar_outbox` has run yet.
 const UNDEFINED_TABLE: &str = "42P01";
 
-/// Returns a digest of this release's migrations, in hex. A deploy runs the migrator when this digest has changed.
+/// Returns a digest of this release's migrations, in hex, which the migrator reports in its responses.
 pub fn schema_hash() -> String {
     let parts = MIGRATOR
         .iter()
