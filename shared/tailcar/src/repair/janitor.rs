@@ -1,13 +1,14 @@
-//! Janitor: removes finished jobs with their events, sent integration events, and copies of quarantined messages, when
-//! they are old.
+//! The janitor removes old rows: finished jobs with their events, sent integration events, copies of quarantined messages, and
+//! the rows of workers that are gone.
 //!
-//! It removes jobs that are SUCCEEDED, DEAD(`STALE`) or dismissed, when they are so old that no message about
-//! them can exist. Unfinished jobs, jobs with a NEW event, other dead jobs and artifacts stay.
+//! A job that is SUCCEEDED, DEAD(`STALE`) or dismissed is removed when it is so old that no message about it can still exist.
+//! Unfinished jobs, jobs with a NEW event, other dead jobs and artifacts stay.
 //!
-//! The event of a job that has succeeded goes much sooner, once 10,000 newer jobs have: it would take more space than its job.
+//! The event of a job that has succeeded is removed much sooner, once 10,000 newer jobs have succeeded, because the event would
+//! take more space than its job.
 //!
-//! It removes small batches until none are left or time runs out. Locked jobs are left to the next run. Several
-//! may run at once.
+//! A run removes small batches until no old rows are left or its time runs out. It leaves locked jobs to the next run. Several
+//! janitors may run at once.
 
 use std::time::Duration;
 
@@ -24,11 +25,12 @@ use crate::process::time_left::TimeLeft;
 /// How long to keep rows, and how many to remove at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Counted from when a job finished or was dismissed. Longer than any message about it can live.
+    /// How long a job is kept after it has finished or was dismissed. This has to be longer than any message about the job can
+    /// live.
     pub age: Duration,
     /// The most rows that one statement removes.
     pub batch: i64,
-    /// Time that one round of statements may take.
+    /// The time that one round of statements may take. A run starts no further round when less time than this is left.
     pub batch_time: Duration,
 }
 
@@ -39,18 +41,18 @@ pub struct JanitorReport {
     pub events: u64,
     /// Copies of quarantined messages.
     pub quarantined: u64,
-    /// Time ran out first; the next run continues.
+    /// Whether the time ran out before all old rows were removed. The next run removes the rest.
     pub limit_reached: bool,
 }
 
 impl Default for Retention {
-    /// 35 days; 1,000 rows at once.
+    /// Keeps rows for 35 days, and removes 1,000 at once.
     fn default() -> Self {
         Self { age: Duration::from_hours(35 * 24), batch: 1_000, batch_time: Duration::from_secs(10) }
     }
 }
 
-/// Runs once, and stops early enough to end within `time`. After an error, what was removed stays removed.
+/// Removes old rows, and stops early enough to end within `time`. An error does not undo the batches that were removed before it.
 pub async fn run(db: &PgPool, retention: &Retention, time: TimeLeft) -> Result<JanitorReport, crate::Error> {
     run_on(&BoundedPool::whole(db), retention, time).await
 }
@@ -115,7 +117,8 @@ pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> 
     Ok(Removed { jobs: unsigned(removed.jobs), events: unsigned(removed.events) })
 }
 
-/// Removes the events of the next `limit` jobs that have succeeded. Those jobs are counted, but stay.
+/// Removes the sent events of the next `limit` jobs that have succeeded. The jobs themselves stay, so `jobs` in the result only
+/// says how many were examined.
 async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Error> {
     let trimmed = sqlx::query!(
         r#"
@@ -130,8 +133,11 @@ async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Err
     Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
 }
 
-/// Removes the rows of workers that were last seen over a week ago, or that have gone before the last 200. Each status
-/// reads them all. The last worker of each destination stays for the week, since the verdict names it.
+/// Removes the rows of workers that are gone, because the console's status reads every row of that table.
+///
+/// A row is removed a week after its worker was last seen. Of the workers that have stopped or have been silent for an hour, only
+/// the latest 200 are kept even that long. The last worker of each destination always stays for the week, since the console's
+/// verdict names it.
 async fn remove_workers(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!(
         r#"

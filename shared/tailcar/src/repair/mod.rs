@@ -1,4 +1,11 @@
-//! Finds what a crash or an outage has left behind, and lets a person decide about dead jobs.
+//! Repairs what a crash or an outage has left behind, and lets a person decide about dead jobs.
+//!
+//! The four parts run independently of each other:
+//!
+//! - `reconciler` finds jobs whose message was lost, and has the relay send another.
+//! - `dead_letter` does the same for jobs whose message SQS has moved to a dead-letter queue.
+//! - `janitor` removes old rows.
+//! - `operator` carries out a person's requests, such as a redrive.
 
 #[cfg(feature = "lambda")]
 pub mod dead_letter;

@@ -1,13 +1,15 @@
-//! Reconciler: finds jobs that nothing will wake, and has their messages sent again.
+//! The reconciler finds unfinished jobs that no message will wake, and has their messages sent again.
 //!
-//! A job is *lost* if it is not finished, its event of the current generation is PUBLISHED, and nothing has
-//! happened to it for a safe delay. Then its message was lost, purged or expired, or a consumer died. The
-//! reconciler makes the event NEW again, and the relay sends it; the job's state does not change. If the first
-//! message still arrives, the job nevertheless runs only once. An event that somebody deleted is written again,
-//! and so is the missing turn of a parked job.
+//! A job is *lost* if it is not finished, its event of the current generation is PUBLISHED, and nothing has happened to it for a
+//! safe delay. Then its message was lost, purged or has expired, or a consumer has died. The reconciler *requeues* such a job: it
+//! makes the event NEW again, so that the relay sends it. The job's state does not change. If the first message still arrives,
+//! the rows of the job's transaction are nevertheless written only once.
 //!
-//! A run goes through the unfinished jobs page by page until its time is up, and the next run in the same
-//! sandbox continues there. Several may run at once.
+//! The reconciler also writes an event again if somebody has deleted it, and restores a parked job's missing row in
+//! `tailcar_turn`.
+//!
+//! A run goes through the unfinished jobs page by page until its time is up, and the next run in the same sandbox continues where
+//! it stopped. Several reconcilers may run at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,23 +26,25 @@ use crate::fault::FaultPoint;
 use crate::job::message;
 use crate::process::time_left::TimeLeft;
 
-/// Time that one page may take.
+/// The time that one page may take. A run reads no further page when less time than this is left.
 const PAGE_TIME: Duration = Duration::from_secs(5);
+/// The number of full pages without a lost job after which `run_briefly` stops.
 const BRIEF_PAGES: usize = 3;
 
 /// What one run did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReconcilerReport {
-    /// Jobs whose event is NEW again.
+    /// The number of jobs whose event was made NEW again.
     pub requeued: usize,
     pub by_destination: BTreeMap<String, usize>,
     /// The most times that any of these jobs was requeued. It grows with the length of a consumer's outage.
     pub requeue_count_max: i32,
-    /// Time ran out before all unfinished jobs were read; the next run continues.
+    /// Whether the run stopped before it had read all unfinished jobs. The next run reads the rest.
     pub limit_reached: bool,
 }
 
-/// Runs once within `time`, starting at `from`. Stores in `from` where the next run should start.
+/// Requeues lost jobs for at most `time`, starting at the position in `from`. Afterwards `from` holds the position at which the
+/// next run should start.
 pub async fn run(
     db: &PgPool,
     pace: &Pace,
@@ -50,7 +54,8 @@ pub async fn run(
     run_for(usize::MAX, &BoundedPool::whole(db), pace, time, from).await
 }
 
-/// Like [`run`], but reads only a few pages unless it finds lost jobs. Each of many workers does this often.
+/// Like [`run`], but reads only a few pages unless it finds lost jobs. Workers use this, because there may be many of them and
+/// each reconciles often.
 pub(crate) async fn run_briefly(
     db: &BoundedPool,
     pace: &Pace,
@@ -60,7 +65,7 @@ pub(crate) async fn run_briefly(
     run_for(BRIEF_PAGES, db, pace, time, from).await
 }
 
-/// Ends after so many full pages without a lost job.
+/// Requeues lost jobs until all jobs are read, `time` runs out, or `pages` full pages have contained no lost job.
 async fn run_for(
     mut pages: usize,
     db: &BoundedPool,
@@ -110,21 +115,24 @@ impl ReconcilerReport {
     }
 }
 
-/// How long to wait, and how much to do at once.
+/// How long the reconciler waits before it requeues a job, and how many jobs it handles at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// How long nothing must happen to a job before it is first requeued; doubles each time. At least the
-    /// queues' visibility timeout, or jobs that are being worked on are requeued.
+    /// How long nothing must happen to a job before it is first requeued. The delay doubles with each requeue of the job.
+    ///
+    /// It has to be at least the queues' visibility timeout, or jobs that are being worked on would be requeued.
     pub safe_delay: Duration,
-    /// The upper limit of that doubling.
+    /// The longest delay that the doubling of `safe_delay` can reach.
     pub longest_delay: Duration,
-    /// The most unfinished jobs that one call reads, apart from further ones of the same time, and the most that it
-    /// requeues. With the default a call takes less than a second, even if all of them are lost.
+    /// The size of a page: the most unfinished jobs that one statement reads, and the most that it requeues.
+    ///
+    /// The statement also reads any further jobs that were enqueued at the same time as the last one. With the default it takes
+    /// less than a second, even if all jobs of the page are lost.
     pub limit: i64,
 }
 
 impl Default for Pace {
-    /// 5 min, doubling up to 6 h; 1,000 jobs.
+    /// Waits 5 min at first and 6 h at most, and reads pages of 1,000 jobs.
     fn default() -> Self {
         Self { safe_delay: Duration::from_mins(5), longest_delay: Duration::from_hours(6), limit: 1_000 }
     }
@@ -135,7 +143,7 @@ impl Default for Pace {
 pub struct Requeued {
     pub job_id: String,
     pub destination: String,
-    /// Times that this job was requeued in this redrive generation, including this one.
+    /// How often the job has been requeued in its current redrive generation, including this time.
     pub requeue_count: i32,
 }
 
@@ -145,7 +153,10 @@ pub struct Position {
     destination: String,
     enqueued_at: DateTime<Utc>,
     job_id: String,
-    /// Silent jobs before it for which their page had no room, and how many of them have been examined since.
+    /// The ids of jobs before this position that may be lost, but did not fit into their page.
+    ///
+    /// That happens when many jobs were enqueued at the same time. The next calls examine these jobs first, and `examined` counts
+    /// how many they have done.
     left_over: Arc<[String]>,
     examined: usize,
 }
@@ -153,14 +164,14 @@ pub struct Position {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     pub requeued: Vec<Requeued>,
-    /// Where to continue; `None` at the end.
+    /// The position at which to continue, or `None` if there are no more unfinished jobs.
     pub next: Option<Position>,
 }
 
-/// Reads unfinished jobs after the position `after` and wakes those that are lost.
+/// Reads one page of unfinished jobs after the position `after`, and requeues those that are lost.
 ///
-/// Locked rows are skipped, and the condition is checked again on the rows it locks. So several reconcilers
-/// wake a job only once, and none waits or deadlocks.
+/// The statement skips locked rows, and checks its condition again on the rows that it locks. So reconcilers that run at the same
+/// time do not both requeue a job, and none of them waits or deadlocks.
 pub async fn requeue(db: impl PgExecutor<'_>, pace: &Pace, after: &Position) -> Result<Page, Error> {
     let left_over = &after.left_over[after.examined..];
     let left_over = &left_over[..left_over.len().min(pace.limit.try_into().unwrap_or(usize::MAX))];
@@ -198,7 +209,8 @@ pub async fn requeue(db: impl PgExecutor<'_>, pace: &Pace, after: &Position) -> 
             left_over: row.left_over.into(),
             examined: 0,
         },
-        // The page was not full, so this destination is done. `\u{1}` sorts directly after its name.
+        // The page was not full, so this destination is done. Its name followed by `\u{1}` sorts directly after the name itself,
+        // so the next page begins with the next destination.
         _ => Position { destination: format!("{}\u{1}", row.destination), ..Position::default() },
     };
     Ok(Page { requeued, next: Some(next) })

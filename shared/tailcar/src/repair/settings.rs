@@ -7,14 +7,15 @@ use super::reconciler::Pace;
 use crate::process::settings::Reader;
 
 impl Reader {
-    /// `RECONCILER_DELAY_SECONDS`: how long the reconciler waits.
+    /// Reads `RECONCILER_DELAY_SECONDS`, which is how long nothing must happen to a job before the reconciler takes it for lost.
     pub fn pace(&mut self) -> Pace {
         let (_, safe_delay) = self.queue_times();
         let default = Pace::default();
         Pace { safe_delay, longest_delay: default.longest_delay.max(safe_delay), ..default }
     }
 
-    /// How long finished jobs are kept: longer than any message about them can live.
+    /// Reads `RETENTION_DAYS`, which is how long finished jobs are kept. That has to be longer than a message can live in its
+    /// queue and its dead-letter queue together.
     pub fn retention(&mut self) -> Retention {
         let age = Duration::from_hours(24) * self.whole_or("RETENTION_DAYS", 35);
         let queue = self.positive_seconds("QUEUE_RETENTION_SECONDS");

@@ -1,12 +1,13 @@
 //! Decides what happens to a job whose message reached a dead-letter queue.
 //!
-//! Such a message says nothing about its job: usually throttling, a database outage or a broken consumer
-//! brought it here. So the job is not changed:
+//! Such a message does not mean that anything is wrong with its job. Usually throttling, a database outage or a broken consumer
+//! has brought it there. So the job's row is not changed, and the job is *returned* to the outbox instead:
 //!
-//! - Its event becomes NEW again, and the old message may be deleted.
-//! - A job that only waits gets its next message when it is due. For any other, each return doubles the wait, so
-//!   a consumer that is broken for days costs next to nothing.
-//! - The statement compares the message's generation, so a redrive that commits after the receive is safe.
+//! - The job's event becomes NEW again, and the old message may be deleted.
+//! - A job that is only waiting for its time or for the end of a pause gets its next message when it is due. For any other job,
+//!   each return doubles the wait, so a consumer that is broken for days costs next to nothing.
+//! - The statement compares the message's generation with the job's, so a redrive that commits after the message was received is
+//!   safe.
 
 use std::time::Duration;
 
@@ -25,49 +26,49 @@ words! {
     /// Why a readable message matches no job. It is neither run nor deleted.
     #[derive(thiserror::Error)]
     Mismatch {
-        /// Never enqueued, or removed by retention.
+        /// The job was never enqueued, or has been removed at the end of its retention.
         #[error("unknown job")]
         UnknownJob = "UNKNOWN_JOB",
-        /// The message lay in the dead-letter queue of another destination.
+        /// The message was in the dead-letter queue of another destination than its job's.
         #[error("the job belongs to another destination")]
         WrongDestination = "WRONG_DESTINATION",
-        /// Its redrive has not happened.
+        /// The message has a higher redrive generation than its job.
         #[error("the job was never redriven that often")]
         FutureGeneration = "FUTURE_GENERATION",
-        /// Nothing would wake the job again if the message were deleted.
+        /// The job's event is missing, so nothing would wake the job again if the message were deleted.
         #[error("the job has no event of its generation")]
         NoEvent = "NO_EVENT",
     }
 }
 
-/// The verdict on one message. The statement tests the variants in order.
+/// What has to happen to one message. If several variants apply, the order of the checks in `decide.sql` chooses between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Leave the message and keep a copy as evidence.
+    /// The message matches no job. Leave it in its queue, and keep a copy as evidence.
     Unmatched(Mismatch),
-    /// A younger message replaces it. Delete it.
+    /// The job has a newer generation by now, which has its own message. Delete this message.
     Superseded,
     /// The job is finished, or an operator has deleted it. Delete the message.
     Finished,
     /// The job is being worked on. Leave the message and look again later.
     Held {
-        /// Until the lease ends; `None` if only its row was locked.
+        /// The time until the job's lease ends, or `None` if only a row lock was in the way.
         wait: Option<Duration>,
     },
     /// The event is NEW, so the job gets another message. Delete this one.
     Returned,
 }
 
-/// Decides each message in `asked`, all from the dead-letter queue of `destination`.
+/// Decides about each message in `asked`, and makes the events of the jobs that need another message NEW again. All messages have
+/// to come from the dead-letter queue of `destination`.
 ///
-/// Returns the verdicts in the order of `asked`. It never waits for a lock: a job or event that is locked is
-/// [`Decision::Held`]. Several messages of one job count as one return. `spacing` is [`SPACING`], except in
-/// tests.
+/// Returns the decisions in the order of `asked`. The statement never waits for a lock: a message whose job or event is locked
+/// gets [`Decision::Held`]. Several messages of one job count as one return. `spacing` is [`SPACING`], except in tests.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]. If the answer was lost, the events may already be NEW. Leave the messages: their next
-/// delivery will find out.
+/// [`Error::Database`]: if only the database's response was lost, the events may already be NEW. Leave the messages in their
+/// queue, and their next delivery will find that out.
 pub async fn decide(
     db: impl PgExecutor<'_>,
     destination: &str,

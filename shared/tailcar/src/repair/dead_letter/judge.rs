@@ -1,4 +1,4 @@
-//! Decides about each record of one queue.
+//! Finds for each message from one dead-letter queue either a decision about its job, or the reason to quarantine the message.
 
 use sqlx::PgPool;
 
@@ -11,14 +11,17 @@ use crate::process::telemetry::Chain;
 /// Why a message can be neither run nor deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuarantineReason {
-    /// One word in capitals.
+    /// A code in capitals, such as `UNKNOWN_JOB`.
     pub reason: &'static str,
     /// The reason in a sentence.
     pub detail: String,
 }
 
-/// Decides about `records`, all from the dead-letter queue of `destination`, and returns the results in their
-/// order. One statement decides about all readable ones.
+/// Decides about `records`, which all come from the dead-letter queue of `destination`, and returns the results in the same
+/// order.
+///
+/// One statement decides about all readable messages. If `destination` is `None`, the queue is unknown, and all its messages have
+/// to be quarantined.
 pub(super) async fn judge(
     db: &PgPool,
     destination: Option<&str>,
@@ -36,7 +39,7 @@ pub(super) async fn judge(
         verdicts = decide(db, destination, &asked, SPACING).await?.into_iter();
     }
     let judged = records.map(|record| match &record.asked {
-        // There is a verdict for each readable message. If one were missing, the message would stay.
+        // `decide` returns a decision for each readable message. Should one be missing, its message stays in the queue.
         Ok(asked) => match verdicts.next().unwrap_or(Decision::Held { wait: None }) {
             Decision::Unmatched(mismatch) => Err(QuarantineReason {
                 reason: mismatch.as_str(),

@@ -1,8 +1,11 @@
-//! Decides about the messages in the dead-letter queues.
+//! The dead-letter function, which handles the messages that SQS has given up on and moved to a dead-letter queue.
 //!
-//! An unfinished job gets a new message, and the old one is deleted, like that of a finished job. A message
-//! that belongs to no known job is copied to the database and stays in the queue, hidden for hours at a time.
-//! It is never deleted.
+//! If a message's job is unfinished, the job gets a new message and the old one is deleted. The message of a finished job is
+//! simply deleted. A message that belongs to no known job is *quarantined*: it is copied to the database and stays in the queue,
+//! hidden for hours at a time. This function never deletes such a message.
+//!
+//! `judge` sorts out the unreadable messages and passes the others to `decide`, which makes the events of their jobs NEW again.
+//! `quarantine` stores the copies.
 
 pub mod decide;
 pub(crate) mod judge;
@@ -24,19 +27,19 @@ use crate::consumer::{EventError, Queue};
 use crate::lambda::sqs;
 use crate::process::telemetry::Chain;
 
-/// When to look again at a message whose job was locked or that could not be copied.
+/// How long a message stays hidden if its job was locked, or if the message could not be copied.
 const SOON: Duration = Duration::from_secs(30);
 
-/// The maximum of SQS: a message that matches no job waits for a person.
+/// How long a quarantined message stays hidden while it waits for a person. This is the longest time that SQS allows.
 const LONGEST: Duration = Duration::from_hours(12);
 
-/// Why a whole invocation failed. All its messages come back.
+/// Why a whole invocation failed. SQS then delivers all its messages again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The event is not from SQS, or a record has no message id.
     #[error("the event cannot be read")]
     Event(#[from] EventError),
-    /// The database is unreachable, so the poller should back off.
+    /// The database is unreachable. Failing the invocation makes Lambda's poller back off.
     #[error("the database could not decide about the messages")]
     Database(#[from] crate::Error),
 }
@@ -44,7 +47,7 @@ pub enum Error {
 #[derive(Debug)]
 pub struct DeadLetter<Q> {
     db: PgPool,
-    /// By queue name: the destination whose messages end there, and the queue.
+    /// Maps the name of each dead-letter queue to its destination and to a client for that queue.
     lanes: BTreeMap<String, (String, Q)>,
 }
 
@@ -55,7 +58,8 @@ struct Counts {
 }
 
 impl<Q: Queue> DeadLetter<Q> {
-    /// `queue_urls` has the URL of each destination's dead-letter queue.
+    /// Creates the handler. `queue_urls` maps each destination to the URL of its dead-letter queue, and `connect` makes a client
+    /// for such a URL.
     pub fn new(db: PgPool, queue_urls: BTreeMap<String, String>, connect: impl Fn(&str) -> Q) -> Self {
         let lanes = queue_urls.into_iter().map(|(destination, url)| {
             (url.rsplit('/').next().unwrap_or_default().to_owned(), (destination, connect(&url)))
@@ -63,11 +67,13 @@ impl<Q: Queue> DeadLetter<Q> {
         Self { db, lanes: lanes.collect() }
     }
 
-    /// Decides about all messages of an SQS event; the response names those to keep.
+    /// Handles all messages of an SQS event, and returns the response for Lambda, which names the messages that stay in their
+    /// queue.
     ///
     /// # Errors
     ///
-    /// [`Error`]: all messages come back. Some events may already be NEW; the next delivery finds that out.
+    /// After any [`Error`], SQS delivers all the messages again. The events of some jobs may already be NEW, which the next
+    /// delivery finds out.
     pub async fn handle(&self, event: &Value) -> Result<Value, Error> {
         let records = delivery::parse(event)?;
         let raws = event["Records"].as_array().into_iter().flatten();
@@ -87,7 +93,8 @@ impl<Q: Queue> DeadLetter<Q> {
         Ok(sqs::reply(kept.into_iter().map(|record| record.message_id)))
     }
 
-    /// Decides about the messages of one queue; returns those that stay in it.
+    /// Handles the messages of one dead-letter queue, and returns those that stay in it. `lane` is `None` if the queue belongs to
+    /// no known destination.
     async fn decide(
         &self,
         lane: Option<&(String, Q)>,
@@ -115,7 +122,8 @@ impl<Q: Queue> DeadLetter<Q> {
                 counts.quarantined += first_seen;
                 LONGEST
             }
-            // If other messages were decided, the invocation has not failed.
+            // The invocation fails only if all messages of this queue had to be copied. Otherwise the decisions about the other
+            // messages stand.
             Err(error) if unmatched.len() == count => return Err(error.into()),
             Err(error) => {
                 error!(error = %Chain(&error), "messages could not be copied; trying again soon");
@@ -130,8 +138,8 @@ impl<Q: Queue> DeadLetter<Q> {
         Ok(kept.into_iter().map(|(record, _)| record).collect())
     }
 
-    /// Copies messages before the queue's retention deletes them; returns how many were seen for the first
-    /// time.
+    /// Stores copies of quarantined messages in the database, because SQS deletes the messages at the end of the queue's
+    /// retention. Returns how many of them were seen for the first time.
     async fn keep(&self, copies: &[QuarantinedMessage]) -> Result<u64, crate::Error> {
         if copies.is_empty() {
             return Ok(0);
@@ -145,7 +153,7 @@ impl<Q: Queue> DeadLetter<Q> {
     }
 }
 
-/// How long the message stays hidden in its queue; `None` deletes it.
+/// Logs the decision, and returns how long the message has to stay hidden in its queue. `None` means that it can be deleted.
 fn wait(verdict: Decision, record: &Delivery) -> Option<Duration> {
     let id = &record.message_id;
     match verdict {
@@ -156,7 +164,7 @@ fn wait(verdict: Decision, record: &Delivery) -> Option<Duration> {
         Decision::Returned => warn!(message.id = id, "message {id} is replaced: its job gets a new message"),
         Decision::Superseded => info!(message.id = id, "message {id} is superseded by a redrive"),
         Decision::Finished => info!(message.id = id, "message {id} came late: its job is finished"),
-        // `judge` has turned these into errors.
+        // This arm is never reached, because `judge` turns each unmatched message into an error.
         Decision::Unmatched(_) => return Some(SOON),
     }
     None

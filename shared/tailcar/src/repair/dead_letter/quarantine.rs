@@ -1,4 +1,4 @@
-//! Copies of messages that can be neither run nor deleted.
+//! Stores copies of the messages that can be neither run nor deleted, so that a person can examine them.
 //!
 //! A message is copied when it is first seen; afterwards only `last_seen_at` changes. The copy outlives the
 //! queue's retention. The message itself stays in its queue.
@@ -13,30 +13,30 @@ use crate::fault::FaultPoint;
 /// What a message contained, and why it cannot be used.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuarantinedMessage {
-    /// The id that SQS gave it; not empty.
+    /// The id that SQS gave the message. It is never empty.
     pub message_id: String,
-    /// The ARN of its queue; empty if unknown.
+    /// The ARN of the message's queue, or an empty string if that is unknown.
     pub queue: String,
-    /// As received.
+    /// The message's body, as it was received.
     pub body: Option<String>,
-    /// Those of SQS and those of the sender, as received.
+    /// The system attributes that SQS has set and the message attributes that the sender has set, as they were received.
     pub attributes: Value,
-    /// Across all queues; `None` or at least 1.
+    /// How often the message has been received, in all queues together. A known count is at least 1.
     pub receive_count: Option<i32>,
-    /// One word in capitals.
+    /// A code in capitals, such as `UNKNOWN_JOB`.
     pub reason: String,
     /// The reason in a sentence.
     pub detail: String,
 }
 
-/// The ARN of the queue that a raw record comes from; empty if it has none.
+/// Returns the ARN of the queue that a record of an SQS event comes from, or an empty string if the record names none.
 pub(super) fn queue_arn(raw: &Value) -> &str {
     raw.get("eventSourceARN").and_then(Value::as_str).unwrap_or_default()
 }
 
 impl QuarantinedMessage {
-    /// Copies everything in a record. Parts of the wrong type are kept where the column allows it, and otherwise
-    /// left out.
+    /// Copies the contents of a record of an SQS event. A field with an unexpected JSON type is kept if its column can hold it,
+    /// and is otherwise left out.
     pub(crate) fn of(message_id: &str, raw: &Value, why: QuarantineReason) -> Self {
         let system = raw.get("attributes");
         let receive_count = system.and_then(|system| system.get("ApproximateReceiveCount"));
@@ -54,7 +54,7 @@ impl QuarantinedMessage {
     }
 }
 
-/// Stores a copy of each message; returns the ids of those seen for the first time.
+/// Stores a copy of each message, and returns the ids of the messages that were seen for the first time.
 ///
 /// # Errors
 ///

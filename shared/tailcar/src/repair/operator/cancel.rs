@@ -1,4 +1,4 @@
-//! Lets an operator cancel jobs, as a writer can.
+//! Lets an operator cancel jobs, with the same SQL function that a user's service calls to cancel one.
 
 use sqlx::{PgConnection, PgPool};
 

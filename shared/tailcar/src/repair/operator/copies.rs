@@ -1,9 +1,12 @@
-//! Finds the jobs that copying has given the same work, so that nobody repeats that work without knowing.
+//! Finds jobs that do the same work because one was copied from another, so that nobody repeats that work without knowing.
 //!
-//! A copy leaves its original as it is, so the audit log is the only link between the two. Among the jobs that are linked,
-//! directly or through others, a job's *duplicates* are the newer ones, and the older ones that still run or have succeeded
-//! since it was made. A redrive takes a job with a duplicate only if the operator names it, and the preview then names the
-//! duplicate.
+//! Copying does not change the original, so the audit log is the only link between the two jobs. Among the jobs that are linked
+//! in this way, directly or through others, the *duplicates* of a job are:
+//!
+//! - all newer jobs, and
+//! - the older jobs that are unfinished, or that have succeeded since the job was created.
+//!
+//! A redrive takes a job that has a duplicate only if the operator names that job, and the preview then names the duplicate.
 
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgExecutor, PgPool};
@@ -13,25 +16,27 @@ use super::wire::{Outcome, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The key of an advisory lock that redrives share and that a copy takes alone. Without it, a copy and a redrive of
-/// the same job could both commit without seeing each other. The job's row cannot serve, since a copy must not wait for
-/// a handler that has locked it.
+/// The key of an advisory lock, which a redrive takes in shared mode and a copy in exclusive mode.
+///
+/// Without it, a copy and a redrive of the same job could both commit without seeing each other. A lock on the job's row would
+/// not do, since a copy must not wait for a handler that has locked that row.
 pub(super) const LOCK: i64 = i64::from_be_bytes(*b"tailcopy");
 
-/// The most duplicates that get a sentence each: about one screen of a terminal.
+/// The most duplicates that a report names, each in a sentence. That many fill about one screen of a terminal.
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug)]
 pub(super) struct Duplicate {
     pub job_id: String,
     pub duplicate_id: String,
-    /// Whether the duplicate was copied from this very job.
+    /// Whether the duplicate was copied directly from the job `job_id`.
     is_its_copy: bool,
-    /// This is `None` once the duplicate has been deleted, by hand or at the end of its retention.
+    /// The duplicate's state, or `None` once it has been deleted, by hand or at the end of its retention.
     state: Option<String>,
 }
 
-/// A [`Report`] with sentences for the operator. Releases before 0.1.4 send none, and ignore them.
+/// A [`Report`] with notes, which are sentences for the operator. Releases before 0.1.4 send no notes, and ignore any that they
+/// receive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ReportWithNotes {
@@ -41,7 +46,8 @@ pub struct ReportWithNotes {
     pub notes: Vec<String>,
 }
 
-/// The duplicates of these jobs, newest first. Without ids it returns those of all dead jobs that are not dismissed.
+/// Returns the duplicates of the jobs `job_ids`, newest first. For `None` it returns the duplicates of all dead jobs that are not
+/// dismissed.
 pub(super) async fn duplicates(
     db: impl PgExecutor<'_>,
     job_ids: Option<&[String]>,
@@ -82,19 +88,20 @@ pub(super) async fn duplicates(
     Ok(duplicates.fetch_all(db).fault_point("copies::duplicates").await?)
 }
 
-/// The ids of the dead jobs that a redrive by filter skips.
+/// Returns the ids of the dead jobs that have a duplicate. A redrive by filter skips these jobs.
 pub(super) async fn dead_with_duplicates(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
     Ok(duplicates(db, None).await?.into_iter().map(|duplicate| duplicate.job_id).collect())
 }
 
-/// Waits for a copy that is being made, and lets no other be made until the transaction ends.
+/// Waits until no job is being copied, and blocks further copies until the transaction ends.
 pub(super) async fn lock(tx: &mut PgConnection) -> Result<(), Error> {
     let lock = sqlx::query!("-- copies::lock\nselect from pg_advisory_xact_lock_shared($1)", LOCK);
     lock.execute(tx).fault_point("copies::lock").await?;
     Ok(())
 }
 
-/// Names the duplicates of the jobs that a redrive has skipped, or that it takes because they were named.
+/// Returns the notes for a redrive. They name the duplicates of the jobs that it has skipped, or that it takes anyway because the
+/// operator has named them.
 pub(super) async fn notes_on_redrive(
     db: &PgPool,
     order: &Order,
@@ -114,7 +121,7 @@ pub(super) async fn notes_on_redrive(
     notes(db, &job_ids, advice).await
 }
 
-/// A sentence for each duplicate of these jobs, followed by `advice` if there is any.
+/// Returns a sentence for each duplicate of these jobs, followed by `advice`. If there are no duplicates, it returns nothing.
 pub(super) async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
     let found = duplicates(db, Some(job_ids)).await?;
     let named = found.iter().take(NAMED_MAX).map(|Duplicate { job_id, duplicate_id, is_its_copy, state }| {

@@ -1,7 +1,7 @@
 //! Lets an operator accept DEAD jobs as dead.
 //!
-//! A dismissed job raises no alarm, matches no filter, and may be removed by retention. It stays DEAD; a
-//! redrive by id still revives it.
+//! A dismissed job fires no alarm, matches no filter, and is removed at the end of its retention. It stays DEAD, and can still be
+//! redriven by its id.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -14,13 +14,13 @@ use crate::job::JobStatus;
 /// What happened to one job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dismissal {
-    /// Dismissed, or would be in a dry run.
+    /// The job is dismissed now, or would be if this were no dry run.
     Dismissed,
-    /// It was dismissed before.
+    /// The job had been dismissed before.
     Already,
-    /// Refused: only a DEAD job can be dismissed.
+    /// The job was refused, because only a DEAD job can be dismissed.
     NotDead(JobStatus),
-    /// Unknown job.
+    /// No job has this id.
     Missing,
 }
 
@@ -45,7 +45,7 @@ impl JobOutcome for Dismissal {
 ///
 /// # Errors
 ///
-/// [`Error::Database`]: nothing was dismissed, unless the answer to the commit was lost.
+/// [`Error::Database`]: nothing was dismissed, unless only the response to the commit was lost.
 pub async fn dismiss(db: &PgPool, order: &Order) -> Result<OrderReport<Dismissal>, Error> {
     let change = async |tx: &mut PgConnection, job_ids: &[String]| mark(tx, job_ids, order.dry_run).await;
     carry_out(db, Action::Dismiss, order, change).await

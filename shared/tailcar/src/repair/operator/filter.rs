@@ -1,4 +1,4 @@
-//! Finds the jobs that an operator has described.
+//! Finds the jobs that match an operator's filter.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use sqlx::{PgConnection, PgExecutor};
 use crate::fault::FaultPoint;
 use crate::{Error, JobState};
 
-/// `None` matches everything.
+/// The conditions that a job has to meet to be selected. A field that is `None` matches every job, except as noted for `state`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
     /// The `dead_reason`, such as `EXPIRED` or `expired`.
@@ -16,14 +16,16 @@ pub struct Filter {
     pub job_type: Option<String>,
     pub destination: Option<String>,
     pub group: Option<String>,
-    /// All jobs that died of the same cause have the same `tailcar_cause`.
+    /// A hash from the SQL function `tailcar_cause`, which is the same for all jobs that died of the same cause.
     pub cause: Option<String>,
     pub dead_at_least: Option<Duration>,
     pub dead_at_most: Option<Duration>,
-    /// Only for unfinished jobs. Here `None` leaves out those that are scheduled.
+    /// The state of an unfinished job, which filters for dead jobs ignore. `None` matches all unfinished jobs that are not
+    /// scheduled.
     pub state: Option<JobState>,
-    /// An earlier action. Leaves out the jobs that were enqueued, woken or died after it, so that a series of actions on
-    /// a large selection ends, and takes no job twice.
+    /// The id of an earlier action. Jobs that were enqueued, were woken or died after that action do not match.
+    ///
+    /// A large selection takes a series of actions, and this field makes sure that the series ends and selects no job twice.
     pub as_of: Option<i64>,
 }
 
@@ -42,7 +44,9 @@ impl Filter {
         })
     }
 
-    /// DEAD jobs that are neither dismissed nor STALE, longest dead first. `among` and `except` are ids of jobs.
+    /// Returns the ids of the matching DEAD jobs that are neither dismissed nor STALE, longest dead first.
+    ///
+    /// If `among` is given, only jobs with these ids are considered. Jobs whose id is in `except` are left out.
     pub(super) async fn dead_jobs(
         &self,
         db: impl PgExecutor<'_>,
@@ -88,8 +92,10 @@ impl Filter {
         Ok(found)
     }
 
-    /// Unfinished jobs, oldest first. `only_delayed` leaves out those that are due, and whose message is too or which only
-    /// wait for their turn.
+    /// Returns the ids of the matching unfinished jobs, by destination and then oldest first.
+    ///
+    /// With `only_delayed`, it returns only the jobs that `run_now` can speed up: those that are not due yet, and those whose
+    /// event is not due yet. A parked job that is due is left out, because it only waits for its turn.
     pub(super) async fn waiting_jobs(
         &self,
         db: &mut PgConnection,

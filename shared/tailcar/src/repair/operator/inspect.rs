@@ -1,6 +1,6 @@
-//! All that the database knows about a job, for an operator.
+//! Shows an operator all that the database knows about a job, and formats the job's payload for display.
 //!
-//! Reads only. It returns the job's whole payload, and the beginning of an integration event's body.
+//! Inspecting changes nothing. It returns a job's whole payload, but only the beginning of an integration event's body.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,25 +11,31 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// Deeper levels stay on one line, or the indentation could grow with the square of a payload's length.
+/// The deepest level of JSON that is indented. Deeper levels stay on one line, or the indentation could grow with the square of a
+/// payload's length.
 const INDENT_MAX: usize = 32;
-/// People get at most this much of a payload. With every character escaped, a page stays far below the 6 MB of a Lambda response.
+/// The most of a payload that a page or a table shows. Even if every character has to be escaped, a page stays far below the 6 MB
+/// that a Lambda response may have.
 const SHOWN_BYTES_MAX: usize = 128 * 1024;
 
-/// Returns a job's row, its window's, its failed attempts, events, copies and failure jobs in order, and the newest 20
-/// operator actions on it; `None` if the job is unknown.
+/// Returns all that is stored about a job, or `None` if the job is unknown.
 ///
-/// The fields are named like the columns:
+/// The result has the rows of the job and of its window, and the job's failed attempts, events, copies and failure jobs, each in
+/// order. It also has the newest 20 operator actions on the job.
+///
+/// The fields of a row are named like its columns. Besides `started_at`, `lease_ended` and `snoozed`, the result has these
+/// fields:
 /// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "copies": […],
 /// "failure_jobs": […], "actions": […]}`.
-/// JSON that Rust cannot read is returned as text.
+/// If `serde_json` cannot parse the result, the whole JSON text is returned as a string.
 pub async fn job(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<Value>, Error> {
     Ok(text(db, job_id)
         .await?
         .map(|text| serde_json::from_str(&text).unwrap_or_else(|_| Value::String(text))))
 }
 
-/// The same as PostgreSQL wrote it. A payload can have numbers and depths that a [`Value`] rounds or refuses.
+/// Like [`job`], but returns the JSON text as PostgreSQL wrote it. A payload can have numbers that a [`Value`] would round, or be
+/// nested more deeply than its parser allows.
 pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<String>, Error> {
     let found = sqlx::query_scalar!(
         r#"
@@ -99,7 +105,7 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
     Ok(found)
 }
 
-/// Parses the JSON of [`job`], except for the payload, which becomes a string with its JSON.
+/// Parses the JSON of [`job`], but turns the payload into a string that holds its JSON text, so that parsing cannot alter it.
 pub fn with_payload_as_text(json: &str) -> serde_json::Result<Value> {
     #[derive(Deserialize)]
     struct Seen<'a> {
@@ -113,18 +119,19 @@ pub fn with_payload_as_text(json: &str) -> serde_json::Result<Value> {
     }
 
     let payload = serde_json::from_str::<Seen<'_>>(json)?.job.payload.get();
-    // It is a slice of `json`. Searching for its text could find it in a string.
+    // `payload` is a slice of `json`, so its address gives its position. A search for its text could find the same text inside a
+    // string.
     let start = payload.as_ptr().addr() - json.as_ptr().addr();
     let (before, after) = (&json[..start], &json[start + payload.len()..]);
     serde_json::from_str(&format!("{before}{}{after}", Value::from(payload)))
 }
 
-/// The part of `payload` that a page or a table shows, which is all of it unless it is large.
+/// Returns the part of `payload` that a page or a table shows, which is all of it unless it is large.
 pub fn beginning(payload: &str) -> &str {
     &payload[..payload.floor_char_boundary(SHOWN_BYTES_MAX)]
 }
 
-/// Lays valid JSON out as `{:#}` does a [`Value`], and changes nothing but the space between its tokens.
+/// Indents valid JSON in the way that `{:#}` formats a [`Value`], and changes nothing but the whitespace between its tokens.
 pub fn indented(json: &str) -> String {
     let (mut laid_out, mut depth) = (String::new(), 0_usize);
     let (mut in_string, mut is_escaped, mut previous) = (false, false, ' ');

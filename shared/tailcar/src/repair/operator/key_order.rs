@@ -1,7 +1,8 @@
-//! Keeps a redrive from overtaking: an event of a FIFO queue is redriven with the earlier DEAD events of its key.
+//! Keeps a redrive from breaking the order of a FIFO queue: an event is redriven together with the earlier DEAD events of its
+//! ordering key.
 //!
-//! Receivers ignore an event that arrives after a later one of its key, so redriving only the later one would lose
-//! the others. Those that were dismissed are not wanted, and stay.
+//! Receivers ignore an event that arrives after a later one of its key, so redriving only the later event would lose the earlier
+//! ones. Earlier events that an operator has dismissed are not wanted, and stay DEAD.
 
 use std::collections::HashSet;
 
@@ -10,8 +11,10 @@ use sqlx::PgConnection;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// Adds the earlier events to `job_ids`, which has at most `limit` ids, and keeps to that limit by leaving out the
-/// newest events. Returns those of the given ids that it left out.
+/// Adds to `job_ids` the earlier DEAD events of each ordering key among them.
+///
+/// `job_ids` has at most `limit` ids, both before and after the call. If the events do not all fit, the newest are left out, even
+/// if the caller had selected them. Returns the selected ids that were left out in this way.
 pub(super) async fn add_predecessors(
     tx: &mut PgConnection,
     job_ids: &mut Vec<String>,

@@ -1,6 +1,7 @@
-//! Lets an operator pause and resume a destination. Each is one statement, with its record.
+//! Lets an operator pause and resume a destination. Each action is one statement, which also writes the audit log.
 //!
-//! It is the pause that a busy handler asks for, so consumers of every release obey it, and it always has an end.
+//! An operator's pause is stored in the destination's lane, just like the pause that a handler can ask for. So consumers of every
+//! release obey it, and it always has an end.
 
 use std::time::Duration;
 
@@ -22,8 +23,8 @@ pub struct LaneOrder {
     pub why: String,
 }
 
-/// Pauses the destination for `duration` from now, in place of any earlier pause. The outcome is `paused`, or
-/// `missing` if no relay knows it.
+/// Pauses the destination for `duration` from now, in place of any earlier pause. The outcome is `paused`, or `missing` if the
+/// destination has no lane because no relay knows it.
 pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duration) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"
@@ -57,10 +58,11 @@ pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duratio
     })
 }
 
-/// Ends the destination's pause, whoever began it. The outcome is `resumed` or `not_paused`.
+/// Ends the destination's pause, whoever began it. The outcome is `resumed`, `not_paused`, or `missing` for an unknown
+/// destination.
 ///
-/// Jobs wait out a pause in the outbox. But an older consumer hides their messages until its former end, so a job whose
-/// message was sent gets a new one.
+/// During a pause, jobs normally wait in the outbox. But a consumer of an older release hides their messages in SQS until the
+/// time at which the pause was to end. So a job whose message has been sent gets a new one.
 pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"

@@ -1,7 +1,11 @@
 //! The operator's tool: inspect, redrive, dismiss, cancel, hasten, delete or copy jobs, and pause or resume a destination.
 //!
-//! It takes one JSON request and returns one JSON response. An unclear request does nothing and returns why.
-//! Each change is one transaction with the record of who and why.
+//! It takes one JSON request and returns one JSON response. An invalid request changes nothing, and its error says why. Each
+//! change commits in one transaction with its row in the audit log, which says who made the change and why.
+//!
+//! `wire` has the types of requests and reports, and `request` validates a request. An action on jobs then becomes an `Order`:
+//! `order` opens the transaction, `select` finds and locks the jobs, and the action's own module, such as `redrive`, changes
+//! them. `lane` pauses and resumes destinations, and `privileged` deletes and copies jobs.
 
 pub mod cancel;
 mod copies;
@@ -38,7 +42,8 @@ pub enum Error {
     /// The request is wrong. Nothing was done.
     #[error(transparent)]
     BadRequest(#[from] BadRequest),
-    /// Try again. `operator_action` shows whether it was done all the same.
+    /// The database has failed or has not responded, so try again. The audit log, `operator_action`, shows whether the request
+    /// was carried out all the same.
     #[error("the database did not confirm the request")]
     Database(#[from] crate::Error),
 }
@@ -88,7 +93,8 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
         OperatorRequest::Redrive { order, .. } => copies::notes_on_redrive(db, order, &report).await,
         _ => Ok(vec![]),
     };
-    // A preview must not lack its warnings. But once the jobs have been changed, an error would deny that.
+    // If the notes cannot be read, a preview fails, since it must not lack its warnings. A real action succeeds without them: its
+    // jobs have been changed, and an error would suggest that they have not.
     let notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
     Ok(ReportWithNotes { report, notes })
 }

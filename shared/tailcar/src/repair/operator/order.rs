@@ -1,7 +1,7 @@
-//! What an operator asks for, which jobs it affects, and the record of it.
+//! What all actions on jobs share: the operator's order, the transaction that carries it out, and its report.
 //!
-//! An [`Order`] selects jobs by id or by filter. It is recorded in the transaction that carries it out,
-//! dry run or not, so that no job is moved by hand without a name and a reason.
+//! An [`Order`] selects jobs by id, by filter or by an earlier preview. The transaction that carries it out also records it in
+//! the audit log, even in a dry run, so that no job is changed by hand without a name and a reason.
 
 use serde_json::{Value, json};
 use sqlx::{PgConnection, PgPool};
@@ -14,25 +14,25 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// The most jobs that one order may affect. Limits its transaction and its record.
+/// The most jobs that one order may affect. This limits the size of its transaction and of its row in the audit log.
 pub const JOBS_MAX: usize = 1_000;
 
 /// What an operator wants to do with jobs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order {
     pub selection: Selection,
-    /// Report and record what would happen, but change nothing.
+    /// Whether the order is a preview, which reports and records what would happen but changes no job.
     pub dry_run: bool,
-    /// Who asks; not empty.
+    /// Who gives the order, for the audit log. It must not be empty.
     pub who: String,
-    /// Why; not empty.
+    /// The reason for the order, for the audit log. It must not be empty.
     pub why: String,
 }
 
 /// Which jobs an order is about. A redrive adds the earlier DEAD events of each FIFO key among them.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Selection {
-    /// These, at most [`JOBS_MAX`]. The report lists each of them.
+    /// The jobs with these ids, of which there may be at most [`JOBS_MAX`]. The report lists each of them.
     Ids(Vec<JobId>),
     /// Jobs that the action applies to and that match every field of the filter.
     Filter {
@@ -40,12 +40,12 @@ pub enum Selection {
         /// The most jobs to select, oldest first; 1 to [`JOBS_MAX`].
         limit: i64,
     },
-    /// The jobs that this earlier dry run listed, without those that changed since.
+    /// The jobs that the dry run with this action id has listed, without those that have changed since.
     Preview(i64),
 }
 
 impl Selection {
-    /// The selection as it is recorded.
+    /// Returns the selection in the form in which the audit log stores it.
     pub fn to_json(&self) -> Value {
         match self {
             Self::Ids(ids) => json!({ "job_ids": ids.iter().map(JobId::as_str).collect::<Vec<_>>() }),
@@ -57,37 +57,37 @@ impl Selection {
 
 /// What happened to one job of an order.
 pub trait JobOutcome {
-    /// All groups in reports.
+    /// The outcomes that a report of this action always lists, even if no job has them.
     const GROUPS: &'static [Outcome];
 
-    /// The group of this outcome, and its entry for the job.
+    /// Returns the outcome under which a report lists the job, and the job's entry in that list.
     fn entry(&self, job_id: &str) -> (Outcome, Entry);
 }
 
 /// What happened to the jobs of an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderReport<O> {
-    /// Its row in `operator_action`.
+    /// The id of the order's row in the audit log, `operator_action`.
     pub action_id: i64,
-    /// Nothing was changed.
+    /// Whether the order was a preview, so that no job was changed.
     pub dry_run: bool,
-    /// Each selected job.
+    /// The id and the outcome of each selected job.
     pub outcomes: Vec<(String, O)>,
     /// Jobs that were left alone, since they changed after the preview.
     pub changed: Vec<String>,
-    /// Events that were named by id and stay DEAD, since earlier ones filled the order.
+    /// FIFO events that a redrive named by id but left DEAD, because earlier events filled the order up to its limit.
     pub over_limit: Vec<String>,
 }
 
 impl<O: JobOutcome> OrderReport<O> {
-    /// The jobs, grouped by outcome.
+    /// Returns the report that is sent to the operator, with the jobs grouped by outcome.
     pub fn of(&self, action: Action) -> Report {
         let result = by_group(&self.outcomes, &self.changed, &self.over_limit);
         Report { action, action_id: self.action_id, dry_run: self.dry_run, result, jobs: None }
     }
 }
 
-/// Lists all groups, also those without jobs; only the rare `over_limit` is left out then.
+/// Groups the jobs by outcome. Outcomes without jobs are listed too, except for the rare `over_limit`.
 fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String], over_limit: &[String]) -> Outcomes {
     let mut groups: Outcomes = O::GROUPS.iter().map(|group| (*group, Vec::new())).collect();
     for (job_id, outcome) in outcomes {
@@ -102,14 +102,16 @@ fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String], over_li
     groups
 }
 
-/// Selects the jobs of `order`, lets `change` move them, and records both in one transaction.
+/// Selects the jobs of `order`, calls `change` with their ids, and records the order and its result in the audit log, all in one
+/// transaction.
 pub(super) async fn carry_out<O: JobOutcome>(
     db: &PgPool,
     action: Action,
     order: &Order,
     change: impl AsyncFnOnce(&mut PgConnection, &[String]) -> Result<Vec<(String, O)>, Error>,
 ) -> Result<OrderReport<O>, Error> {
-    // It keeps its locks while it waits for the next. Set here, since a pooler passes on no setting of a session.
+    // The transaction keeps the locks that it has while it waits for another, so that wait needs a limit. The limit is set here,
+    // because a transaction pooler does not keep the settings of a session.
     let mut tx = db.begin_with("begin; set local lock_timeout = '5s'").await?;
     let done = async {
         let Selected { job_ids, changed, over_limit, dismissed, duplicate_ids } =
@@ -138,7 +140,7 @@ pub(super) async fn carry_out<O: JobOutcome>(
     }
 }
 
-/// Records the order and its result; returns the record's id.
+/// Writes the order and its result to the audit log, and returns the id of the new row.
 async fn record(
     tx: &mut PgConnection,
     action: Action,

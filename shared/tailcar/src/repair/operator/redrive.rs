@@ -1,8 +1,8 @@
 //! Runs DEAD jobs again when an operator asks for it.
 //!
-//! A redrive raises the job's `redrive_generation`, so messages of earlier generations are ignored wherever
-//! they still are. It writes a new event from the row, never from an old message. Jobs, events and the record
-//! of who and why are one transaction. A stale job is refused: it could only become STALE again.
+//! A redrive raises the job's `redrive_generation`, so messages of earlier generations are ignored wherever they still are. It
+//! writes a new event from the job's row, never from an old message. The jobs, their events and the row in the audit log commit
+//! in one transaction. A stale job is refused, because it could only become STALE again.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -15,16 +15,16 @@ use crate::job::{JobStatus, message};
 /// What happened to one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Redriven {
-    /// PENDING again, or would be in a dry run.
+    /// The job is PENDING again, or would be if this were no dry run.
     Pending {
-        /// The id of its new event.
+        /// The id of the job's new event.
         event_id: String,
     },
-    /// Refused: its subject has changed. It is DEAD(`STALE`) now, if it was not before.
+    /// The job was refused, because the data that it was enqueued for has changed. It is DEAD(`STALE`) now, if it was not before.
     Stale,
-    /// Refused: only a DEAD job can be redriven.
+    /// The job was refused, because only a DEAD job can be redriven.
     NotDead(JobStatus),
-    /// Unknown job.
+    /// No job has this id.
     Missing,
 }
 
@@ -47,14 +47,14 @@ impl JobOutcome for Redriven {
     }
 }
 
-/// Redrives the jobs of `order`, at most `rate` a second; `None`: all at once.
+/// Redrives the jobs of `order`. Their messages are sent at `rate` per second at most, or all at once if `rate` is `None`.
 ///
 /// All jobs are PENDING at once; `rate` only spreads the times at which their events are due.
 ///
 /// # Errors
 ///
-/// [`Error::Database`]: nothing was redriven, unless the answer to the commit was lost. `operator_action`
-/// shows whether it was.
+/// [`Error::Database`]: nothing was redriven, unless only the response to the commit was lost. The audit log, `operator_action`,
+/// shows whether the redrive has committed.
 pub async fn redrive(db: &PgPool, order: &Order, rate: Option<f64>) -> Result<OrderReport<Redriven>, Error> {
     let spacing_seconds = rate.map_or(0.0, f64::recip);
     let change = async |tx: &mut PgConnection, job_ids: &[String]| {
@@ -63,7 +63,7 @@ pub async fn redrive(db: &PgPool, order: &Order, rate: Option<f64>) -> Result<Or
     carry_out(db, Action::Redrive, order, change).await
 }
 
-/// Runs `redrive.sql`, which writes the same bytes as `crate::job::Message`.
+/// Runs `redrive.sql`. That statement builds the bodies of the new messages itself, with the same bytes as `crate::job::Message`.
 async fn move_jobs(
     tx: &mut PgConnection,
     job_ids: &[String],

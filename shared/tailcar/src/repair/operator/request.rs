@@ -1,4 +1,4 @@
-//! The operator's requests, and what can be wrong with them.
+//! Validates an operator's request, and turns it into an `OperatorRequest`, which has only the fields that its action needs.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const INSPECTED_MAX: usize = 100;
 /// The most jobs that a filter selects if the request sets no limit.
 const LIMIT_DEFAULT: u32 = 100;
 const PAUSE_DEFAULT: Duration = Duration::from_hours(1);
-/// A pause that is forgotten ends by itself.
+/// The longest pause. The limit makes sure that a forgotten pause ends by itself.
 const PAUSE_MAX: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +25,7 @@ pub enum OperatorRequest {
     /// Run DEAD jobs again.
     Redrive {
         order: Order,
-        /// Messages per second at most; `None`: all at once.
+        /// The most messages to send per second. `None` sends all at once.
         rate: Option<f64>,
     },
     /// Accept DEAD jobs as dead.
@@ -40,13 +40,13 @@ pub enum OperatorRequest {
     Resume { order: LaneOrder },
 }
 
-/// What is wrong with a request; never empty.
+/// A text that says what is wrong with a request. It is never empty.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bad request: {0}")]
 pub struct BadRequest(pub String);
 
 impl OperatorRequest {
-    /// Reads a request.
+    /// Parses and validates a request.
     ///
     /// # Errors
     ///
@@ -94,7 +94,7 @@ impl OperatorRequest {
     }
 }
 
-/// Reads the fields of a request, and checks no rule between them.
+/// Parses the fields of a request, without checking the rules between them.
 pub fn read(request: &Value) -> Result<Request, BadRequest> {
     if !request.is_object() {
         return Err(BadRequest("a request is a JSON object".to_owned())); // serde would also read an array
@@ -102,7 +102,7 @@ pub fn read(request: &Value) -> Result<Request, BadRequest> {
     Request::deserialize(request).map_err(|error| BadRequest(error.to_string()))
 }
 
-/// Whether a rule holds, and the rule.
+/// Whether the request meets a rule, and the message for a request that does not.
 type Rule = (bool, &'static str);
 
 fn rules_for_jobs(request: &Request) -> [Rule; 9] {
@@ -176,13 +176,14 @@ pub(super) fn is_line(text: Option<&str>) -> bool {
     text.is_some_and(|text| !text.trim().is_empty() && !text.contains(char::is_control))
 }
 
-/// Fails with every rule that does not hold.
+/// Fails if any rule is broken, with the messages of all broken rules.
 pub(super) fn require(rules: impl IntoIterator<Item = Rule>) -> Result<(), BadRequest> {
     let broken: Vec<_> = rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule).collect();
     if broken.is_empty() { Ok(()) } else { Err(BadRequest(broken.join("; "))) }
 }
 
-/// A field that does not apply is refused: without it the filter would select more jobs.
+/// Returns the rules for a filter. A field that does not apply to the action is refused, because ignoring it would select more
+/// jobs than the operator meant.
 fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 3] {
     let is_for_waiting = matches!(action, Action::Cancel | Action::RunNow);
     let describes_dead = filter.reason.is_some()

@@ -1,6 +1,7 @@
-//! Lets an operator end the wait of jobs: for their time, for their next attempt, or for their next message.
+//! Lets an operator make jobs due at once, whether they wait for their scheduled time, their next attempt or their next message.
 //!
-//! Each gets a new message, since SQS may hide an old one until the former time and only its receiver could change that.
+//! Each job gets a new message. SQS may be hiding an old message until the job's former time, and only the consumer that received
+//! that message could make it visible sooner.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -12,11 +13,11 @@ use crate::{Error, JobState};
 /// What happened to one job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waking {
-    /// It is due, or would be in a dry run. A pause of its destination still holds it.
+    /// The job is due now, or would be if this were no dry run. It still has to wait if its destination is paused.
     Woken,
-    /// It is running or finished.
+    /// The job is running or finished.
     NotWaiting(JobState),
-    /// Unknown job.
+    /// No job has this id.
     Missing,
 }
 

@@ -1,4 +1,4 @@
-//! Finds the jobs of an order, and locks them unless it is a preview: looking must hold up no consumer and no writer.
+//! Finds the jobs of an order, and locks them. A preview takes no locks, because it must not hold up any consumer or writer.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,24 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// The jobs to change, each once, and those that are left alone, as in [`OrderReport`](super::order::OrderReport).
+/// The ids of the jobs to change, without repetitions, and of the jobs that are left alone. `changed` and `over_limit` mean the
+/// same as in [`OrderReport`](super::order::OrderReport).
 #[derive(Default)]
 pub(super) struct Selected {
     pub job_ids: Vec<String>,
     pub changed: Vec<String>,
     pub over_limit: Vec<String>,
-    /// For a preview's record: when those of its jobs were dismissed or cancelled that it saw so. Comparing with the
-    /// preview's time would miss a cancellation that was made before it and committed after it.
+    /// The `dismissed_at` of each job that a preview saw as dismissed or cancelled, by job id.
+    ///
+    /// The audit log stores it with the preview, so that the confirmation can tell whether a job has been dismissed or cancelled
+    /// since. Comparing with the preview's time would miss a cancellation that was made before the preview and committed after
+    /// it.
     pub dismissed: Option<Value>,
-    /// The record of a redrive's preview also keeps the ids of the duplicates that it saw, for the same reason.
+    /// The ids of the duplicates that the preview of a redrive saw. The audit log stores them for the same reason as `dismissed`.
     pub duplicate_ids: Vec<String>,
 }
 
-/// What a dry run found.
+/// What an earlier dry run found, as read back from the audit log.
 pub(super) struct Preview {
     job_ids: Vec<String>,
     acted_at: DateTime<Utc>,
@@ -85,10 +89,13 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
     })
 }
 
-/// Locks those of the jobs that are still as they were selected, until the transaction ends.
+/// Locks the jobs until the transaction ends, and returns their ids.
 ///
-/// A separate statement changes the jobs. If one statement did both, PostgreSQL would check the constraints
-/// against the row from before the lock, and fail if the job was moved meanwhile.
+/// It leaves out those that no longer qualify: with `must_await_operator`, jobs that are not DEAD, or are STALE or dismissed; and
+/// with `preview`, jobs that were redriven, dismissed or cancelled after that preview.
+///
+/// A separate statement changes the jobs. If one statement did both, PostgreSQL would check the constraints against the version
+/// of the row from before the lock, and fail if another transaction had changed the job meanwhile.
 async fn lock(
     tx: &mut PgConnection,
     job_ids: &[String],
@@ -118,7 +125,7 @@ async fn lock(
     Ok(locked)
 }
 
-/// Removes the jobs that have a [duplicate](copies) which the operator has not seen in the preview.
+/// Removes from `job_ids` each job that has a [duplicate](copies) which the operator has not seen in the preview.
 async fn remove_with_unseen_duplicate(
     tx: &mut PgConnection,
     job_ids: &mut Vec<String>,
@@ -149,7 +156,8 @@ async fn dismissed(tx: &mut PgConnection, job_ids: &[String]) -> Result<Option<V
     Ok(times)
 }
 
-/// What a dry run of `action` would have changed; `None` if there was none. A redrive also marks jobs that are stale.
+/// Returns the jobs that the dry run `action_id` would have changed, or `None` if that id is not a dry run of `action`. For a
+/// redrive they include the stale jobs, because a redrive marks those as STALE.
 pub(super) async fn previewed(
     db: impl PgExecutor<'_>,
     action: Action,

@@ -1,4 +1,4 @@
-//! The requests of `make smoke`, which tries a deployed stack with jobs that have no effect.
+//! The requests of the smoke test (`make smoke`), which checks a deployed stack with jobs that have no effect.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -11,17 +11,18 @@ use crate::fault::FaultPoint;
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
 #[expect(clippy::enum_variant_names, reason = "they are the names of the actions")]
 pub(super) enum SmokeRequest {
-    /// Enqueue jobs for these destinations, and abandon the object `artifacts/RUN`.
+    /// Enqueues test jobs for these destinations. It also records the object `artifacts/RUN` as abandoned, so that the sweeper
+    /// deletes it.
     StartSmoke {
         run: String,
         destinations: Vec<String>,
-        /// The destination whose jobs are not due before `late_seconds`. Until then their messages are in its queue.
+        /// A destination whose test jobs become due only after `late_seconds`. Until then their messages stay in its queue.
         late: Option<String>,
         late_seconds: i32,
     },
-    /// Send a wake-up, and say how many the relay had received before.
+    /// Sends a wake-up to the relay, and returns how many wake-ups the relay had received before.
     WakeSmoke,
-    /// Remove all that is finished.
+    /// Removes the test's finished jobs and the row of its object, and returns how many of the jobs are left.
     EndSmoke { run: String, job_ids: Vec<String> },
 }
 

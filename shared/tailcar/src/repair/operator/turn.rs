@@ -1,16 +1,17 @@
-//! What a job that is parked in its group waits for, as `tailcar_turn_of` has it.
+//! Explains why a parked job has not had its turn yet.
 
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
+/// What a parked job waits for, as the SQL function `tailcar_turn_of` reports it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Turn {
     waits_for: String,
-    /// The id of the job that holds its group.
+    /// The id of the job that blocks the group.
     pub holder: Option<String>,
     holder_state: Option<String>,
     pub until: Option<DateTime<Utc>>,
-    /// Earlier jobs that wait in its group, up to 2,000.
+    /// The number of earlier jobs that wait in the same group. Counting stops at 2,000.
     pub ahead: u64,
 }
 
@@ -25,7 +26,7 @@ impl Turn {
         &self.waits_for
     }
 
-    /// Completes "It waits for".
+    /// Returns a phrase for people that completes the sentence "It waits for …".
     pub fn waits_for(&self) -> &str {
         match self.waits_for.as_str() {
             "pause" => "the end of its group's pause",

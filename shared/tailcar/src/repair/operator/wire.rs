@@ -1,6 +1,7 @@
-//! Requests and reports as they are sent. The command, the pages and `OpenAPI` share these types.
+//! The JSON types of an operator's requests and reports. The command, the console and the `OpenAPI` description share these
+//! types.
 //!
-//! What is absent is not written, since a stack of an earlier release refuses a field that it does not know.
+//! A field that is `None` is not serialized, since a stack of an earlier release refuses a field that it does not know.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +43,7 @@ impl Action {
         }
     }
 
-    /// The outcome of what it changes.
+    /// Returns the outcome under which a report lists the jobs or the destination that this action has changed.
     pub fn done(self) -> Outcome {
         match self {
             Self::Inspect => Outcome::Other,
@@ -101,7 +102,7 @@ pub struct Request {
     pub dry_run: Option<bool>,
 }
 
-/// A script whose variable is unset must not change jobs that it meant to preview.
+/// Refuses `null` for `dry_run`. Otherwise a script whose variable is unset would change the jobs that it meant to preview.
 fn not_null<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<bool>, D::Error> {
     bool::deserialize(field).map(Some)
 }
@@ -175,12 +176,12 @@ impl Report {
         self.result.get(&outcome).map_or(&[], Vec::as_slice)
     }
 
-    /// What it changed.
+    /// Returns the jobs or the destination that the action has changed.
     pub fn done(&self) -> &[Entry] {
         self.with(self.action.done())
     }
 
-    /// What it did not change, by the reason.
+    /// Returns the jobs or the destination that the action has left alone, grouped by the reason.
     pub fn left_alone(&self) -> impl Iterator<Item = (Outcome, &[Entry])> {
         let groups = self.result.iter().map(|(outcome, entries)| (*outcome, entries.as_slice()));
         groups.filter(|(outcome, entries)| *outcome != self.action.done() && !entries.is_empty())

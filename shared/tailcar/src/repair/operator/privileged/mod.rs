@@ -1,7 +1,8 @@
 //! Deleting and copying jobs: the actions that need a [`Permission`], since they erase data or run work with a new payload.
 //!
-//! Each has two steps, a preview and its confirmation. A step is one call of an SQL function, which also writes the audit
-//! log. These actions have their own types, since the released ones in [`wire`](super::wire) cannot grow.
+//! Each action has two steps, a preview and its confirmation. A step is one call of an SQL function, which also writes the audit
+//! log. These actions have their own request and report types, because adding variants or fields to the released types in
+//! [`wire`](super::wire) would be a breaking change.
 
 mod notes;
 mod permission;
@@ -17,7 +18,8 @@ use super::{BadRequest, Error, copies};
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// What both SQL functions return.
+/// The row that `tailcar_delete_jobs` and `tailcar_copy_job` return. `result` has the job ids by outcome, and `facts` has the
+/// details from which `notes` writes its sentences.
 struct Recorded {
     action_id: i64,
     result: Value,
@@ -38,7 +40,7 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) 
     };
     let Recorded { action_id, result, facts } = recorded.map_err(refusal)?;
     if !dry_run {
-        // A deletion may have unblocked a group.
+        // The relay has work now: a copy is a new job, and a deletion may have unblocked an ordered group.
         crate::wake().await;
     }
     info!(action.id = action_id, dry_run, who, "{} ordered", action.as_str());
@@ -107,11 +109,13 @@ async fn copy(
     .await
 }
 
-/// SQLSTATE class 22 is invalid data, and 54001 is JSON that is nested too deeply. Repeating such a request cannot help.
+/// Turns a database error that the request itself has caused into a `BadRequest`, since repeating such a request cannot help.
+///
+/// SQLSTATE class 22 means invalid data, and 54001 means JSON that is nested too deeply.
 fn refusal(error: sqlx::Error) -> Error {
     let refused = error.as_database_error().and_then(|refused| Some((refused.code()?, refused.message())));
     match refused {
-        // Our functions raise this one, with a message for a person.
+        // Tailcar's SQL functions raise this code, with a message that is written for a person.
         Some((code, message)) if code == "22023" => BadRequest(message.to_owned()).into(),
         Some((code, message)) if code.starts_with("22") || code == "54001" => {
             BadRequest(format!("PostgreSQL cannot store the payload: {message}")).into()

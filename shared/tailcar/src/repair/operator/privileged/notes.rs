@@ -1,10 +1,10 @@
-//! The consequences of a deletion or a copy, in the same words for the console and the command.
+//! Explains the consequences of a deletion or a copy to the operator, in the same words for the console and the command.
 
 use serde_json::Value;
 
 use super::{Action, Report};
 
-/// What to know about a job that was left alone.
+/// Advice about the jobs that an action has left alone, by their outcome.
 const ADVICE: [(&str, &str); 5] = [
     (
         "missing",
@@ -16,7 +16,8 @@ const ADVICE: [(&str, &str); 5] = [
     ("stale", "The job's window has been corrected, so a copy would never run."),
 ];
 
-/// `facts` are those that the action's SQL function returned.
+/// Returns the notes for `report`. `facts` are the details that the action's SQL function has returned, and `has_payload` says
+/// whether the request gives a copy a new payload.
 pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<String> {
     let mut notes = match (report.action, facts["copy_id"].as_str(), facts["key"].as_str()) {
         (_, Some(id), Some(key)) => vec![format!("The copy is job {id:.12}, with the key {key}.")],

@@ -1,4 +1,5 @@
-//! Who may delete and copy jobs. Nobody may until a setting says so, except the outbox's owner at the command line.
+//! Decides who may delete and copy jobs. Unless `TAILCAR_DELETE_AND_COPY` is `enabled`, only the outbox's owner may, and only at
+//! the command line.
 
 use sqlx::PgPool;
 
@@ -11,19 +12,22 @@ use crate::repair::operator::{BadRequest, Error};
 #[non_exhaustive]
 pub enum Permission {
     Granted,
-    /// Only if the database user owns the outbox, and so could do the same in SQL.
+    /// Granted only if the database user owns the outbox, and so could do the same in SQL.
     IfOwner,
     Denied,
 }
 
 impl Permission {
-    /// A worker often logs in as the owner, and that says nothing about the people who reach its console.
+    /// Returns the permission for the callers of a function or a worker, which depends only on `TAILCAR_DELETE_AND_COPY`.
+    ///
+    /// Owning the outbox does not count here. A worker often logs in as the owner, and that says nothing about the people who can
+    /// reach its console.
     pub(crate) fn of_host() -> Self {
         let is_enabled = environment("TAILCAR_DELETE_AND_COPY").as_deref() == Some("enabled");
         if is_enabled { Self::Granted } else { Self::Denied }
     }
 
-    /// For a person who runs the command with their own login to the database.
+    /// Returns the permission for a person who runs the command `tailcar` with their own login to the database.
     pub fn of_command() -> Self {
         if Self::of_host() == Self::Granted { Self::Granted } else { Self::IfOwner }
     }

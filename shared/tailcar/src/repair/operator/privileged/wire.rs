@@ -1,4 +1,4 @@
-//! Requests to delete or copy jobs, and their reports, as they are sent.
+//! The JSON types of requests to delete or copy jobs, and of their reports.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::repair::operator::BadRequest;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::request::{is_line, require};
 
-/// Above what the database accepts, since the text may be indented.
+/// The longest text of a payload in a request. This is more than the database accepts, since the text may be indented.
 const TEXT_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ impl Action {
         }
     }
 
-    /// The outcome of the jobs that it applies to.
+    /// Returns the outcome under which a report lists the jobs that this action has deleted or copied.
     pub fn done(self) -> &'static str {
         match self {
             Self::Delete => "deleted",
@@ -39,7 +39,8 @@ impl Action {
     }
 }
 
-/// A request with `job_ids` is a preview. One with `preview` carries that out.
+/// A request to delete or copy jobs. With `job_ids` it asks for a preview, and with `preview` it carries out that earlier
+/// preview.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -48,7 +49,8 @@ pub struct Request {
     pub job_ids: Option<Vec<JobId>>,
     /// The `action_id` of a preview.
     pub preview: Option<i64>,
-    /// A copy's payload, as JSON text so that no number is rounded. Both steps need it, since the audit log keeps only its hash.
+    /// A new payload for a copy, as JSON text so that no number is rounded. Both the preview and its confirmation have to give
+    /// it, since the audit log keeps only its hash.
     pub payload: Option<String>,
     pub why: Option<String>,
     pub who: Option<String>,
@@ -59,7 +61,7 @@ impl Request {
         Self { action, job_ids: None, preview: None, payload: None, why: None, who: None }
     }
 
-    /// `None` if it asks for another action.
+    /// Parses `request`, or returns `None` if its action is neither `delete` nor `copy`.
     pub(crate) fn read(request: &Value) -> Result<Option<Self>, BadRequest> {
         if Action::deserialize(&request["action"]).is_err() {
             return Ok(None);
@@ -87,7 +89,7 @@ impl Request {
                 "why must be text on one line",
             ),
         ])?;
-        // The database's message would not say where the mistake is.
+        // The payload is parsed here, because the database's error would not say where in the JSON the mistake is.
         match payload.as_deref().map(serde_json::from_str::<IgnoredAny>) {
             Some(Err(error)) => Err(BadRequest(format!("payload is not JSON: {error}"))),
             _ => Ok(()),
@@ -100,15 +102,15 @@ impl Request {
 #[non_exhaustive]
 pub struct Report {
     pub action: Action,
-    /// Its row in the audit log.
+    /// The id of the action's row in the audit log.
     pub action_id: i64,
-    /// It is a preview, and nothing was changed.
+    /// Whether the action was a preview, so that nothing was changed.
     pub dry_run: bool,
     /// Job ids by outcome. A copy's own id is under `created`.
     pub result: BTreeMap<String, Vec<String>>,
     /// The consequences, in sentences for a person.
     pub notes: Vec<String>,
-    /// A preview describes its first jobs.
+    /// Descriptions of the first few jobs, which only a preview has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<Value>,
 }
@@ -118,12 +120,12 @@ impl Report {
         self.result.get(outcome).map_or(&[], Vec::as_slice)
     }
 
-    /// The jobs that it deleted or copied.
+    /// Returns the ids of the jobs that the action has deleted or copied.
     pub fn done(&self) -> &[String] {
         self.with(self.action.done())
     }
 
-    /// The other jobs, by the reason.
+    /// Returns the ids of the jobs that the action has left alone, grouped by the reason.
     pub fn left_alone(&self) -> impl Iterator<Item = (&str, &[String])> {
         let groups = self.result.iter().map(|(outcome, job_ids)| (outcome.as_str(), job_ids.as_slice()));
         groups.filter(|(outcome, _)| ![self.action.done(), "created"].contains(outcome))
