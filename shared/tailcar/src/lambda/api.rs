@@ -40,16 +40,18 @@ pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Re
     lambda_http::run(presented(routes, db)).await
 }
 
-/// Comes before the check for locks, which on a cold start would otherwise connect without a login.
+/// Middleware that gets the database login. It runs before the check for locked tables, which on a cold start would otherwise
+/// connect without a login.
 async fn log_in(State(postgres): State<Arc<Postgres>>, request: Request, next: Next) -> Response {
     match postgres.connectable().await {
-        // The login is known, and `wait_until_ready` waits out an outage.
+        // After a database error the login is known all the same, and `wait_until_ready` will wait out the outage.
         Ok(()) | Err(postgres::Error::Database(_)) => next.run(request).await,
         Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
     }
 }
 
-/// Comes after the check for locks, since its own statement might wait for one.
+/// Middleware that waits until the database is available and its schema is new enough. It runs after the check for locked tables,
+/// since its own statement might wait for such a lock.
 async fn wait_until_ready(State(postgres): State<Arc<Postgres>>, request: Request, next: Next) -> Response {
     match postgres.wait_until_ready(TimeLeft::lasting(PAGE_TIME)).await {
         Ok(()) => next.run(request).await,
@@ -57,12 +59,12 @@ async fn wait_until_ready(State(postgres): State<Arc<Postgres>>, request: Reques
     }
 }
 
-/// An operator function: answers people at its URL, and tools that invoke it directly.
+/// An operator function: handles people's requests to its URL, and the requests of tools that invoke it directly.
 ///
-/// With `TAILCAR_FUNCTION=api` it serves the pipeline's pages instead, so that a stack needs no binary for them.
+/// With `TAILCAR_FUNCTION=api` it serves the pipeline's console instead, so that a stack needs no separate binary for that.
 pub async fn operator() -> Result<(), Failed> {
     if function::name().as_deref() == Some("api") {
-        // A search scans two parts of the table at once.
+        // The pool needs two connections, because a search scans two parts of the table at once.
         let ((), _, postgres) = start_with(|()| 2, |_| ()).await?;
         return Box::pin(serve_with(postgres, routes().merge(home()))).await;
     }
@@ -85,7 +87,8 @@ pub async fn operator() -> Result<(), Failed> {
     events(&postgres, run).await
 }
 
-/// In a stack without function URLs the caller writes the whole event, and so can give any name.
+/// Marks the caller's name in `event` as unverified, for the audit log. In a stack without function URLs the caller writes the
+/// whole event, and so can give any name.
 fn mark_unverified(event: &mut Value) {
     for path in ["/who", "/requestContext/authorizer/iam/userArn"] {
         if let Some(Value::String(name)) = event.pointer_mut(path)

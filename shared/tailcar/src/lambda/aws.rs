@@ -1,5 +1,4 @@
-//! AWS clients with short timeouts, so that a missing route shows up as an error and not as the function's
-//! timeout.
+//! AWS clients with short timeouts, so that a missing network route causes an error before the function itself times out.
 //!
 //! ```
 //! # async fn example() -> Result<(), tailcar::Failed> {
@@ -20,29 +19,32 @@ use aws_config::{BehaviorVersion, ConfigLoader, SdkConfig};
 
 use super::http;
 
-/// A call without a VPC endpoint hangs while it connects.
+/// The limit for connecting. In a VPC that lacks an endpoint for the service, a call would otherwise hang at this step.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// One try, including the body of the response.
+/// The limit for one try, including the body of the response.
 const TRY_TIMEOUT: Duration = Duration::from_secs(8);
-/// One call, including its retries.
+/// The limit for one call, including its retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Tries per call; the SDK backs off between them.
+/// The most tries for one call. The SDK backs off between them.
 const TRIES_MAX: u32 = 3;
 
-/// For clients that need other limits or credentials than [`load`] sets.
+/// Returns a configuration loader with Tailcar's HTTP client, for clients that need other limits or credentials than [`load`]
+/// sets.
 pub fn defaults() -> ConfigLoader {
-    // Not `latest`: users build with newer SDKs than the tests do, whose retries and timeouts may differ.
+    // The version is fixed instead of `latest`, because users build with newer SDKs than the tests do, and the default retries
+    // and timeouts of those may differ.
     #[allow(deprecated, reason = "the SDK deprecates each version as soon as there is another")]
     let behavior = BehaviorVersion::v2026_01_12();
     aws_config::defaults(behavior).http_client(http::for_aws())
 }
 
-/// The configuration of all clients, from the environment. `AWS_ENDPOINT_URL` selects a local stack.
+/// Loads the configuration for all clients from the environment. `AWS_ENDPOINT_URL` selects a local stack.
 pub async fn load() -> SdkConfig {
     with_timeouts().load().await
 }
 
-/// The same for a machine that may be outside AWS: the default chain would ask EC2 for a region.
+/// Like [`load`], for a machine that may be outside AWS. It takes the region only from the environment or the profile, whereas
+/// the SDK's default chain would also ask EC2's metadata service.
 pub(crate) async fn load_without_calls() -> SdkConfig {
     let region = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
         .or_else(ProfileFileRegionProvider::new());
@@ -53,7 +55,8 @@ fn with_timeouts() -> ConfigLoader {
     defaults().timeout_config(timeouts()).retry_config(RetryConfig::standard().with_max_attempts(TRIES_MAX))
 }
 
-/// For a handler's own calls, which may take long and must not be repeated for that.
+/// Removes all timeouts except the one for connecting. This is for a handler's own calls, which may take long, and which the SDK
+/// must not repeat just because they do.
 pub(crate) fn without_call_timeouts(config: &SdkConfig) -> SdkConfig {
     config
         .to_builder()
@@ -75,14 +78,14 @@ fn timeouts() -> TimeoutConfig {
         .build()
 }
 
-/// S3. A custom endpoint needs the bucket in the path, since no DNS name exists for it.
+/// Creates a client for S3. With a custom endpoint it puts the bucket in the URL's path, since the bucket has no DNS name there.
 pub fn s3(config: &SdkConfig) -> aws_sdk_s3::Client {
     let path_style = config.endpoint_url().is_some();
     let config = aws_sdk_s3::config::Builder::from(config).force_path_style(path_style).build();
     aws_sdk_s3::Client::from_conf(config)
 }
 
-/// SQS, which needs no setting of its own.
+/// Creates a client for SQS.
 pub fn sqs(config: &SdkConfig) -> aws_sdk_sqs::Client {
     aws_sdk_sqs::Client::new(config)
 }

@@ -1,4 +1,7 @@
-//! The functions of a stack. A `Pipeline` and the `main`s of `serve` both run these.
+//! The bodies of a stack's Lambda functions, which both a `Pipeline` and the separate `main`s in `serve` run.
+//!
+//! Each function first calls `start` or a variant of it, which reads the settings and creates the clients. It then handles
+//! invocations until its sandbox ends, in most cases through `events`.
 
 use std::error::Error;
 use std::sync::Mutex;
@@ -27,7 +30,7 @@ use crate::process::time_left::TimeLeft;
 use crate::repair::dead_letter::DeadLetter;
 use crate::repair::{janitor, reconciler};
 
-/// Of a function that does not know its own.
+/// The function timeout that `events` assumes when it waits for the database, since it does not know the real timeout.
 const USUAL_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The first line of a `main`: starts logging, reads the database settings and whatever `read` adds, and
@@ -36,14 +39,15 @@ pub async fn start<T>(read: impl FnOnce(&mut Reader) -> T) -> Result<(T, SdkConf
     start_with(|_| u32::MAX, read).await
 }
 
-/// For a function that sends one statement after another.
+/// Like `start`, but with a pool of one connection, for a function that sends one statement after another.
 pub(super) async fn start_sequential<T>(
     read: impl FnOnce(&mut Reader) -> T,
 ) -> Result<(T, SdkConfig, Postgres), Failed> {
     start_with(|_| 1, read).await
 }
 
-/// `connections` says how many the function can use at once.
+/// Like `start`, but limits the pool to the number of connections that the function can use at once. `connections` computes that
+/// number from the settings that `read` has returned.
 pub(super) async fn start_with<T>(
     connections: impl FnOnce(&T) -> u32,
     read: impl FnOnce(&mut Reader) -> T,
@@ -61,7 +65,7 @@ where
     F: Future<Output = Result<Value, Failed>>,
 {
     let handle = &handle;
-    // Boxed, or the nested future types exceed the compiler's limit.
+    // The futures are boxed, or their nested types would exceed the compiler's limit.
     let run = service_fn(|event: LambdaEvent<Value>| {
         Box::pin(async move {
             postgres.wait_until_ready(TimeLeft::of(&event.context, USUAL_TIMEOUT)).await.map_err(failed)?;
@@ -101,7 +105,8 @@ pub async fn consume<H: Dispatch, Q: Queue>(
             engine.come_back_soon(&event.payload, time_left).await;
             return Err(failed(error));
         }
-        // After an error the next event tries again.
+        // The consumer has started, so remove the record of any earlier failed start. If that fails, the next invocation tries
+        // again.
         let clear = || start_failure::clear(postgres.pool(), engine.handler().destination());
         let _ = started.get_or_try_init(clear).await;
         engine.consume(event.payload, time_left).await.map_err(failed)
@@ -120,7 +125,8 @@ pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
     events(&postgres, decide).await
 }
 
-/// A reconciler that does `first` in each run. If that fails it still reconciles, but leaves no heartbeat.
+/// Runs a reconciler that calls `first` at the beginning of each invocation. If `first` fails, the invocation still reconciles,
+/// but then fails and publishes no heartbeat metric.
 pub(crate) async fn reconciler(
     first: impl AsyncFn(&PgPool) -> Result<(), crate::Error>,
 ) -> Result<(), Failed> {
@@ -166,7 +172,7 @@ pub async fn sweeper() -> Result<(), Failed> {
     events(&postgres, run).await
 }
 
-/// A monitor that also publishes the pipeline's own gauges, which `own` reads.
+/// A monitor that also publishes the pipeline's own gauges. It calls `own` in each invocation to read them.
 pub async fn monitor_with(
     job_types: &[JobType],
     own: impl AsyncFn(&PgPool) -> Result<Vec<Line>, crate::Error>,
@@ -194,7 +200,8 @@ async fn serve_monitor(
     events(&postgres, run).await
 }
 
-/// Serves a function that a schedule invokes: returns the report of `run` and leaves a heartbeat.
+/// Serves a function that a schedule invokes. Each invocation calls `run`, and if that succeeds, publishes the heartbeat metric
+/// for `name` and returns the report.
 async fn scheduled<R: Serialize, E: Error + 'static>(
     postgres: &Postgres,
     name: &'static str,

@@ -12,14 +12,14 @@ use aws_smithy_http_client::Builder;
 use aws_smithy_http_client::tls::Provider;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 
-/// The client for the AWS SDK.
+/// Returns the HTTP client for the AWS SDK.
 pub fn for_aws() -> SharedHttpClient {
     Builder::new().tls_provider(Provider::Rustls(CryptoMode::Ring)).build_https()
 }
 
-/// The client for everything else.
+/// Returns a builder for an HTTP client, for all requests that do not go through the AWS SDK.
 pub fn client() -> reqwest::ClientBuilder {
-    // Fails only when a provider is already installed, which is fine.
+    // Installing ring as the default provider fails only if a provider is installed already, which is fine.
     #[allow(
         deprecated,
         reason = "for its lack of post-quantum algorithms, but the AWS SDK and sqlx use it too"

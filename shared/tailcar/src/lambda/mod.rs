@@ -1,6 +1,7 @@
-//! All that needs AWS: clients, logins, SQS, the Lambda runtime, and the functions of a stack.
+//! Everything that needs AWS: the SDK's clients, database logins, SQS, the Lambda runtime, and the functions of a stack.
 //!
-//! A [`Pipeline`](crate::Pipeline) needs none of it. A function that you assemble yourself can use the same clients:
+//! If you use a [`Pipeline`](crate::Pipeline), you need not call anything here. A function that you assemble yourself can use the
+//! same clients as Tailcar:
 //!
 //! ```no_run
 //! # async fn example() {

@@ -1,7 +1,7 @@
-//! The monitor: publishes gauges once a minute, also when they are zero.
+//! The monitor publishes the gauges that the alarms watch. It does so once a minute, even for gauges that are zero.
 //!
-//! It only reads. If one source fails, the other gauges are still published; the run then fails and leaves no
-//! heartbeat. The caller may add gauges of its own.
+//! The monitor only reads. If the depth of a dead-letter queue cannot be read, the other gauges are still published, but the run
+//! then fails and publishes no heartbeat. The caller may add gauges of its own.
 
 use std::collections::BTreeMap;
 
@@ -19,13 +19,14 @@ pub enum Error {
     /// The database is unreachable. Nothing was published.
     #[error("the gauges could not be read")]
     Database(#[from] crate::Error),
-    /// All other gauges were published. The next run tries again.
+    /// The dead-letter queues of these destinations could not be read. All other gauges were published, and the next run tries
+    /// again.
     #[error("the depth of the dead-letter queues of {0} is unknown")]
     Depth(String),
 }
 
-/// Reads all gauges and publishes them with a heartbeat. `queues` has the dead-letter queue of each
-/// destination; `own` has the caller's gauges.
+/// Reads all gauges, publishes them with a heartbeat, and returns the number of metric lines. `queues` has the dead-letter queue
+/// of each destination, and `own` has the caller's gauges.
 pub async fn run(db: &PgPool, queues: &BTreeMap<String, SqsQueue>, own: Vec<Line>) -> Result<usize, Error> {
     let (depths, unknown) = depths(queues).await;
     let gauges = Gauges::read(db, queues.keys().cloned().collect(), depths).await?;
@@ -39,7 +40,7 @@ pub async fn run(db: &PgPool, queues: &BTreeMap<String, SqsQueue>, own: Vec<Line
     Ok(count)
 }
 
-/// The known depths, and the destinations whose queue could not be read.
+/// Returns the number of messages in each destination's queue, and separately the destinations whose queue could not be read.
 async fn depths(queues: &BTreeMap<String, SqsQueue>) -> (BTreeMap<String, u64>, Vec<String>) {
     let asked =
         queues.iter().map(|(destination, queue)| async move { (destination.clone(), queue.depth().await) });

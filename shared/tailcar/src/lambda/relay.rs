@@ -1,4 +1,5 @@
-//! The relay as a function. A schedule invokes it and, with `Profile=on-demand`, a queue of wake-ups.
+//! Runs the relay as a Lambda function. A schedule invokes it, and with `Profile=on-demand` so do the messages in a queue of
+//! wake-ups.
 
 use std::collections::BTreeSet;
 
@@ -23,11 +24,12 @@ pub(crate) async fn serve(
     let read = |env: &mut Reader| {
         let timeout = env.timeout();
         let settings = adjust(Settings::read(env, &destinations(job_types), timeout));
-        // A relay that does not linger leaves when nothing is due anyway.
+        // The on-demand mode only decides how long the relay stays. Without a linger time it exits as soon as nothing is due, so
+        // it does not need that mode.
         let queue_url = env.optional(wake::VARIABLE).filter(|_| !settings.linger.is_zero());
         (timeout, settings, queue_url.map(|url| OnDemand::new(url, for_workers.iter().cloned().collect())))
     };
-    // One for each lane, and one that watches the outbox.
+    // The relay needs a connection for each lane, and one more to poll the outbox.
     let connections =
         |(_, settings, _): &(_, Settings, _)| u32::try_from(settings.queues.len() + 1).unwrap_or(u32::MAX);
     let ((timeout, settings, on_demand), aws, postgres) = start_with(connections, read).await?;
@@ -46,7 +48,8 @@ pub(crate) async fn serve(
         };
         relay::count(&report);
         let report = serde_json::to_value(report.map_err(failed)?)?;
-        // Wake-ups must not hide that the schedule, which makes up for lost ones, has stopped.
+        // Only a scheduled run publishes the heartbeat. The schedule makes up for lost wake-ups, so the alarm has to fire if it
+        // stops, even while wake-ups still invoke the relay.
         if is_scheduled {
             metrics::heartbeat("relay");
         }
@@ -55,7 +58,7 @@ pub(crate) async fn serve(
     lambda_runtime::run(service_fn(|event| Box::pin(run(event)))).await
 }
 
-/// Nothing else of a message is read, so any will do.
+/// Returns the ids of the SQS messages in `event`. Their bodies are not read, so any message counts as a wake-up.
 fn message_ids(event: &Value) -> Vec<String> {
     let records = event["Records"].as_array().into_iter().flatten();
     records.filter_map(|record| record["messageId"].as_str()).map(str::to_owned).collect()

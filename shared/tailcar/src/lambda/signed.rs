@@ -1,5 +1,5 @@
-//! Signs requests with the caller's AWS credentials: to functions' URLs, and to services that we call too rarely
-//! for an SDK crate.
+//! An HTTP client that signs its requests with the caller's AWS credentials. It is used for the URLs of functions, and for AWS
+//! services that Tailcar calls too rarely to justify their SDK crates.
 
 use std::time::{Duration, SystemTime};
 
@@ -10,9 +10,9 @@ use aws_sigv4::http_request::{self, SignableBody, SignableRequest, SigningError,
 use aws_sigv4::sign::v4;
 use reqwest::Method;
 
-/// Longer than any function of the stack may run.
+/// How long to wait for a response. No function of a stack may run longer than this.
 const ANSWER_WITHIN: Duration = Duration::from_mins(15);
-/// Without a route, connecting would take minutes to fail.
+/// How long connecting may take. Without this limit, a missing network route would take minutes to cause an error.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
@@ -31,9 +31,9 @@ pub enum Error {
 pub struct Request<'a> {
     /// The service's name in signatures.
     pub service: &'a str,
-    /// Including the leading `/`.
+    /// The path of the URL, including the leading `/`.
     pub path: &'a str,
-    /// Including the content type.
+    /// The request's headers, which have to include the content type.
     pub headers: &'a [(&'a str, &'a str)],
     pub body: &'a str,
 }
@@ -47,7 +47,8 @@ pub struct Client {
 
 impl Client {
     pub fn new(config: &SdkConfig, endpoint: &str) -> Result<Self, Error> {
-        // A signature holds for one address, so a redirect is the browser's to follow.
+        // Redirects are not followed, because a signature is valid for only one URL. If the request came from a browser, the
+        // browser follows the redirect itself.
         let http = super::http::client()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_WITHIN)
@@ -75,7 +76,7 @@ impl Client {
         Ok(signed.send().await?)
     }
 
-    /// The headers that sign the request.
+    /// Returns the headers that carry the request's signature.
     async fn signature(
         &self,
         method: &Method,

@@ -1,6 +1,7 @@
-//! A consumer's start: makes a failure heard.
+//! Reports that a consumer has failed to start, both as a metric for the alarm and in the database for the console.
 //!
-//! A consumer that cannot start fails no attempt, so its jobs would only grow old.
+//! A consumer that cannot start claims no job, so no attempt fails. Without this report, the only sign would be that its jobs
+//! grow old.
 
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -17,10 +18,13 @@ use crate::process::settings::{self, Reader};
 use crate::process::telemetry::{Chain, panic_message};
 use crate::process::{Failed, function};
 
-/// Lambda gives a start ten seconds at first.
+/// How long recording a failure in the database may take. It has to fit into the ten seconds that Lambda allows for its first try
+/// at starting a function.
 const REPORT_TIME: Duration = Duration::from_secs(5);
 
-/// Runs a step of the start. Reports an error, a panic, or that Lambda is about to end it after `function_timeout`.
+/// Runs one step of a consumer's start, and reports if the step returns an error or panics.
+///
+/// It also reports a step that is still running shortly before `function_timeout`, when Lambda is about to end the process.
 pub(super) async fn watch<T>(
     step: impl Future<Output = Result<T, Failed>>,
     function_timeout: Duration,
@@ -41,12 +45,14 @@ pub(super) async fn watch<T>(
     ended
 }
 
-/// Fires the alarm at once, also if the database cannot be told.
+/// Publishes the metric that fires the alarm at once. The metric goes to the log, so this works even if the database is
+/// unavailable.
 pub(super) fn count_failure() {
     Line::stack().count("FailingDestinations", 1).emit();
 }
 
-/// Needs only the database's settings, since any other may be what is wrong.
+/// Records `error` in the database as the reason why this consumer has not started. It reads only the database's settings, since
+/// any other setting may be the cause of the failure.
 async fn report(error: &str) {
     let function = function::name().unwrap_or_default();
     let Some(destination) = function.strip_suffix("-consumer") else { return };

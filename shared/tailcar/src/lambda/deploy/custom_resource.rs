@@ -1,8 +1,9 @@
-//! The schema as a CloudFormation resource. Always responds: CloudFormation would otherwise wait for an hour.
+//! Makes the database schema a custom resource of CloudFormation. The migrator responds to every request, even after a failure,
+//! since CloudFormation would otherwise wait for an hour.
 //!
-//! Create and update both migrate. Delete does nothing, since data outlives a stack. CloudFormation requests
-//! an update when a property changes, so the template passes one that follows the code. When an update is
-//! rolled back, the older release succeeds on the newer schema.
+//! The requests `Create` and `Update` both migrate. `Delete` does nothing, since the data outlives a stack. CloudFormation
+//! requests an update only when a property changes, so the template passes a property that changes with the code. When an update
+//! is rolled back, the migrator of the older release succeeds on the newer schema.
 
 use std::time::Duration;
 
@@ -17,9 +18,9 @@ use crate::process::settings::environment;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// Always the same: if it changed, CloudFormation would delete the old resource.
+/// The resource's physical id. It is always the same, because CloudFormation would delete the old resource if the id changed.
 const PHYSICAL_ID: &str = "tailcar-schema";
-/// A response may have 4,096 bytes.
+/// The most characters of the reason for a failure, since a whole response may have only 4,096 bytes.
 const REASON_MAX: usize = 1_000;
 /// How often to try sending the response.
 const TRIES: u32 = 3;
@@ -31,13 +32,14 @@ const URL_AS_NAME: &str =
 /// Why CloudFormation did not get a response.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Has a `RequestType`, but not the fields needed for a response.
+    /// The event has a `RequestType`, but lacks the fields that a response needs.
     #[error("the event is not a valid CloudFormation request")]
     Event(#[source] serde_json::Error),
-    /// Whoever may invoke the migrator could otherwise make it send requests inside the VPC.
+    /// The response would not go to CloudFormation. Without this check, whoever may invoke the migrator could make it send
+    /// requests inside the VPC.
     #[error("the event's ResponseURL is not one of CloudFormation")]
     ForeignUrl,
-    /// In a private subnet, this needs the S3 gateway endpoint.
+    /// Sending the response has failed. From a private subnet, it needs the gateway endpoint for S3.
     #[error("the response did not reach CloudFormation")]
     Answer(#[source] reqwest::Error),
 }
@@ -59,7 +61,7 @@ pub struct CloudFormationRequest {
 }
 
 impl CloudFormationRequest {
-    /// `None` if the event is not from CloudFormation.
+    /// Parses `event`, or returns `None` if it is not from CloudFormation.
     pub fn parse(event: &Value) -> Result<Option<Self>, Error> {
         if event.get("RequestType").is_none() {
             return Ok(None);
@@ -73,10 +75,12 @@ impl CloudFormationRequest {
         }
     }
 
-    /// Whether this deploy gives the database a name that `is_wrong`. A stack that already runs with one may go on, which a
-    /// rule in the template could not allow.
+    /// Whether this deploy changes the database's name to one that `is_wrong`.
+    ///
+    /// A stack that already runs with such a name may keep it. That is why the check is made here: a rule in the template could
+    /// not allow that exception.
     fn has_new_name(&self, is_wrong: fn(&str) -> bool) -> bool {
-        // `Database` lists the secret, the host and the name.
+        // The property `Database` is a list of the secret, the host and the database's name.
         let has = |properties: &Value| properties["Database"][2].as_str().is_some_and(is_wrong);
         has(&self.resource_properties) && !has(&self.old_resource_properties)
     }
@@ -89,7 +93,7 @@ impl CloudFormationRequest {
         } else if self.request_type == "Create" {
             Change::Create
         } else if old["Database"] != new["Database"] {
-            // The templates of releases without a record lack this property.
+            // The templates of releases that did not record their stack lack the property `ShareOutbox`.
             let keeps_record = [old, new].iter().all(|properties| properties.get("ShareOutbox").is_some());
             if keeps_record { Change::Database } else { Change::DatabaseAndRelease }
         } else if old["ShareOutbox"] == "true" {
@@ -115,7 +119,8 @@ impl CloudFormationRequest {
     }
 }
 
-/// CloudFormation takes responses in buckets of its own, named in the host or in the path.
+/// Whether `url` looks like one of the S3 buckets in which CloudFormation receives responses. The bucket's name is either in the
+/// host or in the path.
 fn is_cloudformation(url: &str) -> bool {
     let Ok(url) = url::Url::parse(url) else { return false };
     let host = url.host_str().unwrap_or_default();
@@ -162,11 +167,11 @@ async fn carry_out(
     migration: &Migration<'_>,
     time_left: TimeLeft,
 ) -> Result<Value, String> {
-    // With an empty name the secret would choose the database.
+    // With an empty name, the migrator would use whichever database the secret names.
     if migration.plan.tables == Tables::OwnSchema && request.has_new_name(|name| name.trim().is_empty()) {
         return Err(NO_NAME.to_owned());
     }
-    // The stack's outputs would show its password.
+    // The stack's outputs show the database's name, so they would reveal the password in such a URL.
     if request.has_new_name(|name| name.contains("://")) {
         return Err(URL_AS_NAME.to_owned());
     }
@@ -180,14 +185,15 @@ async fn carry_out(
         })),
         Err(error) => {
             warn!(error = %Chain(&error), "the schema is not up to date");
-            // The next deploy will find the database, and say nothing.
+            // If this deploy has created the database, the error has to say so. The next deploy will find that the database
+            // exists, and will not mention it.
             let creation = migration.creation().map(|creation| format!("{creation}; then "));
             Err(format!("{}{}", creation.unwrap_or_default(), Chain(&error)))
         }
     }
 }
 
-/// Sends no content type, since the URL is signed without one.
+/// Sends the response to CloudFormation. The request has no content type, since its URL was signed without one.
 async fn send(request: &CloudFormationRequest, answer: &Value) -> Result<(), Error> {
     let client = crate::lambda::http::client().timeout(TRY_TIMEOUT).build().map_err(Error::Answer)?;
     let mut tries = 0;

@@ -1,11 +1,13 @@
 //! Lets handlers use the service's tables, in a cluster that the stack has created.
 //!
-//! There the functions always have their own users, and nobody could have granted them anything before the deploy.
+//! In such a cluster the functions always log in as their own database users, and nobody could have granted those users any
+//! permissions before the deploy.
 
 use sqlx::PgPool;
 
-/// Covers what the current user creates from now on. Migrations of the outbox revoke default privileges from their own
-/// tables, so the consumer gains nothing there.
+/// Lets the consumer's role use all schemas, sequences and tables that the current user creates from now on.
+///
+/// The outbox's migrations revoke default privileges from their own tables, so the consumer gains no permissions on those.
 pub async fn grant_to_consumer(db: &PgPool) -> Result<(), crate::Error> {
     sqlx::raw_sql(
         r"

@@ -7,20 +7,22 @@ use crate::lambda::postgres::settings::{Access, Database};
 use crate::lambda::postgres::{Error, Postgres};
 
 pub struct FunctionLogin {
-    /// The migrator's, from which theirs differ only in the following.
+    /// The migrator's own database settings. Those of the other functions differ from them only by `secret` and `pooler`.
     pub settings: Database,
-    /// `None`: they log in by IAM.
+    /// The ARN of the other functions' secret, or `None` if they log in by IAM.
     pub secret: Option<String>,
     pub pooler: Option<String>,
     pub aws: SdkConfig,
 }
 
 impl FunctionLogin {
-    /// Starts as a function does. Keeps nothing, since the secret may be corrected before the next deploy.
+    /// Logs in and checks the schema, as one of the other functions would. Nothing is cached between calls, since somebody may
+    /// correct the secret before the next deploy.
     pub async fn check(&self, owner: &PgConnectOptions, role_prefix: &str) -> Result<(), Error> {
         let settings = Database { access: self.access(owner, role_prefix), ..self.settings.clone() };
         let function = Postgres::new(&settings, &self.aws)?;
-        // A pooler can let the stack's security group in only after the first deploy has created it.
+        // With a pooler, the login is only fetched and not tried. The pooler can allow connections from the stack's security
+        // group only after the first deploy has created that group.
         let checked =
             if self.pooler.is_some() { function.connectable().await } else { function.ready().await };
         function.pool().close().await;
@@ -33,7 +35,8 @@ impl FunctionLogin {
                 Access::Secret { arn, host: self.pooler.clone().or(host), port, name }
             }
             (Some(_), access) => access,
-            // The monitor's stands for all: they are created together, and it can write nothing.
+            // Only the monitor's login is tried. It stands for all logins, since they are created together, and it cannot write
+            // anything.
             (None, _) => Access::Iam {
                 user: format!("{role_prefix}monitor_login"),
                 host: owner.get_host().to_owned(),

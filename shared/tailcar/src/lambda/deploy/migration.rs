@@ -16,26 +16,28 @@ use crate::lambda::postgres::{self, Postgres, SecretError};
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// Kept back to report a timeout.
+/// The time that is reserved at the end of an invocation to report a timeout.
 const TIME_TO_REPORT: Duration = Duration::from_secs(5);
-/// A paused database takes time to wake up, and a new permission or security group rule to take effect.
+/// How long a deploy retries transient errors. A paused database takes time to wake up, and a new permission or security group
+/// rule takes time to have an effect.
 const RETRY_FOR: Duration = Duration::from_mins(2);
-/// A new cluster can be reported as available before its writer is, and a failed deploy would delete it.
+/// Replaces `RETRY_FOR` if the stack has created the cluster. A new cluster can be reported as available before its writer is,
+/// and a failed deploy would delete the cluster.
 const RETRY_CLUSTER_FOR: Duration = Duration::from_mins(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// An attempt needs this long to fail with its own error instead of a timeout.
+/// The time that has to be left for another attempt. With less, the attempt would report a timeout instead of its real error.
 const ATTEMPT: Duration = Duration::from_secs(30);
 const CREATED: &str = "did not exist, so the migrator created it";
 const ABORTS: &str = "a job that panics ends its whole batch: set panic = \"unwind\" in [profile.release]";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The other functions would not start with it, or would take the jobs of another stack.
+    /// The other functions would not start with this configuration, or would take the jobs of another stack.
     #[error("the configuration cannot be used")]
     Configuration { source: crate::Failed, is_temporary: bool },
     #[error("the template does not fit the code: {0}. Run `tailcar init`, then build and deploy again")]
     Template(String),
-    /// Nothing was changed.
+    /// The migrator could not log in, so nothing was changed.
     #[error("the database cannot be reached")]
     Database(#[from] postgres::Error),
     /// A migration failed; earlier ones stay applied.
@@ -51,7 +53,7 @@ pub enum Error {
     OtherPipeline,
     #[error("the migrator panicked")]
     Panicked,
-    /// Call again, with a longer timeout if necessary. An index build goes on meanwhile.
+    /// Invoke the migrator again, with a longer timeout if necessary. An index that is being built keeps building meanwhile.
     #[error("the migrations take longer than this function may run")]
     OutOfTime,
 }
@@ -86,18 +88,18 @@ pub struct Migrated {
     pub applied: Vec<String>,
     /// The highest number of an applied migration. A newer release may have applied some that this one does not know.
     pub version: i64,
-    /// What a person should look at.
+    /// Warnings that a person should read.
     pub warnings: Vec<String>,
     /// The pipeline's own migrations that this run applied.
     pub own: Vec<String>,
     /// What the names of the installation's roles begin with.
     pub role_prefix: String,
-    /// The database's name and address, and whether it was missing: a misspelt name shows in no other way.
+    /// The database's name and address, and whether the migrator had to create it. That is the only sign of a misspelt name.
     pub database: String,
 }
 
 impl Migrated {
-    /// The result of a direct call, also sent to CloudFormation.
+    /// Returns the response to a direct invocation of the migrator.
     pub fn to_json(&self) -> Value {
         let hash = migrate::schema_hash();
         json!({
@@ -114,19 +116,22 @@ pub struct Migration<'a> {
     /// The template's JSON of [`Needs`](super::Needs).
     pub template: Option<String>,
     pub logins: bool,
-    /// If the other functions have a login of their own.
+    /// The login to try in a deploy, if the other functions do not use the migrator's.
     pub function_login: Option<FunctionLogin>,
     /// In a VPC, the database port that the stack's security groups open.
     pub open_port: Option<u16>,
     /// Whether the stack has created the database's server.
     pub is_stacks_cluster: bool,
-    /// Whether an attempt at the current request has created the database, which the next attempt cannot tell.
+    /// Whether an attempt at the current request has created the database. It is kept here, because a later attempt would only
+    /// see that the database exists.
     pub has_created: Cell<bool>,
 }
 
 impl Migration<'_> {
-    /// For a deploy: checks the template, the configuration, the outbox's stack and the functions' login too, and
-    /// retries temporary errors for some minutes.
+    /// Migrates as part of a deploy.
+    ///
+    /// Unlike `run`, it also checks the template, the configuration, that no other stack runs the outbox, and the functions'
+    /// login. It retries transient errors for some minutes.
     pub async fn run_in_deploy(&self, stack: Stack<'_>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.has_created.set(false);
         let begun = Instant::now();
@@ -165,7 +170,9 @@ impl Migration<'_> {
         Ok(migrated)
     }
 
-    /// Blames the port only once a connection has timed out: somebody may have opened it by hand.
+    /// Turns a connection timeout into `PortClosed` if the database's port is not the one that the stack opens.
+    ///
+    /// The ports are not compared in advance, because somebody may have opened the database's port by hand.
     fn explain(&self, error: Error) -> Error {
         let port = self.database.pool().connect_options().get_port();
         match self.open_port {
@@ -182,7 +189,7 @@ impl Migration<'_> {
         self.attempt(None, time_left).await
     }
 
-    /// What to tell a person if the last request has created the database.
+    /// Returns a notice for a person if the last request has created the database.
     pub fn creation(&self) -> Option<String> {
         self.has_created.get().then(|| format!("the database {} {CREATED}", self.address()))
     }

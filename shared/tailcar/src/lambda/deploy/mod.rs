@@ -1,7 +1,10 @@
-//! The migrator function, which a deploy runs before it updates any other.
+//! The migrator function, which a deploy runs before it updates any other function.
 //!
-//! It fails the deploy with the reason if it cannot start, the template does not fit the code, another stack runs
-//! the outbox, the schema cannot be brought up to date, or the other functions could not log in.
+//! The migrator fails the deploy, and gives the reason, if it cannot start, the template does not fit the code, another stack
+//! runs the outbox, the schema cannot be brought up to date, or the other functions could not log in.
+//!
+//! `custom_resource` reads CloudFormation's request and sends the response, and `migration` does the work in between. It uses
+//! `needs` to check the template, `ownership` to check for another stack, and `function_login` to try the other functions' login.
 
 mod custom_resource;
 mod default_privileges;
@@ -30,7 +33,8 @@ use crate::process::settings::{Reader, environment};
 use crate::process::telemetry::{self, Chain, failed};
 use crate::process::time_left::TimeLeft;
 
-/// A deploy does not connect to the pooler, so nothing else would notice.
+/// The error for a `PoolerHost` that is a URL. A deploy does not connect to the pooler, so no other check would find this
+/// mistake.
 const URL_AS_POOLER: &str =
     "PoolerHost is a URL: give only the host, and change the password if the URL has one";
 
@@ -41,20 +45,20 @@ pub struct Plan<'a> {
     pub own: Option<&'a Migrator>,
     /// What the code needs, to be compared with the template's `TAILCAR_PIPELINE`.
     pub needs: Option<Needs>,
-    /// Those of a `Pipeline`.
+    /// The job types and limits that a `Pipeline` declares. The migrator adds those that the database lacks.
     pub declarations: Declarations,
-    /// Anything else that has to hold in a deploy.
+    /// A further check of the pipeline's own. It runs before the migrations, and its error fails the deploy.
     pub check: Option<fn() -> Check>,
 }
 
 pub type Check = LocalBoxFuture<'static, Result<(), Error>>;
 
-/// Where a new outbox goes.
+/// Where the migrator creates the tables of a new outbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tables {
     OwnSchema,
     Shared,
-    /// Shared, and an existing outbox without the market's tables is refused.
+    /// Like `Shared`, but an existing outbox that lacks the market's tables is refused.
     Market,
 }
 
@@ -64,7 +68,8 @@ impl Plan<'_> {
     }
 }
 
-/// Serves CloudFormation's requests, and direct calls with any other event.
+/// Serves CloudFormation's requests. Any other event counts as a direct invocation, which migrates without the checks of a
+/// deploy.
 pub async fn serve(plan: Plan<'_>) -> Result<(), Failed> {
     let (migration, timeout) = match Box::pin(start(plan)).await {
         Ok(started) => started,
@@ -82,8 +87,10 @@ pub async fn serve(plan: Plan<'_>) -> Result<(), Failed> {
     lambda_runtime::run(service_fn(|event| Box::pin(handle(event)))).await
 }
 
-/// Serves a migrator that cannot start. If it exited, a deploy would wait for its response until it timed out, and
-/// the rollback would delete the only log with the cause.
+/// Responds to each request with the reason why the migrator cannot start.
+///
+/// If the migrator exited instead, a deploy would wait for its response until it timed out, and the rollback would delete the
+/// only log that has the cause.
 pub(crate) async fn serve_failure(cause: Failed) -> Result<(), Failed> {
     if environment("AWS_LAMBDA_RUNTIME_API").is_none() {
         return Err(cause);

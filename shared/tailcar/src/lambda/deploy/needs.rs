@@ -1,4 +1,5 @@
-//! What a pipeline needs of its stack. `tailcar init` makes a template from it, and a deploy compares the two.
+//! What a pipeline needs of its stack. `tailcar init` makes a template from these needs, and a deploy checks that the template
+//! still fits the code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::JobType;
 
-/// Leaves room for deliveries that are no attempt; the most is the limit of SQS.
+/// The lowest and the highest `maxReceiveCount` of a queue. The lowest leaves room for deliveries that do not count as attempts,
+/// and the highest is the limit of SQS.
 const RECEIVES: (i32, i32) = (20, 1_000);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +24,7 @@ pub struct Needs {
 pub struct Destination {
     /// The queue's `maxReceiveCount`.
     max_receives: i32,
-    /// It has no consumer function.
+    /// Whether workers run the destination's jobs, so that it has no consumer function.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub for_workers: bool,
 }
@@ -44,7 +46,8 @@ impl Needs {
         self
     }
 
-    /// Fails with each difference from the JSON in a template.
+    /// Compares these needs with `template`, which is the JSON of the needs that the template was made from. The error names each
+    /// difference.
     pub(super) fn compare(&self, template: &str) -> Result<(), String> {
         let template: Self =
             serde_json::from_str(template).map_err(|error| format!("TAILCAR_PIPELINE: {error}"))?;

@@ -1,7 +1,9 @@
-//! One stack for each outbox: a second one would run the first one's jobs, and give up those that it does not know.
+//! Makes sure that only one stack runs an outbox. A second stack would run the jobs of the first, and give up on those that it
+//! does not know.
 //!
-//! The record alone cannot decide, since a deletion never reaches the migrator and a restored copy carries the record.
-//! So a stack that is new to an outbox waits until no relay has run for five minutes, and is refused if one runs meanwhile.
+//! Each deploy records its stack in the database. That record alone cannot show whether another stack still runs the outbox,
+//! since deleting a stack does not update the record, and a restored copy of the database contains it too. So a stack that is new
+//! to an outbox waits until no relay has run for five minutes, and is refused if a relay runs meanwhile.
 
 use std::time::Duration;
 
@@ -16,9 +18,9 @@ use crate::process::time_left::TimeLeft;
 /// A stack whose relay has missed five scheduled runs is taken to be gone.
 const SILENCE: Duration = Duration::from_mins(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// What a wait has to leave of the invocation.
+/// The time that has to be left of the invocation after the wait, for the migrations.
 const TIME_TO_MIGRATE: Duration = Duration::from_secs(30);
-/// Each conflict means that another deploy has recorded its stack meanwhile.
+/// The most tries at recording a stack. A try fails only if another deploy has recorded its own stack meanwhile.
 const CONFLICTS_MAX: usize = 10;
 const CONTENDED: &str =
     "this stack could not be recorded in the outbox: deploy again when no other deploy uses this database";
@@ -29,9 +31,10 @@ const UNRECORDED: &str = "a stack of an earlier release";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Create,
-    /// An update of the database's parameters, or its rollback. They may still lead to the same database.
+    /// An update of the stack's database parameters, or the rollback of such an update. The new parameters may still lead to the
+    /// same database.
     Database,
-    /// The same, together with an upgrade from a release that kept no record.
+    /// Like `Database`, but together with an upgrade from a release that did not record its stack.
     DatabaseAndRelease,
     /// Any deploy with `ShareOutbox: true`.
     Share,
@@ -43,12 +46,13 @@ pub enum Change {
 /// The stack that is being deployed.
 #[derive(Clone, Copy, Debug)]
 pub struct Stack<'a> {
-    /// `arn:PARTITION:cloudformation:REGION:ACCOUNT:stack/NAME/UUID`.
+    /// The stack's id, which has the form `arn:PARTITION:cloudformation:REGION:ACCOUNT:stack/NAME/UUID`.
     pub id: &'a str,
     pub change: Change,
 }
 
-/// A stack's permission to use the outbox, for as long as the record stays `old`.
+/// A stack's permission to use the outbox. It is valid as long as the recorded stack ids are still `old`, and `record` replaces
+/// them with `new`.
 #[derive(Debug)]
 pub struct Admission<'a> {
     stack: Stack<'a>,
@@ -57,7 +61,8 @@ pub struct Admission<'a> {
 }
 
 impl<'a> Stack<'a> {
-    /// Fails if another stack runs the outbox. It writes nothing, and holds no lock while it waits.
+    /// Checks that this stack may use the outbox, which can take five minutes, and fails if another stack runs it. The check
+    /// writes nothing, and holds no lock while it waits.
     pub async fn admit(self, db: &PgPool, time_left: TimeLeft) -> Result<Admission<'a>, Error> {
         let mut record = stacks::read(db).await?;
         let is_recorded = record.stacks.iter().any(|id| id == self.id);
@@ -67,7 +72,7 @@ impl<'a> Stack<'a> {
             }
             Change::Share | Change::Other => record.stacks.clone(),
             Change::Database | Change::DatabaseAndRelease if is_recorded => record.stacks.clone(),
-            // The relay that runs may be this stack's own.
+            // The earlier release did not record this stack, so a running relay may be its own, and is no reason to refuse it.
             Change::DatabaseAndRelease if record.stacks.is_empty() => Vec::new(),
             Change::StopSharing => Vec::new(),
             Change::Create | Change::Database | Change::DatabaseAndRelease => {
@@ -83,14 +88,16 @@ impl<'a> Stack<'a> {
         Ok(Admission { stack: self, old: record.stacks, new })
     }
 
-    /// CloudFormation reuses a name in an account and region only after a deletion, so such stacks are certainly gone.
+    /// Whether there are recorded stacks, and all have this stack's name, account and region. CloudFormation reuses a name there
+    /// only after a deletion, so such stacks are certainly gone.
     fn has_name_of_all(self, ids: &[String]) -> bool {
         !ids.is_empty() && ids.iter().all(|id| describe(id) == describe(self.id))
     }
 }
 
 impl Admission<'_> {
-    /// Needs this release's schema. Of two stacks that were admitted at once, the second is checked again.
+    /// Records the stack in the database, which has to have this release's schema by now. If two stacks were admitted at the same
+    /// time, the second finds that the record has changed, and is checked again.
     pub async fn record(mut self, db: &PgPool, time_left: TimeLeft) -> Result<(), Error> {
         for _ in 0..CONFLICTS_MAX {
             match stacks::replace(db, &self.old, &self.new).await? {
@@ -102,7 +109,8 @@ impl Admission<'_> {
     }
 }
 
-/// Returns the record as it was at the end of the wait.
+/// Waits until no relay has run for five minutes, and returns the record as it was at the end of the wait. Fails if a relay runs
+/// meanwhile, or if the invocation has too little time left for the wait.
 async fn wait_for_silence(db: &PgPool, mut record: Record, time_left: TimeLeft) -> Result<Record, Error> {
     let can_wait = |time: Duration| !time.is_zero() && time_left.allows(time + TIME_TO_MIGRATE);
     let last_relay = record.relayed_at;
@@ -118,7 +126,8 @@ async fn wait_for_silence(db: &PgPool, mut record: Record, time_left: TimeLeft) 
                 format!("has just run the outbox in this database; if it is gone, try again in {seconds} s");
             return Err(refusal(&record, &finding));
         }
-        // A stack that has just been recorded is still being created, and has no relay yet.
+        // A stack that has just been recorded is still being created, and has no relay yet. So if there is time, the wait also
+        // lasts until the record has been unchanged for five minutes.
         if wait.is_zero() && !can_wait(until_silent(record.since_change)) {
             return Ok(record);
         }

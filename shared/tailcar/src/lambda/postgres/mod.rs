@@ -1,9 +1,13 @@
 //! A function's connection to PostgreSQL: how it logs in, how it verifies the server, and whether the schema
 //! is new enough.
 //!
-//! Nothing connects while a sandbox starts, so an unreachable database or secret fails the invocation and
-//! does not crash the init. Before each event [`Postgres::ready`] renews the login: an IAM token each time
-//! (signing one needs no call), a secret when it was refused or is too old. The schema is checked once.
+//! Nothing connects while a sandbox starts, so an unreachable database or secret fails an invocation instead of crashing Lambda's
+//! init phase. Before each event, [`Postgres::ready`] renews the login. It signs a new IAM token each time, which needs no
+//! network call. It reads a secret again if its password was refused or it was read too long ago. The schema is checked only
+//! until that check has passed.
+//!
+//! `settings` reads the environment, and `login` turns the settings into connection options, with the help of `secret` or
+//! `token`. `service` offers the same logins to a user's own service.
 
 mod login;
 mod secret;
@@ -34,16 +38,17 @@ use crate::job::error::is_turned_away;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// How long reading a secret again may take. The old password is probably still right, so no event has to wait for an outage.
+/// How long reading a secret again may take. The old password is probably still right, so an event should not wait out an outage
+/// of Secrets Manager.
 const SECRET_REFRESH_MAX: Duration = Duration::from_secs(2);
-/// Between two looks for a connection that is on its way back to the pool.
+/// How often to check whether a connection that is being returned to the pool has arrived.
 const RETURN_POLL: Duration = Duration::from_millis(5);
 const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// Why the function cannot work on an event. The invocation fails; the next one tries again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// `DATABASE_URL`, a secret's URL or the file of `DATABASE_TLS_ROOT` is wrong. A person has to look.
+    /// `DATABASE_URL`, a secret's URL or the file of `DATABASE_TLS_ROOT` is wrong. A person has to correct it.
     #[error("the database settings cannot be used")]
     Settings(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Secrets Manager is unreachable or refuses this function.
@@ -61,7 +66,8 @@ pub enum Error {
 #[derive(Debug)]
 pub struct Postgres {
     pub(crate) pools: Pools,
-    /// The pool is as small as Tailcar's own work allows, and no user's code keeps a connection of it.
+    /// Whether the pool has been limited to the connections that Tailcar's own work needs. No user's code keeps a connection of
+    /// such a pool, so `wait_until_free` can expect each connection to come back.
     is_cut_down: bool,
     pub(crate) login: Arc<Login>,
     secret_read_at: Mutex<Option<Instant>>,
@@ -69,7 +75,7 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Does not connect or fetch anything yet.
+    /// Creates the pool, without connecting or reading a secret yet.
     ///
     /// # Errors
     ///
@@ -89,20 +95,23 @@ impl Postgres {
         })
     }
 
-    /// For a function that can use only so many `connections` at once. A larger pool would fill up anyway, since sqlx
-    /// opens another connection while it checks the one that was just given back.
+    /// Like `new`, for a function that can use at most `connections` connections at once.
+    ///
+    /// A larger pool would fill up even though the function does not need it, since sqlx opens another connection while it checks
+    /// the one that was just given back.
     pub(super) fn with_at_most(connections: u32, settings: Database, aws: &SdkConfig) -> Result<Self, Error> {
         let is_cut_down = connections <= settings.connections_max;
         let settings = Database { connections_max: settings.connections_max.min(connections), ..settings };
         Ok(Self { is_cut_down, ..Self::new(&settings, aws)? })
     }
 
-    /// Before [`Postgres::ready`] its connections may be refused.
+    /// Returns the pool. Until [`Postgres::ready`] has been called, the pool may lack its login, so its connections may be
+    /// refused.
     pub fn pool(&self) -> &PgPool {
         &self.pools.main
     }
 
-    /// Another pool for the same database and login, with at most `max` connections.
+    /// Creates another pool for the same database and login, with at most `max` connections.
     pub fn another(&self, max: u32) -> PgPool {
         self.pools.another(max)
     }
@@ -127,7 +136,7 @@ impl Postgres {
         Ok(())
     }
 
-    /// Like [`Self::ready`], but waits out an outage or a full pooler, for a third of `time_left`.
+    /// Like [`Self::ready`], but retries during an outage or while a pooler is full, for up to a third of `time_left`.
     pub(crate) async fn wait_until_ready(&self, time_left: TimeLeft) -> Result<(), Error> {
         self.wait_until_free().await;
         let mut retries = Retries::before_work(time_left);
@@ -137,22 +146,25 @@ impl Postgres {
                 ready => break ready?,
             }
         }
-        // No error, since the work may not need every pool.
+        // Open a connection in each pool, and retry while a pooler refuses that. A failure is not an error here, since the work
+        // may not need every pool.
         while self.pools.open().await.is_err_and(|error| is_turned_away(&error)) && retries.wait().await {}
         Ok(())
     }
 
-    /// Waits until the last invocation has left a connection free.
+    /// Waits until each pool can give out a connection. The connections of the last invocation may still be on their way back.
     ///
-    /// sqlx pings a connection that is given back, without a timeout. If that hangs, so does this, and Lambda replaces
-    /// the sandbox. Otherwise it would keep one in which each invocation fails.
+    /// sqlx pings a connection that is given back, and that ping has no timeout. If the ping hangs, this wait deliberately hangs
+    /// too, so that the invocation times out and Lambda replaces the sandbox. Otherwise Lambda would keep a sandbox in which each
+    /// invocation fails.
     async fn wait_until_free(&self) {
         while self.is_cut_down && self.pools.any_is_exhausted() {
             sleep(RETURN_POLL).await;
         }
     }
 
-    /// Closes the pool's connections, which a frozen sandbox would keep. The next statement opens a new one.
+    /// Closes the pool's connections, which would otherwise stay open while the sandbox is frozen. The next statement opens a new
+    /// connection.
     pub(crate) async fn disconnect(&self) {
         let close_all = async {
             while self.pool().size() > 0 {
@@ -165,7 +177,7 @@ impl Postgres {
         let _ = timeout(DISCONNECT_MAX, close_all).await;
     }
 
-    /// Reads the secret again when it may be old, or at once when PostgreSQL refuses it.
+    /// Reads the secret if it has not been read yet, if it was read too long ago, or if PostgreSQL refuses its password.
     async fn renew_secret(&self) -> Result<(), Error> {
         let read_at = *self.secret_read_at.lock().unwrap_or_else(PoisonError::into_inner);
         match read_at {
@@ -185,7 +197,7 @@ impl Postgres {
         }
     }
 
-    /// Keeps the old login if the secret cannot be read.
+    /// Reads the secret again, and keeps the old login if that fails or takes too long.
     async fn refresh_secret(&self) {
         let error = match timeout(SECRET_REFRESH_MAX, self.read_secret()).await {
             Ok(Ok(())) => return,

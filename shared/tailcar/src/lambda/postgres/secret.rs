@@ -1,4 +1,5 @@
-//! A secret in Secrets Manager: a database URL, or JSON in the format of RDS with two more fields for other servers.
+//! Reads a database login from a secret in Secrets Manager. The secret is either a database URL or JSON in the format of RDS, to
+//! which Tailcar adds `sslmode` and `sslrootcert` for other servers.
 
 use aws_config::SdkConfig;
 use serde::Deserialize;
@@ -9,7 +10,7 @@ use super::settings::Access;
 use super::{Error, secret_url};
 use crate::fault::FaultPoint;
 
-/// Why the secret could not be used. Contains nothing from it.
+/// Why the secret could not be used. The error quotes nothing of the secret's content.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     /// The secret is missing or forbidden, or the service cannot be reached.
@@ -25,13 +26,13 @@ pub enum SecretError {
     NoHost(String),
 }
 
-/// The format of RDS. A secret you create yourself needs only the first two fields.
+/// A secret's JSON, in the format of RDS. A secret that you create yourself needs only `username` and `password`.
 #[derive(Deserialize)]
 pub(super) struct Secret {
     pub username: String,
     pub password: String,
     pub host: Option<String>,
-    /// A number, or text: the key/value editor of the console stores nothing else.
+    /// The port, as a number or as a string. The key/value editor of the AWS console stores only strings.
     pub port: Option<Value>,
     pub dbname: Option<String>,
     /// `disable` for a server without TLS. Otherwise its certificate is verified.
@@ -40,7 +41,8 @@ pub(super) struct Secret {
     pub sslrootcert: Option<String>,
 }
 
-/// Adds what the secret of `access` contains to `options`. A value set in the environment wins.
+/// Reads the secret that `access` names, and adds its values to `options`. A host, port or database name from the environment
+/// overrides the secret's.
 pub(super) async fn read(
     aws: &SdkConfig,
     access: &Access,
@@ -60,7 +62,7 @@ pub(super) async fn read(
         secret_url::parse(text, name.as_deref())
             .map_err(|mistake| Error::Settings(format!("the URL in {arn} {mistake}").into()))?
     } else {
-        // Not kept as a source: serde's error may quote the secret.
+        // serde's error is dropped, because it may quote the secret.
         serde_json::from_str(text).map_err(|_| SecretError::Shape(arn.clone()))?
     };
     let host = host

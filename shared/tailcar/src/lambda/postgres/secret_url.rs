@@ -1,24 +1,28 @@
-//! A secret that holds a database URL. No error quotes it, since a mistake can move the password into any part.
+//! Parses a secret that holds a database URL. No error quotes any part of the URL, since a mistake in it can make the password
+//! appear in any part.
 //!
-//! sqlx's own parser does not fit: it logs the parameters that it does not know, and `sslmode=require` verifies nothing.
+//! sqlx's own parser is not used, because it logs the parameters that it does not know, and because with `sslmode=require` it
+//! would not verify the server's certificate.
 
 use url::Url;
 
 use super::secret::Secret;
 
-/// Ignoring one of these would lead to another server, login or schema than the service's.
+/// The query parameters that are refused. Other unknown parameters are ignored, but ignoring one of these would lead to another
+/// server, login or schema than the user's service gets from the same URL.
 const UNSUPPORTED: [&str; 9] =
     ["host", "hostaddr", "port", "dbname", "user", "password", "options", "sslcert", "sslkey"];
 const MALFORMED: &str = "is not of the form postgres://user:password@host:port/database; \
                          percent-encode any / ? # or % in the password";
 
-/// A scheme may name a driver, as in `postgresql+psycopg://`.
+/// Whether `text` is a PostgreSQL URL. Its scheme may also name a driver, as in `postgresql+psycopg://`.
 pub(super) fn is_url(text: &str) -> bool {
     let scheme = text.trim().split_once("://").and_then(|(scheme, _)| scheme.split('+').next());
     matches!(scheme, Some("postgres" | "postgresql"))
 }
 
-/// The error continues a sentence that begins with "the URL".
+/// Parses the URL, and fails if it names another database than `database`. The error's text continues a sentence that begins with
+/// "the URL".
 pub(super) fn parse(text: &str, database: Option<&str>) -> Result<Secret, String> {
     let url = Url::parse(text.trim()).map_err(|_| MALFORMED)?;
     if let Some(name) = UNSUPPORTED.iter().find(|name| url.query_pairs().any(|(key, _)| key == **name)) {
@@ -38,7 +42,7 @@ fn parts(url: &Url) -> Option<Secret> {
     if has_split_password || url.username().is_empty() || url.port() == Some(0) {
         return None;
     }
-    // A comma separates several hosts, and a socket's path is percent-encoded.
+    // Neither several hosts, which a comma separates, nor the path of a Unix socket, which is percent-encoded, are supported.
     let host = url.host_str().filter(|host| !host.contains([',', '%']))?;
     Some(Secret {
         username: decode(url.username())?,
@@ -55,7 +59,8 @@ fn parts(url: &Url) -> Option<Secret> {
     })
 }
 
-/// Like libpq, and unlike the decoders for the web, it refuses `%00` and a `%` without two hex digits.
+/// Decodes percent-encoded text. Like libpq, and unlike the decoders for the web, it refuses `%00` and a `%` without two hex
+/// digits.
 fn decode(text: &str) -> Option<String> {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next()?.as_bytes().to_vec();

@@ -25,7 +25,8 @@ pub struct Database {
 pub enum Access {
     /// `DATABASE_URL`. It contains a password, so it is never shown.
     Url(String),
-    /// `DATABASE_SECRET_ARN`: a URL, or JSON in the format of RDS. The fields here win over the secret's.
+    /// `DATABASE_SECRET_ARN` names a secret that holds a URL, or JSON in the format of RDS. The fields here override the
+    /// secret's.
     Secret {
         /// `DATABASE_SECRET_ARN`.
         arn: String,
@@ -52,14 +53,14 @@ pub enum Access {
 /// How the connection is encrypted and the server verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tls {
-    /// As `DATABASE_URL` says; the default with a URL.
+    /// The parameters of `DATABASE_URL` decide. This is the default if that variable is set.
     AsUrl,
     /// Not encrypted, for a server on this machine.
     Disable,
     /// Encrypted, and the server's certificate is checked against the roots of RDS or those in the file
     /// `DATABASE_TLS_ROOT`.
     VerifyFull {
-        /// A PEM file.
+        /// The path of a PEM file with root certificates, or `None` for the roots of RDS.
         root: Option<String>,
     },
 }
@@ -75,15 +76,15 @@ pub enum Pooler {
 }
 
 impl Database {
-    /// Whether a session asks for its limits when it starts. A transaction pooler refuses that, and so may the proxies and
-    /// gateways of AWS that take IAM tokens.
+    /// Whether a connection sends its session limits as startup options. A transaction pooler refuses such options, and so may
+    /// the proxies and gateways of AWS that take IAM tokens.
     pub(crate) fn sends_startup_options(&self) -> bool {
         self.pooler == Pooler::None && !matches!(self.access, Access::Iam { .. })
     }
 }
 
 impl Reader {
-    /// Where PostgreSQL is, and how to log in.
+    /// Reads the settings that say where PostgreSQL is, and how to log in.
     pub fn database(&mut self) -> Database {
         let access = self.access();
         let root = self.optional("DATABASE_TLS_ROOT");
@@ -99,7 +100,9 @@ impl Reader {
         Database { access, connections_max: self.whole("DATABASE_CONNECTIONS_MAX"), tls, pooler }
     }
 
-    /// Outside Lambda a URL wins, since a developer exports it beside the settings for production.
+    /// Like `database`, but `DATABASE_URL` overrides a secret or an IAM user instead of conflicting with them.
+    ///
+    /// This is for processes outside Lambda, where a developer exports a URL beside the settings for production.
     pub(crate) fn database_preferring_url(&mut self) -> Database {
         if self.optional("DATABASE_URL").is_some() {
             self.unset("DATABASE_SECRET_ARN");

@@ -1,4 +1,9 @@
-//! SQS, as the relay, consumers and writers use it.
+//! The clients for SQS, one for each use.
+//!
+//! - `sender` sends the relay's messages.
+//! - `queue` hides messages for a consumer or the dead-letter function, and counts messages for the monitor.
+//! - `receiver` receives and deletes messages for a worker.
+//! - `waker` sends wake-ups to a relay that runs on demand.
 
 mod queue;
 pub(crate) mod receiver;
@@ -12,19 +17,20 @@ use url::Url;
 
 pub use self::queue::SqsQueue;
 
-/// For a process outside the stack, which may be in another region than the queue at `url`.
+/// Returns the configuration for a client of the queue at `url`, in that queue's region. A process outside the stack may be
+/// configured for another region.
 fn config_for(aws: &SdkConfig, url: &str) -> Result<aws_sdk_sqs::config::Builder, String> {
     let parsed = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let parsed = parsed
         .ok_or_else(|| format!("{url:?} is not the URL of a queue: take it from the stack's outputs"))?;
-    // The SDK calls the endpoint of its own region, whatever the URL says.
+    // The SDK calls the endpoint of its configured region whatever the queue's URL says, so the region is taken from the URL.
     let region = parsed.host_str().and_then(|host| host.strip_prefix("sqs.")?.split_once(".amazonaws.com"));
     let region = region.map(|(region, _)| Region::new(region.to_owned())).or_else(|| aws.region().cloned());
     let region = region.ok_or_else(|| format!("{url} names no region: set AWS_REGION"))?;
     Ok(aws_sdk_sqs::config::Builder::from(aws).region(region))
 }
 
-/// The response to Lambda that keeps exactly the messages with these ids.
+/// Returns the response that makes Lambda leave the messages with these ids in their queue, and delete the rest of the batch.
 pub(crate) fn reply(kept: impl IntoIterator<Item = String>) -> Value {
     let mut response = SqsBatchResponse::default();
     for message_id in kept {

@@ -8,8 +8,8 @@ use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry as Entry, Queu
 use crate::consumer::{Queue, VisibilityChange};
 use crate::fault::FaultPoint;
 
-/// Together they count every message in a queue. The dead-letter function hides messages for hours, and then
-/// they do not count as visible.
+/// The attributes whose sum is the number of all messages in a queue. The visible messages alone would not do, because the
+/// dead-letter function hides messages for hours.
 const DEPTHS: [QueueAttributeName; 3] = [
     QueueAttributeName::ApproximateNumberOfMessages,
     QueueAttributeName::ApproximateNumberOfMessagesNotVisible,
@@ -24,12 +24,12 @@ pub struct SqsQueue {
 }
 
 impl SqsQueue {
-    /// Makes no call, so a missing queue shows only when it is used.
+    /// Creates the client without calling SQS, so a missing queue causes an error only when the client is used.
     pub fn new(client: aws_sdk_sqs::Client, queue_url: &str) -> Self {
         Self { client, queue_url: queue_url.to_owned() }
     }
 
-    /// A queue for each destination's URL.
+    /// Creates a queue for each URL in `urls`, under the same destination name.
     pub fn of_each(client: &aws_sdk_sqs::Client, urls: BTreeMap<String, String>) -> BTreeMap<String, Self> {
         urls.into_iter().map(|(name, url)| (name, Self::new(client.clone(), &url))).collect()
     }
@@ -71,7 +71,8 @@ fn entry(position: usize, change: &VisibilityChange) -> Result<Entry, aws_sdk_sq
         .build()
 }
 
-/// SQS has three ways to say that a delivery is over: two codes and a text.
+/// Whether SQS has refused a change of visibility only because that delivery of the message has ended, which is harmless. SQS has
+/// three ways to say so: two error codes and a text.
 fn is_over(code: &str, message: Option<&str>) -> bool {
     code.ends_with("MessageNotInflight")
         || code.ends_with("ReceiptHandleIsInvalid")

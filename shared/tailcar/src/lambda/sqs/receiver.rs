@@ -1,4 +1,4 @@
-//! Receives from SQS for a worker, as Lambda's poller does for a function.
+//! Receives and deletes SQS messages for a worker, as Lambda's poller does for a consumer function.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,12 +45,14 @@ impl Receiver {
                 DeleteMessageBatchRequestEntry::builder().id(position.to_string()).receipt_handle(*receipt);
             request = request.entries(entry.build()?);
         }
-        // A message that is refused comes back, and then finds its job finished.
+        // Failures of single entries are ignored. A message that SQS has not deleted is delivered again, and the worker then sees
+        // that its job is finished.
         request.send().fault_point("sqs::delete_message_batch").await?;
         Ok(())
     }
 
-    /// Returns at most `most` messages, perhaps none.
+    /// Long-polls the queue, and returns at most `most` messages, perhaps none. SQS hides them from other receivers for
+    /// `hidden_for`.
     pub async fn receive(&self, most: usize, hidden_for: Duration) -> Result<Vec<Delivery>, Failed> {
         let request = self
             .client

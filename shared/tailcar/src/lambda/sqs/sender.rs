@@ -1,8 +1,8 @@
-//! Sends to SQS: one `SendMessageBatch` for each call.
+//! Sends the relay's messages to SQS, with one `SendMessageBatch` request for each batch.
 //!
-//! The SDK's own retries are off: they would delay the invocation, and no report would show why. The lane backs
-//! off instead, even beyond the invocation. Timeouts are short, so that a queue without a network route costs
-//! seconds and not the whole invocation.
+//! The SDK's own retries are off, because they would delay the invocation, and no report would show why. Instead the relay backs
+//! off for the destination's lane, and that backoff outlasts the invocation. Timeouts are short, so that a queue without a
+//! network route costs seconds and not the whole invocation.
 
 use std::error::Error;
 use std::time::Duration;
@@ -30,7 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct SqsSender(Client);
 
 impl SqsSender {
-    /// The client makes each call once, within `send_timeout`.
+    /// Creates a client that does not retry, and gives up on a call after `send_timeout`.
     pub fn new(config: &aws_config::SdkConfig, send_timeout: Duration) -> Self {
         let timeouts =
             TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT).operation_timeout(send_timeout).build();
@@ -41,8 +41,11 @@ impl SqsSender {
         Self(Client::from_conf(config))
     }
 
-    /// The SDK passes an invocation's trace on to all that it sends, with the count by which Lambda breaks loops. After a
-    /// wake-up that is one writer's, and Lambda would in the end drop the jobs of all.
+    /// Keeps the SDK from passing the invocation's X-Ray trace on to the messages that it sends.
+    ///
+    /// The trace counts the invocations that have triggered each other, and Lambda stops a long chain as a recursive loop. A
+    /// relay that was woken has the trace of the one writer that woke it, but sends the jobs of all writers. Lambda would count
+    /// all those jobs as part of that writer's chain, and in the end drop them.
     pub(crate) fn without_invocations_trace(self) -> Self {
         Self(Client::from_conf(self.0.config().to_builder().interceptor(RemoveTrace).build()))
     }
@@ -56,7 +59,7 @@ impl Intercept for RemoveTrace {
         "RemoveTrace"
     }
 
-    /// The header is never signed.
+    /// Removes the trace header. The request is signed by now, but the signature never covers this header, so it stays valid.
     fn modify_before_transmit(
         &self,
         context: &mut BeforeTransmitInterceptorContextMut<'_>,
@@ -126,7 +129,8 @@ fn from_sdk(failed: BatchResultErrorEntry) -> Refused {
     }
 }
 
-/// Has a code only if the service returned one. Otherwise nobody knows whether the call was carried out.
+/// Converts an error of the SDK into a `SendError`, which has a code only if SQS has responded with an error. Without a code it
+/// is unknown whether SQS has carried out the call.
 fn call_error<E>(error: &SdkError<E>) -> SendError
 where
     E: Error + ProvideErrorMetadata + 'static,

@@ -1,6 +1,11 @@
-//! Sends a process's wake-ups. Writers wait for one inside their transactions, so it may cost them little and fail none.
+//! Sends the wake-ups with which a process starts a relay that runs on demand.
 //!
-//! The calls run on a thread of their own, where they outlast a writer that stops waiting, and its runtime.
+//! A writer waits for its wake-up inside its transaction, so a wake-up must cost it little time, and must never make it fail. The
+//! writers of a process therefore share a recent wake-up, and they share a budget for waiting on slow calls, called their
+//! *patience*. When that is used up, wake-ups are still sent, but writers do not wait for them.
+//!
+//! The calls to SQS run on a thread of their own, so that they go on even if the writer stops waiting or its async runtime is
+//! dropped.
 
 use std::io::{Write, stderr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -22,20 +27,24 @@ use crate::lambda::aws;
 use crate::process::telemetry::Chain;
 use crate::process::{Failed, function};
 
-/// What writers wait for all slow calls together. It leaves some of the promised second to a busy machine.
+/// How long writers wait for all slow calls together. `wake` promises to take at most a second, and the rest of that second is a
+/// margin for a busy machine.
 const PATIENCE: Duration = Duration::from_millis(900);
+/// A call that takes at least this long is slow, and its time is subtracted from the writers' patience.
 const SLOW: Duration = Duration::from_millis(200);
-/// After so long without a slow call, writers have their patience again.
+/// After this long without a slow call, writers have their full patience again.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// So that a retry on a fresh connection is still waited for.
+/// The SDK's backoff before its first retry. It is short, so that the writer is still waiting when a retry on a fresh connection
+/// succeeds.
 const FIRST_BACKOFF: Duration = Duration::from_millis(50);
 const LOG_SPACING: Duration = Duration::from_mins(1);
 const LATE: &str = "no answer in time; if that goes on, check the route to SQS and the credentials";
-/// The SDK names a missing feature only in its first error, and never the crate that has it.
+/// A hint that is added to errors about credentials. The SDK names a missing cargo feature only in its first error, and never
+/// says which crate has that feature.
 const FEATURES: &str = "A profile with credential_process, SSO or `aws login` needs the crate aws-config with the feature \
                         credentials-process, sso or credentials-login";
 
-/// Ends when its wake-up has arrived, failed or taken too long.
+/// A future that ends when its wake-up has arrived, has failed or has taken too long. Several writers can wait for it.
 type Sending = Shared<BoxFuture<'static, ()>>;
 
 pub(crate) struct Waker {
@@ -45,14 +54,19 @@ pub(crate) struct Waker {
     state: Mutex<State>,
 }
 
-/// By the wall clock, since the monotonic one may stand still while a machine is suspended.
+/// What the writers of a process share. Its times are from the wall clock, since the monotonic clock may stand still while a
+/// machine is suspended.
 #[derive(Default)]
 struct State {
+    /// The latest wake-up, and the time at which it began.
     last: Option<(SystemTime, Sending)>,
-    /// When a call was last slow, and how much patience was left.
+    /// The time of the last slow call, and how much patience was left after it.
     strain: Option<(SystemTime, Duration)>,
     logged_at: Option<SystemTime>,
-    /// Whether the last report said only that a call was late. A search for credentials fails after that.
+    /// Whether the last log entry said only that a call was late.
+    ///
+    /// If so, the next real error is logged despite `LOG_SPACING`, because it probably gives the cause. A search for credentials,
+    /// for example, fails only after the call was reported as late.
     lacks_cause: bool,
 }
 
@@ -63,7 +77,8 @@ impl Waker {
         Some(Self { url: url.to_owned(), thread, client: OnceCell::new(), state: Mutex::default() })
     }
 
-    /// Begins a wake-up unless there is a recent one, and returns what a writer has to wait for.
+    /// Begins a wake-up unless a recent one can be shared, and returns the future that the writer has to wait for. If the
+    /// patience is used up, that future is ready at once.
     pub fn wake(&'static self) -> OptionFuture<Sending> {
         let mut state = self.state();
         let patience = state.patience();
@@ -83,7 +98,7 @@ impl Waker {
         let began = Instant::now();
         let call = tokio::spawn(self.call().unwrap_or_else(|error| self.fail(&Chain(&*error).to_string())));
         let is_late = timeout(patience.unwrap_or(SLOW), call).await.is_err();
-        // Lambda freezes a call that nobody waits for, so its time says nothing.
+        // In Lambda, a call that nobody waits for may be frozen with the sandbox, so its duration does not show that SQS is slow.
         if began.elapsed() >= SLOW && (patience.is_some() || !function::is_lambda()) {
             let left = patience.unwrap_or_default().saturating_sub(began.elapsed());
             self.state().strain = Some((SystemTime::now(), left));
@@ -108,7 +123,8 @@ impl Waker {
         let mut state = self.state();
         let is_cause = error != LATE;
         if !state.logged_at.is_some_and(|at| is_within(at, LOG_SPACING)) {
-            // The next writer tries again at once. Not each time, or a queue that has gone would get a call for each job.
+            // Forget the failed wake-up, so that the next writer sends another at once. This happens only once in each
+            // `LOG_SPACING`, or a queue that has been deleted would get a call for each job.
             (state.last, state.logged_at) = (None, Some(SystemTime::now()));
         } else if !(state.lacks_cause && is_cause) {
             return;
@@ -131,14 +147,18 @@ impl Waker {
 }
 
 impl State {
-    /// `None` if it is used up. A limit for each call would cost a transaction a second for each of its jobs.
+    /// Returns how long writers may still wait for slow calls, or `None` if their patience is used up.
+    ///
+    /// The budget covers all calls together, because a limit for each call could cost a transaction a second for each job that it
+    /// enqueues.
     fn patience(&self) -> Option<Duration> {
         let strain = self.strain.filter(|(at, _)| is_within(*at, RECOVERY));
         Some(strain.map_or(PATIENCE, |(_, left)| left)).filter(|left| *left >= SLOW)
     }
 }
 
-/// A service without a logger would otherwise notice only that its jobs start late.
+/// Logs a warning, and writes it to stderr if the process has no `tracing` subscriber. A service without a subscriber would
+/// otherwise notice only that its jobs start late.
 fn report(message: &str, error: &str) {
     warn!(error, "{message}");
     if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
@@ -151,7 +171,8 @@ fn is_within(time: SystemTime, duration: Duration) -> bool {
 }
 
 fn start_thread() -> Result<Handle, Failed> {
-    // Built there, since a runtime that is dropped within another one panics.
+    // The runtime is built on the new thread. If it were built here and the thread failed to start, it could be dropped inside
+    // the caller's runtime, which panics.
     let (sender, started) = std::sync::mpsc::channel();
     std::thread::Builder::new().name("tailcar-wake".to_owned()).spawn(move || {
         match runtime::Builder::new_current_thread().enable_all().build() {
