@@ -1,6 +1,7 @@
 //! All functions in one program, for the local stack: `all-functions relay` runs the relay.
 //!
-//! It builds in a fraction of the time that they take one by one. It is not deployed to AWS, and is not an interface.
+//! This program builds in a fraction of the time that the separate functions take. It is not deployed to AWS, and is not a public
+//! interface.
 
 mod api;
 mod collector;

@@ -1,4 +1,4 @@
-//! Api: the pages and the JSON that people read. Its database user may not write.
+//! Api: serves the console, the market's pages and their JSON. Its database user may not write.
 //!
 //! Invoked by signed requests to its URL.
 

@@ -1,7 +1,7 @@
-//! Collector: commits windows and news, invoked by a schedule or by hand. Returns a report.
+//! Collector: fetches price bars and news from their sources, and commits them with their jobs.
 //!
-//! It does not wait for queues or consumers: slow work is done by jobs. With the argument `--try` it only shows what the
-//! sources bring, and needs no database.
+//! Invoked by a schedule or by hand, and returns a report. It does not wait for queues or consumers, because jobs do the slow
+//! work. With the argument `--try` it only shows what the sources return, and needs no database.
 
 use intraday::collect::{CollectRequest, Collector, rates, trial};
 use intraday::input::location;

@@ -1,7 +1,7 @@
 //! Dead-letter: handles messages that SQS gave up on.
 //!
-//! Deletes messages whose job is finished or gets a new message. Leaves those that need a person, and records
-//! them in the database.
+//! Deletes a message if its job is finished or gets a new message. A message that matches no job stays in its queue, and is
+//! copied to the database for a person to examine.
 
 use intraday::job_types;
 use tailcar::serve::{self, Failed};

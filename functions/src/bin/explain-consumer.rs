@@ -1,4 +1,4 @@
-//! Explain consumer: explains why a trigger may have happened, and tells people.
+//! Explain consumer: explains what may have caused a trigger, which is a sharp move in a price, and sends the notifications.
 //!
 //! Reads the queue of the destination `explain`. The message only names the job; the job's row decides what
 //! to do.

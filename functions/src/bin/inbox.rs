@@ -1,6 +1,6 @@
-//! Inbox: takes news that somebody sends, and returns when they are stored.
+//! Inbox: takes news items that somebody sends, and responds once they are stored.
 //!
-//! Invoked by signed requests to its URL. It works as the collector does, with the same rights.
+//! Invoked by signed requests to its URL. It stores the news as the collector does, and has the same permissions.
 
 use intraday::collect::Collector;
 use intraday::input::location;

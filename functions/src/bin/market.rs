@@ -24,12 +24,12 @@ use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
-/// Beside the 4780 of `tailcar open` and the 4781 of a local run.
+/// The default port of the pages. It is next to the 4780 of `tailcar open` and the 4781 of a local run.
 const DEFAULT_PORT: u16 = 4782;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    // On a busy machine, sqlx would warn of each slow statement with its whole text, between the notices.
+    // On a busy machine, sqlx would warn of each slow statement with its whole text, in the middle of the market's own output.
     let shown = Targets::new()
         .with_default(Level::WARN)
         .with_targets([("sqlx::query", Level::ERROR), ("sqlx::pool::acquire", Level::ERROR)]);
@@ -56,7 +56,7 @@ async fn run() -> Result<(), Failed> {
     config.model.iter().for_each(show_model);
     let db =
         PgPoolOptions::new().connect(&environment("DATABASE_URL").ok_or("DATABASE_URL is not set")?).await?;
-    // The default chain would ask EC2 for a region.
+    // The region comes only from the environment or the profile. The SDK's default chain would also ask EC2's metadata service.
     let region = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
         .or_else(ProfileFileRegionProvider::new());
     let market =
@@ -75,7 +75,7 @@ fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.trim().is_empty())
 }
 
-/// Without `TAILCAR_PORT` it takes any free port if the default is in use.
+/// Listens on `TAILCAR_PORT`. If that is not set, it takes the default port, or any free port if the default is in use.
 async fn listen() -> Result<TcpListener, Failed> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let Some(port) = environment("TAILCAR_PORT") else {

@@ -12,7 +12,7 @@ pub async fn main() -> Result<(), Failed> {
     deploy::serve(Plan { check: Some(|| Box::pin(check_configuration())), ..Plan::new(Tables::Market) }).await
 }
 
-/// The other functions would not start with a wrong one.
+/// Fails the deploy if the market's configuration cannot be loaded, since the other functions would not start with it.
 async fn check_configuration() -> Result<(), Error> {
     location::load().await.map(drop).map_err(|error| Error::Configuration {
         is_temporary: matches!(error, ConfigError::Unreadable(..)),

@@ -1,7 +1,9 @@
 //! News consumer: reads one revision of a news item and finds what it says about which symbol.
 //!
-//! Reads the queue of the destination `news`. The message only names the job; the job's row decides what to
-//! do. With the argument `--score` and a labelled file it only measures how well rules and model read, and needs no database.
+//! Reads the queue of the destination `news`. The message only names the job; the job's row decides what to do.
+//!
+//! With the argument `--score` and a file of labelled news, it only measures how well the rules and the model read that news,
+//! and needs no database.
 
 use intraday::input::location;
 use intraday::model::Model;

@@ -1,7 +1,7 @@
-//! Operator: redrives and dismisses dead jobs for people.
+//! Operator: carries out people's actions on jobs and destinations, such as a redrive, a cancellation or a pause.
 //!
-//! Invoked by signed requests to its URL, or directly by tools. An invalid request changes nothing, and its error
-//! lists everything that is wrong.
+//! Invoked by signed requests to its URL, or directly by tools. An invalid request changes nothing, and its error says what is
+//! wrong.
 
 use tailcar::api;
 use tailcar::serve::Failed;

@@ -1,4 +1,4 @@
-//! Price consumer: computes the triggers that a closed window can change.
+//! Price consumer: finds the triggers, which are sharp moves in a price, that a finished minute of bars adds or changes.
 //!
 //! Reads the queue of the destination `price`. The message only names the job; the job's row decides what
 //! to do.

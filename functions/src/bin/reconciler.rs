@@ -1,4 +1,4 @@
-//! Reconciler: has lost messages sent again.
+//! Reconciler: finds jobs whose message was lost, and has the relay send another.
 //!
 //! Invoked on a schedule; ignores its input. Returns what it did.
 
