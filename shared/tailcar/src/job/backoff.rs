@@ -1,8 +1,8 @@
-//! How long to wait before the next try: a delay that doubles up to a cap, with jitter.
+//! The wait before the next attempt: a delay that doubles up to a cap, with jitter.
 
 use std::time::Duration;
 
-/// A doubling delay with a ceiling.
+/// An exponential backoff: a delay that doubles after each failure, up to a cap.
 ///
 /// ```
 /// use std::time::Duration;
@@ -26,10 +26,10 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// 2 s, doubling, at most 300 s.
+    /// The default backoff, which starts at 2 s and doubles up to 300 s.
     pub const DEFAULT: Self = Self { base: Duration::from_secs(2), cap: Duration::from_mins(5) };
 
-    /// The delay after `failures` failures in a row (at least 1), spread by `jitter`.
+    /// Returns the delay after `failures` failures in a row, shortened by `jitter`. Zero failures count as one.
     ///
     /// `jitter` from 0.0 to 1.0 gives half to all of the full delay, so that callers that failed together do
     /// not retry together. The result is never above [`Backoff::cap`].

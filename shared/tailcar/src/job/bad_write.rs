@@ -1,4 +1,7 @@
-//! Recognises the error of a job or an event that can never be written. No retry helps the handler that has tried.
+//! Recognises the errors which say that a job or an integration event is invalid, or conflicts with an existing one.
+//!
+//! A handler gets such an error when it enqueues a follow-up job or publishes an event. A retry would fail in the same way, so
+//! the handler's own job becomes DEAD at once.
 
 use std::cell::Cell;
 
@@ -11,15 +14,16 @@ const JOB_CONFLICT: &str = "JOB_CONFLICT";
 const BAD_PAYLOAD: &str = "BAD_PAYLOAD";
 const BAD_EVENT: &str = "BAD_EVENT";
 
-/// How the names of the SQL functions begin that write jobs.
+/// The prefixes of the names of the SQL functions that write jobs.
 const JOB_WRITERS: [&str; 3] = ["tailcar_enqueue", "tailcar_try_enqueue", "tailcar_write_"];
 
 thread_local! {
-    /// The dead reason of the last [`Error`] that was asked for its source.
+    /// The dead reason that belongs to the last [`Error`] whose `source` was called on this thread. See [`record_asked`].
     static LAST_ASKED: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
-/// The dead reason that `error` itself stands for, whatever its causes are.
+/// Returns the reason with which a job should die if its handler has failed with `error`, or `None` if this is no error of an
+/// invalid write. It examines only `error` itself, so the caller has to go through the causes.
 pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
     LAST_ASKED.set(None);
     error.source();
@@ -28,7 +32,8 @@ pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&
         .or_else(|| of_refusal(error.downcast_ref::<Box<dyn DatabaseError>>()?.try_downcast_ref()?))
 }
 
-/// `anyhow` hides an [`Error`] from a downcast, but passes a call of `source` on. A `Failure` is found in the same way.
+/// Records that the `source` of `error` has been called, which is how [`dead_reason`] detects an [`Error`] inside a wrapper.
+/// `anyhow` hides the error from a downcast, but forwards calls of `source`. A `Failure` is detected in the same way.
 pub(super) fn record_asked(error: &Error) {
     LAST_ASKED.set(match error {
         Error::Conflict(_) => Some(JOB_CONFLICT),
@@ -38,7 +43,8 @@ pub(super) fn record_asked(error: &Error) {
     });
 }
 
-/// For a handler that calls the SQL functions itself. Its own statements can fail with the same codes.
+/// Returns the dead reason for an error from PostgreSQL, which a handler gets if it calls Tailcar's SQL functions directly. The
+/// handler's own statements can fail with the same SQLSTATEs, so this also checks which function has raised the error.
 fn of_refusal(refusal: &PgDatabaseError) -> Option<&'static str> {
     let of_job = match refusal.code() {
         "23505" => JOB_CONFLICT, // unique violation

@@ -5,16 +5,19 @@ use sqlx::PgConnection;
 use super::{Error, JobId, JobState, wake};
 use crate::fault::FaultPoint;
 
-/// What a request to cancel a job has done.
+/// The result of cancelling a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cancellation {
-    /// The job will not run again, and none of its rows are committed. If it was running, retrying or dead, its handler may
-    /// have had effects outside the database; a running handler is not interrupted.
+    /// The job will not run again, and none of its handler's rows are committed.
+    ///
+    /// If the job was running, retrying or dead, its handler may have had effects outside the database. A running handler is not
+    /// interrupted in Lambda, and a worker stops it only after it has noticed the cancellation.
     Cancelled {
-        /// Its state until now.
+        /// The job's state before it was cancelled.
         was: JobState,
     },
-    /// Nothing was changed: it has succeeded, was cancelled before, is dead as `STALE`, or is the job that asks.
+    /// Nothing was changed, because the job has succeeded, was cancelled before, or is dead as `STALE`. This is also the result
+    /// if a handler tries to cancel its own job in that job's transaction.
     Finished(JobState),
     /// There is no such job.
     Unknown,
@@ -30,12 +33,13 @@ impl Cancellation {
     }
 }
 
-/// Cancels a job if `tx` commits. Of a cancellation and a completion only the first succeeds.
+/// Cancels a job, provided that `tx` commits. If the job is being completed at the same time, only the first of the two succeeds.
 ///
-/// The job keeps its key, so enqueuing that again does nothing; [`reschedule`](super::reschedule()) brings it back.
-/// [`Payload::cancel`](super::Payload::cancel) finds the job by its key.
+/// The job keeps its key, so enqueuing that key again does nothing; [`reschedule`](super::reschedule()) brings the job back.
+/// [`Payload::cancel`](super::Payload::cancel) finds the job by its key instead of its id.
 ///
-/// Its row is locked until `tx` ends, so cancel after you have changed your own rows, as a handler completes after it has.
+/// The job's row stays locked until `tx` ends. Change your own rows first and cancel afterwards: a handler's transaction locks
+/// its rows and then the job, so the opposite order could deadlock with it.
 pub async fn cancel(tx: &mut PgConnection, id: &JobId) -> Result<Cancellation, Error> {
     let row = sqlx::query!(
         r#"
@@ -48,7 +52,7 @@ pub async fn cancel(tx: &mut PgConnection, id: &JobId) -> Result<Cancellation, E
     .fault_point("cancel::cancel")
     .await
     .map_err(Error::of_writer)?;
-    // The next job of its group may run.
+    // The cancellation may allow the next job of the group to run, and the relay has to admit that job.
     if row.is_cancelled {
         wake().await;
     }

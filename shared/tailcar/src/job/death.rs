@@ -1,10 +1,10 @@
-//! What a failure job knows about the job whose death has enqueued it.
+//! What a failure job is told about the dead job for which it was enqueued.
 
 use serde::{Deserialize, Serialize};
 
 use super::JobId;
 
-/// Why a job has died, as its failure job gets it from `Job::death`.
+/// Which job has died, and why. A failure job gets this from `Job::death`.
 ///
 /// It is a copy from the moment of that death, so it stays the same if the dead job is redriven or deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Enqueue: inserts a job, and the event that wakes its consumer, in the caller's transaction.
+//! The low-level way to enqueue: inserts a job and its outbox event in the caller's transaction.
 //!
 //! ```
 //! # use tailcar::{JobType, NewJob, enqueue_one};
@@ -10,9 +10,9 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Enqueuing the same job again does nothing while its row exists. But the janitor removes finished jobs after
-//! some weeks, and then they would run again. So enqueue a job only in the transaction that inserts or changes
-//! the row it is about.
+//! Enqueuing the same job again does nothing while its row exists. But the janitor removes finished jobs after some weeks, and
+//! enqueuing such a job again would then run it again. So enqueue a job only in the transaction that inserts or changes the row
+//! that it is about.
 
 use std::time::Duration;
 
@@ -24,50 +24,52 @@ use super::write::{Row, write};
 use super::{Identity, JobId, JobType, WindowRef};
 use crate::Error;
 
-/// The longest payload in bytes, as compact JSON. That is 1 MiB, as for a message of SQS.
+/// The largest size of a payload in bytes, as compact JSON. It is 1 MiB, the same as the limit of an SQS message.
 pub const PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
 
-/// A part of an [artifact](crate::artifact).
+/// A range of bytes within an [artifact](crate::artifact).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Part {
     /// The object's key in the bucket.
     pub key: String,
     /// Where the part begins, in bytes from the start of the object.
     pub offset: i64,
-    /// Its size in bytes.
+    /// The size of the part in bytes.
     pub length: i64,
 }
 
 /// A job with all its fields. [`Payload`](crate::Payload) is the simpler, typed way to make one.
 #[derive(Clone, Debug)]
 pub struct NewJob {
-    /// What distinguishes it from other jobs; its id is computed from this.
+    /// The fields that distinguish this job from others. The job's id is computed from them.
     pub identity: Identity,
-    /// Also the type of its event.
+    /// The name of the job's type, which is also the type of its outbox event.
     pub job_type: String,
-    /// The destination whose queue wakes its consumer.
+    /// The destination whose consumer or worker runs the job.
     pub destination: String,
     /// The handler's arguments: a JSON object of at most [`PAYLOAD_BYTES_MAX`].
     pub payload: Value,
-    /// The part of an object that the work reads, [referred to](crate::artifact::rows::refer) in the same
-    /// transaction. It is not compared when the job is enqueued again.
+    /// The part of an artifact that the handler reads. The artifact must be [referred to](crate::artifact::rows::refer) in the
+    /// same transaction. If the job is enqueued again, a different part is no conflict.
     pub artifact: Option<Part>,
-    /// The window it belongs to. When that has a newer generation, the job is stale.
+    /// The window that the job belongs to. When that window gets a newer generation, the job is stale.
     pub window: Option<WindowRef>,
-    /// Attempts before it is given up; at least 1.
+    /// How many attempts the job gets before it is given up. It must be at least 1.
     pub max_attempts: i32,
-    /// When it is older than this it is EXPIRED. Rounded down to microseconds.
+    /// The age after which the job becomes DEAD(`EXPIRED`) instead of running. It is rounded down to microseconds.
     pub max_age: Option<Duration>,
-    /// SQS treats the events of different keys fairly.
+    /// The job's tenant, which is sent as the SQS message group. SQS then does not let one tenant's backlog delay the others.
+    /// Despite its name, this key guarantees no order.
     pub ordering_key: Option<String>,
-    /// The trace that caused it, as an `AWSTraceHeader`.
+    /// The trace that the job continues, as an `AWSTraceHeader`.
     pub trace_header: Option<String>,
 }
 
 impl NewJob {
-    /// A job of `job_type` that belongs to no window.
+    /// Makes a job of `job_type` that belongs to no window.
     ///
-    /// `payload` is what the handler reads: references, and usually the fields of the identity.
+    /// `payload` is what the handler reads. It should refer to the data rather than hold it, and usually repeats the fields of
+    /// the identity.
     ///
     /// ```
     /// use tailcar::JobType;
@@ -96,7 +98,7 @@ impl NewJob {
         }
     }
 
-    /// The id that it will have, which depends only on its identity.
+    /// Returns the id that the job will have, which depends only on its identity.
     pub fn id(&self) -> JobId {
         self.identity.job_id()
     }
@@ -107,12 +109,12 @@ impl NewJob {
 /// The usual way, [`Payload`](crate::Payload), returns an [`EnqueuedJob`](crate::EnqueuedJob) instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Enqueued {
-    /// Job and event were inserted.
+    /// The job and its outbox event were inserted.
     Created,
     /// The same job exists already; nothing was done.
     Known,
-    /// A job with this id but other content exists; nothing was done. A bug of the caller, and an error in
-    /// [`enqueue_one`].
+    /// A job with this id but other content exists, so nothing was done. That is a bug of the caller, and [`enqueue_one`] returns
+    /// an error for it.
     Conflict,
 }
 
@@ -126,7 +128,7 @@ impl Enqueued {
     }
 }
 
-/// Enqueues `jobs` and returns the outcome of each, in their order. Up to 2,000 take one round trip.
+/// Enqueues `jobs`, and returns the outcome of each, in the same order. Up to 2,000 jobs take one round trip.
 ///
 /// This is the low-level call. For jobs with a [`Payload`](crate::Payload), use [`enqueue_all`](crate::enqueue_all).
 ///
@@ -138,7 +140,8 @@ impl Enqueued {
 ///
 /// # Errors
 ///
-/// [`Error::Payload`] for the first invalid payload, or [`Error::Database`]. Roll back.
+/// [`Error::Payload`] for the first invalid payload, [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back
+/// after any of them.
 pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enqueued>, Error> {
     let rows = jobs.iter().map(|job| Row::new(job.id(), job, None, None)).collect::<Result<Vec<_>, _>>()?;
     write(tx, &rows).await
@@ -177,7 +180,8 @@ pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enque
 ///
 /// # Errors
 ///
-/// [`Error::Conflict`] when the job exists with other content, and those of [`enqueue`]. Roll back.
+/// [`Error::Conflict`] if the job exists with other content, and the errors of [`enqueue`]. Roll the transaction back after any
+/// of them.
 pub async fn enqueue_one(tx: &mut PgConnection, job: &NewJob) -> Result<Enqueued, Error> {
     match enqueue(tx, std::slice::from_ref(job)).await?.first() {
         Some(Enqueued::Conflict) => Err(Error::Conflict(job.id())),

@@ -1,4 +1,8 @@
-//! Errors of database statements, grouped by what the caller can do about them.
+//! The crate's [`Error`], whose variants are grouped by what the caller can do about them, and the functions that classify errors
+//! from PostgreSQL.
+//!
+//! An error is *transient* if the same call may succeed later. It is an *obstacle* if, in addition, it says nothing about the
+//! work itself, so that a job should lose no attempt for it.
 
 use std::fmt;
 
@@ -10,34 +14,38 @@ use super::{JobId, bad_write};
 
 const NO_MIGRATION: &str = "none";
 
-/// A statement that did not do its work.
+/// Why a database operation of Tailcar has failed.
 ///
-/// An expected refusal (a lost claim, a corrected window) is a value, not an error. If only the answer was
-/// lost, the statement may have been carried out.
+/// An expected outcome, such as a lost claim or a corrected window, is returned as a value and not as an error. An error does not
+/// prove that nothing happened: if only the response was lost, the statement may have been carried out.
 pub enum Error {
-    /// PostgreSQL refused or could not be reached. [`Error::is_transient`] says whether to try again.
+    /// PostgreSQL returned an error or could not be reached. [`Error::is_transient`] says whether to try again.
     Database(sqlx::Error),
-    /// The transaction came too late. Write the object again under a new key.
+    /// The sweeper reclaimed the artifact before the transaction referred to it. Write the object again under a new key.
     ArtifactReclaimed,
-    /// Two contents with the same identity: a bug of the caller. Roll back.
+    /// A job with this id exists already, with another type, destination, payload or window. That is a bug of the caller. Roll
+    /// the transaction back.
     Conflict(JobId),
-    /// The payload is no object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX), or would not reach
-    /// its handler as it is, or its group has no valid name; the text says which. A bug of the caller. No statement was sent.
+    /// The job is invalid, and the error's text says why. That is a bug of the caller, and no statement was sent.
+    ///
+    /// Either the payload is not a JSON object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX) or would not
+    /// reach its handler unchanged, or the name of the job's group is invalid.
     Payload(JobId),
-    /// SQS could not take the event, or its id stands for another one. A bug of the caller. Nothing was written.
+    /// SQS would not accept the integration event, or its id was published before with other content. That is a bug of the
+    /// caller, and nothing was written.
     Event(sqlx::Error),
-    /// The schema is not what this release expects. A person has to look.
+    /// The migrations could not be applied, or the schema is not what this release expects. An operator has to investigate.
     Migration(MigrateError),
-    /// Run the migrator first.
+    /// The database lacks a migration that this release needs. Run the migrator first.
     SchemaTooOld {
         /// The first migration that is missing.
         needed: String,
-        /// The applied migration before it, or `none`.
+        /// The applied migration that precedes the missing one, or `none`.
         there: String,
     },
     /// The database to migrate is missing, and could not be created.
     NoDatabase(String, sqlx::Error),
-    /// A role does not exist or cannot be granted. A person has to look.
+    /// The login users could not be set up, because a role does not exist or cannot be granted. An operator has to investigate.
     Logins(sqlx::Error),
 }
 
@@ -91,7 +99,8 @@ impl From<sqlx::Error> for Error {
     }
 }
 
-/// A `main` that returns the error prints this, so it has to say what to do as well.
+/// A `main` that returns the error prints its `Debug` form. So that form shows the message and its cause, which tell the user
+/// what to do.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self}")?;
@@ -100,12 +109,13 @@ impl fmt::Debug for Error {
 }
 
 impl Error {
-    /// The database has no outbox, or one from before the schema `tailcar_outbox`.
+    /// Returns the error for a database that has no outbox, or has one that is older than the schema `tailcar_outbox`.
     pub(crate) fn no_schema() -> Self {
         Self::SchemaTooOld { needed: "0010 guest".to_owned(), there: NO_MIGRATION.to_owned() }
     }
 
-    /// The error of a writer's call. A writer does not check the schema's version first, as a function does.
+    /// Converts the error of a call that a service makes, such as enqueuing. Unlike a Lambda function, a service does not check
+    /// the schema's version first. So a missing schema or SQL function is reported here as [`Error::SchemaTooOld`].
     pub(super) fn of_writer(error: sqlx::Error) -> Self {
         const NO_SUCH_SCHEMA: &str = "3F000";
         const NO_SUCH_FUNCTION: &str = "42883";
@@ -124,7 +134,7 @@ impl Error {
 
     /// Whether the same call may succeed later.
     ///
-    /// Also true for a reclaimed key: the work that wrote it runs again.
+    /// This is also true for [`Error::ArtifactReclaimed`], because the work that wrote the artifact can run again.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Database(error) => is_transient(error),
@@ -159,22 +169,24 @@ pub fn is_locked(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "55P03")
 }
 
-/// Whether the server is a reader, as the old writer is after a failover.
+/// Whether the statement failed because the server is read-only, as the old writer is after a failover.
 pub(crate) fn is_read_only(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "25006")
 }
 
-/// Whether a pooler has refused the connection, as a full one does.
+/// Whether a connection pooler has refused the connection, as it does when it is full.
 pub(crate) fn is_turned_away(error: &sqlx::Error) -> bool {
     let refusal = error.as_database_error().and_then(|refusal| refusal.try_downcast_ref());
     refusal.is_some_and(is_from_pooler)
 }
 
-/// Poolers agree on neither words nor codes. But only PostgreSQL itself names the source file of an error.
+/// Whether the error is a pooler's temporary refusal. Poolers differ in their messages and codes, so this relies on the fact that
+/// only PostgreSQL itself names the source file of an error.
 fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
-    // 28: the login. 3D: the database's name. 42: a permission.
+    // These classes mean a wrong configuration, which waiting does not fix: 28 is the login, 3D the database's name, and 42 a
+    // permission.
     let is_mistake = ["28", "3D", "42"].iter().any(|class| refusal.code().starts_with(class));
-    // PgBouncer has one code for everything.
+    // PgBouncer uses one code for all its errors, so only the message reveals a wrong configuration.
     let names_mistake =
         ["authentication failed", "no such "].iter().any(|words| refusal.message().contains(words));
     refusal.severity() == PgSeverity::Fatal && refusal.file().is_none() && !is_mistake && !names_mistake
@@ -186,10 +198,10 @@ pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
     Obstacle::of(error).is_some()
 }
 
-/// What was in the way of a statement.
+/// A transient reason for a statement's failure that has nothing to do with the statement's own work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// Another transaction: a lock, a deadlock or a serialization failure.
+    /// Another transaction was in the way, and caused a lock timeout, a deadlock or a serialization failure.
     Contention,
     /// The server is up, but it or its pooler has refused the statement for the moment.
     Refusal,
@@ -200,9 +212,10 @@ pub(crate) enum Obstacle {
 }
 
 impl Obstacle {
-    /// That of `error` or of one of its causes.
+    /// Returns the obstacle that `error` or one of its causes reports, if any.
     pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        // `anyhow` hides an `sqlx::Error` from a downcast. What is left is the refusal inside it, or else its text.
+        // `anyhow` hides an `sqlx::Error` from a downcast. So look for the database's error, which is the source of the
+        // `sqlx::Error`, and recognise the other kinds by their text.
         let found = match error.downcast_ref::<Box<dyn DatabaseError>>() {
             Some(refusal) => refusal.try_downcast_ref().and_then(Self::of_refusal),
             None => Self::of_text(&error.to_string()),
@@ -214,7 +227,8 @@ impl Obstacle {
         if is_from_pooler(refusal) {
             return Some(Self::Refusal);
         }
-        // A statement that ran for too long may succeed later, but the work itself caused that.
+        // After a statement timeout (57014) or an idle transaction's timeout (25P03), a retry may succeed. But the work itself
+        // was too slow, so these are no obstacles.
         let passes = may_pass(refusal) && !matches!(refusal.code(), "57014" | "25P03");
         passes.then_some(match (refusal.severity(), refusal.code()) {
             (PgSeverity::Error, "40001" | "40P01" | "55P03") => Self::Contention,
@@ -223,6 +237,7 @@ impl Obstacle {
         })
     }
 
+    /// Recognises sqlx's errors of connections and pools by the start of their text.
     fn of_text(text: &str) -> Option<Self> {
         let known = [
             (sqlx::Error::Io(std::io::Error::other("")), Self::Connection),
@@ -249,15 +264,16 @@ fn is_transient(error: &sqlx::Error) -> bool {
 }
 
 fn may_pass(refusal: &PgDatabaseError) -> bool {
-    // The database has `allow_connections false`, as during maintenance. A statement gets that code for its own mistakes.
+    // A fatal 55000 means that the database has `allow_connections false`, as during maintenance. With a lower severity, the same
+    // code reports a mistake in a statement.
     let is_closed = refusal.severity() == PgSeverity::Fatal && refusal.code() == "55000";
     is_closed || is_transient_code(refusal.code())
 }
 
-/// Whether this SQLSTATE may go away by itself.
+/// Whether an error with this SQLSTATE may go away by itself.
 fn is_transient_code(code: &str) -> bool {
     const PASSING: [&str; 13] = [
-        "25006", // read only: after a fail-over we are still on the old writer
+        "25006", // read only: after a failover, we are still connected to the old writer
         "40001", // serialization failure
         "40P01", // deadlock
         "55P03", // lock not available in time
@@ -268,10 +284,10 @@ fn is_transient_code(code: &str) -> bool {
         "57P05", // idle for too long
         "25P03", // idle in a transaction for too long
         "28000", // the login is refused, as while a password changes
-        "28P01", // the same
+        "28P01", // the password is refused, likewise
         "58030", // the server's disk fails
     ];
-    // 08: the connection. 53: the server has too little memory, disk or connections.
+    // Class 08 holds the connection errors. Class 53 means that the server has too little memory, disk space or connections.
     code.starts_with("08") || code.starts_with("53") || PASSING.contains(&code)
 }
 

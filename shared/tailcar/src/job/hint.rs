@@ -1,4 +1,6 @@
-//! Tells the workers of this process that a job may be committed in a moment. Without a hint they only find it later.
+//! Tells the workers in this process that a job has been enqueued here, and may be committed in a moment.
+//!
+//! They then poll within milliseconds. A hint only saves time: without it, they find the job at their next regular poll.
 
 use std::sync::LazyLock;
 

@@ -1,7 +1,7 @@
 //! A job's identity: the same work has the same id, in any process, on any day.
 //!
-//! `job_id` is the SHA-256 of canonical JSON, in hex; `event_id` names one wake-up of that job.
-//! Neither depends on a clock or on anything random. Only a job without a key gets a random id.
+//! `job_id` is the SHA-256 of the identity's canonical JSON, in hex, and `event_id` names the outbox event for one generation of
+//! that job. Neither depends on a clock or on anything random. The exception is a job without a key, which gets a random id.
 
 use std::fmt;
 
@@ -18,18 +18,19 @@ use super::remark::Remark;
 #[serde(try_from = "String", into = "String")]
 pub struct JobId(String, Remark);
 
-/// Text that is not 64 lower-case hexadecimal digits.
+/// The error for a text that is no job id, because it is not 64 lower-case hexadecimal digits.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a job id is 64 lower-case hexadecimal digits")]
 pub struct NotAJobId;
 
 impl JobId {
-    /// Its 64 hexadecimal digits.
+    /// Returns the id's 64 hexadecimal digits.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// As `tailcar_random_id` makes them: three digits count quarters of an hour, so that new jobs share index pages.
+    /// Makes a random id in the same way as the SQL function `tailcar_random_id`. The first three digits count quarters of an
+    /// hour, so that new jobs are inserted into the same few index pages.
     pub(super) fn random(now: DateTime<Utc>) -> Self {
         let quarter = now.timestamp().div_euclid(900).rem_euclid(0x1000);
         Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]), Remark::default())
@@ -85,11 +86,11 @@ impl From<JobId> for String {
 
 /// The fields that identify a job, in the order they were given.
 ///
-/// The order is part of the identity, so a job type builds it in one place only. A window's job includes its
-/// `window_generation`; no job includes its `redrive_generation`.
+/// The order of the fields is part of the identity, so build the identity of a job type in only one place. A job that belongs to
+/// a window includes its `window_generation`. No job includes its `redrive_generation`, since a redrive keeps the id.
 ///
-/// Panics when a field is named twice or is named `job_type`: one value would replace the other, and two
-/// different jobs would have the same id. The SQL function returns an error instead.
+/// Adding a field panics if its name is used twice or is `job_type`: one value would replace the other, and two different jobs
+/// would have the same id. The SQL function `tailcar_job_id` returns an error instead.
 ///
 /// ```
 /// use tailcar::Identity;
@@ -127,12 +128,12 @@ impl Identity {
         self
     }
 
-    /// The identity as JSON without white space, fields in their fixed order.
+    /// Returns the identity as JSON without white space, with the fields in the order in which they were added.
     pub fn canonical_json(&self) -> String {
         serde_json::to_string(&self.0).expect("texts and numbers can be written as JSON")
     }
 
-    /// The SHA-256 of [`Self::canonical_json`].
+    /// Returns the job's id, which is the SHA-256 of [`Self::canonical_json`].
     pub fn job_id(&self) -> JobId {
         JobId(sha256_hex(self.canonical_json().as_bytes()), Remark::default())
     }
@@ -148,7 +149,7 @@ pub type EventId = String;
 
 /// The id of the event that wakes `job_id` in `redrive_generation`.
 ///
-/// It is the same in every redelivery; only a redrive makes a new one.
+/// The id is the same in every redelivery. It changes only with the generation, which a redrive raises, and a reschedule may.
 pub fn event_id(event_type: &str, job_id: &JobId, redrive_generation: i32) -> EventId {
     format!("{event_type}:{job_id}:{redrive_generation}")
 }

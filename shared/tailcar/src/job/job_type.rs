@@ -1,8 +1,8 @@
-//! A kind of work: its name, the queue that wakes its consumer, and how often and how long its jobs are
-//! tried.
+//! A job type is a kind of work: its name, its destination, and how often and for how long its jobs are tried.
 //!
-//! Declare it once, as a constant of the crate that owns the handler. Enqueuing and the consumer both read
-//! it. A deployment may change the numbers, never the names.
+//! Declare a job type once, as a constant in the crate that owns the handler. Both the code that enqueues and the consumer read
+//! it. A new deployment may change its numbers. Do not simply change its name or its destination, because the existing jobs keep
+//! the old ones (see `docs/template.md`).
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const MAX_ATTEMPTS: i32 = 8;
 /// The longest wait that [`JobType::retry_for`] chooses.
 const WAIT_MAX: Duration = Duration::from_hours(1);
 
-/// A kind of work.
+/// A kind of work: the name of its jobs, their destination, and how they are retried.
 ///
 /// ```
 /// use std::time::Duration;
@@ -28,37 +28,38 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct JobType {
-    /// The first field of its jobs' identities, and the type of their events.
+    /// The name of the type. It is also the first field of its jobs' identities, and the type of their outbox events.
     pub name: &'static str,
-    /// The destination whose queue wakes the consumer. Types can share one only in a `Pipeline`.
+    /// The destination whose consumer or worker runs these jobs. Several types can share a destination only in a `Pipeline`.
     pub destination: &'static str,
-    /// Attempts in one redrive generation: at least 1.
+    /// How many attempts a job gets before it is given up, at least 1. A redrive starts the count again.
     pub max_attempts: i32,
-    /// A job is EXPIRED when it was enqueued or redriven longer ago than this. `None`: never.
+    /// The age after which a job becomes DEAD(`EXPIRED`) instead of running, or `None` for no limit. The age counts from when the
+    /// job was enqueued or redriven, or from the due time of a scheduled job.
     pub max_age: Option<Duration>,
     /// The wait after a transient failure.
     pub backoff: Backoff,
 }
 
 impl JobType {
-    /// Jobs called `name`, sent to the destination of the same name, with 8 attempts, the default back-off
+    /// Declares the job type `name`. Its jobs go to the destination of the same name, and have 8 attempts, the default backoff
     /// and no maximum age.
     pub const fn new(name: &'static str) -> Self {
         assert!(!name.is_empty(), "a job type needs a name");
         Self { name, destination: name, max_attempts: MAX_ATTEMPTS, max_age: None, backoff: Backoff::DEFAULT }
     }
 
-    /// The same, sent to another destination.
+    /// Sends the jobs to `destination`, instead of the destination that is named after the type.
     pub const fn destination(self, destination: &'static str) -> Self {
         assert!(!destination.is_empty(), "a destination needs a name");
         Self { destination, ..self }
     }
 
-    /// The same, with as many attempts as it takes to outlast an outage of this length. It sets
+    /// Gives each job as many attempts as it takes to outlast an outage of this length. This sets both
     /// [`max_attempts`](Self::max_attempts()) and [`backoff`](Self::backoff()).
     ///
-    /// The waits double from 2 s up to a sixteenth of `outage`, or an hour. Since each is cut by up to half at random, a
-    /// job that always fails is dead after one to two times `outage`.
+    /// The waits double from 2 s up to a sixteenth of `outage`, but to no more than an hour. Each wait is shortened by up to half
+    /// at random, so a job that always fails is dead after one to two times `outage`.
     ///
     /// ```
     /// use std::time::Duration;
@@ -79,7 +80,7 @@ impl JobType {
         } else {
             cap
         };
-        // Twice the outage, so that it holds even if every wait is cut in half.
+        // The waits have to add up to twice the outage, so that they outlast it even if jitter cuts each of them in half.
         let twice = outage.saturating_mul(2);
         let mut left = twice.as_secs().saturating_add((twice.subsec_nanos() > 0) as u64);
         let (mut attempts, mut wait) = (1, base);
@@ -91,24 +92,25 @@ impl JobType {
         Self { max_attempts, backoff: Backoff { cap: Duration::from_secs(cap), ..Backoff::DEFAULT }, ..self }
     }
 
-    /// The same, with at most `max_attempts`.
+    /// Sets how many attempts a job gets before it is given up.
     pub const fn max_attempts(self, max_attempts: i32) -> Self {
         assert!(max_attempts >= 1, "a job needs at least one attempt");
         Self { max_attempts, ..self }
     }
 
-    /// The same, EXPIRED after `max_age`.
+    /// Sets the age after which a job becomes DEAD(`EXPIRED`) instead of running.
     pub const fn max_age(self, max_age: Duration) -> Self {
         assert!(!max_age.is_zero(), "the maximum age must be above zero");
         Self { max_age: Some(max_age), ..self }
     }
 
-    /// The same with another wait between attempts.
+    /// Sets the wait between attempts.
     pub const fn backoff(self, backoff: Backoff) -> Self {
         Self { backoff, ..self }
     }
 
-    /// Another name of [`destination`](Self::destination()). It and the next three are released, so they keep working:
+    /// An alias of [`destination`](Self::destination()). This alias and the next three have been released, so they must keep
+    /// working:
     ///
     /// ```
     /// use tailcar::{Backoff, JobType};
@@ -124,19 +126,19 @@ impl JobType {
         self.destination(destination)
     }
 
-    /// Another name of [`max_attempts`](Self::max_attempts()).
+    /// An alias of [`max_attempts`](Self::max_attempts()).
     #[doc(hidden)]
     pub const fn tried(self, max_attempts: i32) -> Self {
         self.max_attempts(max_attempts)
     }
 
-    /// Another name of [`max_age`](Self::max_age()).
+    /// An alias of [`max_age`](Self::max_age()).
     #[doc(hidden)]
     pub const fn within(self, max_age: Duration) -> Self {
         self.max_age(max_age)
     }
 
-    /// Another name of [`backoff`](Self::backoff()).
+    /// An alias of [`backoff`](Self::backoff()).
     #[doc(hidden)]
     pub const fn backing_off(self, backoff: Backoff) -> Self {
         self.backoff(backoff)
@@ -157,7 +159,7 @@ impl JobType {
     }
 }
 
-/// Each once, in the order of their names.
+/// Returns the destinations of `job_types`, sorted by name and without duplicates.
 #[cfg(feature = "_engine")]
 pub(crate) fn destinations(job_types: &[JobType]) -> Vec<&'static str> {
     let names: std::collections::BTreeSet<_> =

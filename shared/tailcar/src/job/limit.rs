@@ -1,20 +1,22 @@
-//! The limits of a destination, and the names of the groups that they count.
+//! The limits on how many jobs of a destination may run, how often and in which order. This module only describes and validates
+//! limits and the names of groups; the database enforces the limits.
 
 use std::time::Duration;
 
 use super::payload::Refusal;
 
-/// The characters of a group's name.
+/// The most characters in a group's name.
 const NAME_MAX: usize = 256;
-/// The database keeps admissions in fiftieths of a period, and has microseconds.
+/// The shortest period of a rate. The database counts admitted jobs in buckets of a fiftieth of the period, and its times are
+/// only exact to a microsecond.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
 const TIME_MAX: Duration = Duration::from_hours(366 * 24);
 const JOBS_MAX: u32 = 999_999_999;
 
-/// A rule for the jobs of a destination. Give it to `Pipeline::limit`.
+/// A limit on the concurrency, the order or the rate of a destination's jobs. Pass it to `Pipeline::limit`.
 ///
-/// All but [`destination_rate`](Self::destination_rate) count each [group](crate::JobRequest::group) apart, and leave jobs
-/// without one alone. A job that waits for its turn stays in the database, and uses no attempt.
+/// Every limit except [`destination_rate`](Self::destination_rate) applies to each [group](crate::JobRequest::group) separately,
+/// and does not affect jobs without a group. A job that waits for its turn stays in the database, and uses no attempt.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -34,7 +36,7 @@ enum Rule {
     DestinationRate(Rate),
 }
 
-/// How the jobs of a group follow each other.
+/// The rule that decides which jobs of a group may run at the same time. A destination has at most one such rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turns {
     Concurrency(u32),
@@ -49,33 +51,36 @@ pub(crate) struct Rate {
 }
 
 impl Limit {
-    /// At most so many jobs of a group run at the same time. One that waits for a retry does not count.
+    /// Lets at most `jobs` jobs of each group run at the same time. A job that is waiting for a retry does not count.
     pub const fn concurrency(jobs: u32) -> Self {
         Self(Rule::Turns(Turns::Concurrency(jobs)))
     }
 
-    /// The jobs of a group run one after the other, in the order in which they were enqueued.
+    /// Runs the jobs of each group one after the other, in the order in which they were enqueued.
     ///
-    /// One that waits for a retry holds the others back. So does a dead one, until it is redriven, dismissed or cancelled.
+    /// A job that is waiting for a retry holds back the later jobs of its group. So does a dead job, until it is redriven,
+    /// dismissed or cancelled.
     pub const fn in_order() -> Self {
         Self(Rule::Turns(Turns::InOrder))
     }
 
-    /// Of the waiting jobs of one type in a group only the newest runs, and the others become `STALE`. It runs once none has
-    /// been enqueued for `quiet`, or `at_most` after the first.
+    /// Debounces jobs: of the waiting jobs of one type in a group, only the newest runs, and the others become `STALE`.
     ///
-    /// A group runs one job at a time, and a job that is enqueued during a run causes another.
+    /// The newest job runs when no further job has been enqueued for `quiet`, but no later than `at_most` after the first was
+    /// enqueued.
+    ///
+    /// A group runs one job at a time. A job that is enqueued during a run causes another run afterwards.
     pub const fn latest(quiet: Duration, at_most: Duration) -> Self {
         Self(Rule::Turns(Turns::Latest { quiet, at_most }))
     }
 
-    /// Each group gets at most `jobs` attempts in any span of `period`.
+    /// Lets each group start at most `jobs` attempts in any span of `period`.
     pub const fn group_rate(jobs: u32, period: Duration) -> Self {
         Self(Rule::GroupRate(Rate { jobs, period }))
     }
 
-    /// The whole destination gets at most `jobs` attempts in any span of `period`, which its groups share in turn. Jobs
-    /// without a group count too.
+    /// Lets the whole destination start at most `jobs` attempts in any span of `period`. Its groups take turns at that rate, and
+    /// jobs without a group count too.
     pub const fn destination_rate(jobs: u32, period: Duration) -> Self {
         Self(Rule::DestinationRate(Rate { jobs, period }))
     }
@@ -111,7 +116,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Fails with what is wrong with `limit`, alone or beside the others.
+    /// Adds `limit`. Fails with an explanation if the limit is invalid, or if the destination has one of its kind already.
     pub fn add(&mut self, limit: Limit) -> Result<(), &'static str> {
         fn set<T>(place: &mut Option<T>, rule: T, error: &'static str) -> Result<(), &'static str> {
             place.replace(rule).map_or(Ok(()), |_| Err(error))

@@ -1,4 +1,4 @@
-//! What a writer can learn about a job without permission to read its row.
+//! Looks up a job's state. A service that enqueues jobs can do that without permission to read the job's row.
 
 use sqlx::PgExecutor;
 
@@ -7,29 +7,29 @@ use super::{Error, JobId};
 use crate::fault::FaultPoint;
 
 words! {
-    /// Where a job is in its life, in the words of the console. Use it in a service; the coarser
-    /// [`JobStatus`](super::JobStatus) is what the job's row stores.
+    /// The state of a job, as the console shows it. Use this type in a service; the coarser [`JobStatus`](super::JobStatus) is
+    /// what the job's row stores.
     #[non_exhaustive]
     JobState {
-        /// Its time has not come yet.
+        /// The job is not due yet.
         Scheduled = "scheduled",
-        /// It is due, and waits for its first attempt.
+        /// The job is due, and is waiting for its first attempt.
         Queued = "queued",
-        /// A consumer has claimed it.
+        /// A consumer or a worker has claimed the job.
         Running = "running",
-        /// It waits for another attempt.
+        /// The job is waiting for another attempt.
         Retrying = "retrying",
-        /// Its effects are committed.
+        /// The job is done, and its effects are committed.
         Succeeded = "succeeded",
-        /// It was given up.
+        /// The job was given up.
         Dead = "dead",
-        /// It was cancelled, and none of its rows were committed.
+        /// The job was cancelled, and none of its handler's rows were committed.
         Cancelled = "cancelled",
     }
 }
 
 impl JobState {
-    /// Whether it will not run again unless it is redriven or rescheduled.
+    /// Whether the job has finished, which means that it will not run again unless it is redriven or rescheduled.
     pub fn is_finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Dead | Self::Cancelled)
     }
@@ -40,9 +40,9 @@ impl JobState {
     }
 }
 
-/// The state of a job; `None` if it was never enqueued, or finished so long ago that it has been removed.
+/// Returns the state of a job. Returns `None` if the job was never enqueued, or finished so long ago that it has been removed.
 ///
-/// [`Payload::state`](super::Payload::state) finds it by its key.
+/// [`Payload::state`](super::Payload::state) finds the job by its key instead of its id.
 pub async fn job_state(db: impl PgExecutor<'_>, id: &JobId) -> Result<Option<JobState>, Error> {
     let state = sqlx::query_scalar!(
         r#"

@@ -1,4 +1,4 @@
-//! The message: ids and routing, never the data.
+//! The queue message that tells a consumer to run a job. It holds only ids and routing, never the job's data.
 //!
 //! A consumer reads the job's row and its artifact again, so a message may be old, repeated or out of order
 //! without harm. A message that this module cannot read is not deleted; it goes to the dead-letter queue.
@@ -15,12 +15,12 @@ pub const VERSION: u32 = 1;
 #[serde(deny_unknown_fields)]
 pub struct Message {
     version: u32,
-    /// Names this wake-up of the job; the same in every redelivery.
+    /// The id of the outbox event that the message was sent for. It is the same in every redelivery.
     pub event_id: EventId,
-    /// Today always the job type.
+    /// The type of the event, which is always the name of the job's type.
     pub event_type: String,
     pub job_id: JobId,
-    /// The job's redrive generation when this was sent; at least 0.
+    /// The job's redrive generation when the message was sent. It is at least 0.
     pub redrive_generation: i32,
 }
 
@@ -29,10 +29,10 @@ pub struct Message {
 pub enum MessageError {
     #[error("the body is not a Tailcar message")]
     NotAMessage(#[source] serde_json::Error),
-    /// Written by a newer release than this one.
+    /// The message was written by a newer release than this one.
     #[error("unknown message version {0}; this release reads up to {VERSION}")]
     UnknownVersion(u32),
-    /// Its parts contradict each other.
+    /// The message's fields contradict each other.
     #[error("event id {0} does not belong to the rest of the message")]
     Inconsistent(EventId),
 }
@@ -43,7 +43,7 @@ struct Versioned {
 }
 
 impl Message {
-    /// The message that wakes `job_id` up in `redrive_generation`.
+    /// Creates the message for the job `job_id` in `redrive_generation`.
     pub fn new(event_type: &str, job_id: JobId, redrive_generation: i32) -> Self {
         Self {
             version: VERSION,
@@ -54,16 +54,16 @@ impl Message {
         }
     }
 
-    /// The message as it is sent: one line of JSON.
+    /// Returns the message as it is sent, which is one line of JSON.
     pub fn to_body(&self) -> String {
         serde_json::to_string(self).expect("text and integers always serialize")
     }
 
-    /// Reads a body.
+    /// Parses the body of a queue message.
     ///
     /// # Errors
     ///
-    /// [`MessageError`]: do not delete the message.
+    /// A [`MessageError`] if the body cannot be used. Do not delete the message then, so that it reaches the dead-letter queue.
     pub fn parse(body: &str) -> Result<Self, MessageError> {
         let Versioned { version } = serde_json::from_str(body).map_err(MessageError::NotAMessage)?;
         if version != VERSION {

@@ -1,4 +1,10 @@
-//! Jobs: their ids, their states, the messages that wake them, and how to enqueue them. Also integration events.
+//! Jobs and integration events: their types, and the calls that write them in the caller's transaction.
+//!
+//! A service usually enqueues through `typed`, where a struct is the job's payload, and `enqueue` is the low-level way. In both
+//! cases `payload` validates the payload, and `write` inserts the job together with its outbox event. `cancel`, `reschedule` and
+//! `lookup` work on a job that exists already, and `publish` writes an integration event.
+//!
+//! The `status` column of a job changes as follows:
 //!
 //! ```text
 //! PENDING ──claim──▶ CLAIMED ──complete──▶ SUCCEEDED
@@ -8,7 +14,8 @@
 //!    └──redrive── DEAD ◀── bury or cancel (from any state but SUCCEEDED)
 //! ```
 //!
-//! A reschedule only moves the time of a PENDING job, or else is a cancellation and a redrive in one.
+//! If a PENDING job is rescheduled to a later time, only its time changes. Any other reschedule is a cancellation and a redrive
+//! in one step.
 
 pub mod backoff;
 pub(crate) mod bad_write;

@@ -1,6 +1,8 @@
-//! Cuts a large batch of jobs into statements, so that the server's memory does not grow with it.
+//! Splits a large batch of jobs into several statements, called parts, so that the database server's memory does not grow with
+//! the batch.
 //!
-//! Parts keep what one statement guarantees, and a batch for which they could not stays whole.
+//! The parts must guarantee what a single statement does: all jobs commit together, overlapping calls do not deadlock, and the
+//! jobs of a group keep their order. If the parts could not guarantee that, the batch is not split.
 
 use std::collections::HashMap;
 
@@ -10,16 +12,18 @@ use super::Error;
 use super::write::Row;
 use crate::fault::FaultPoint;
 
-/// So many small jobs take the server some megabytes, and make the round trip negligible.
+/// The most jobs in one part. This many small jobs need only a few megabytes on the server, and the round trip costs little
+/// compared with inserting them.
 const PART_JOBS_MAX: usize = 2_000;
-/// A part is also full with this many bytes of payloads. The server holds them several times over.
+/// The most bytes of payloads in one part. The server holds several copies of them in memory.
 const PART_BYTES_MAX: usize = 16 << 20;
 
-/// Returns the positions of the rows of each statement.
+/// Splits `rows` into parts, and returns the indexes into `rows` that make up each part.
 pub(super) async fn cut(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Vec<usize>>, Error> {
     if part_length(rows.iter()) < rows.len()
         && let Some(order) = safe_order(rows)
-        // Outside a transaction each part would commit alone. sqlx knows only those that it has begun itself.
+        // Outside a transaction each part would commit on its own. sqlx knows only about transactions that it has begun itself,
+        // so ask the server: two statements get the same transaction id only inside a transaction.
         && transaction_id(tx).await? == transaction_id(tx).await?
     {
         let (mut parts, mut rest) = (Vec::new(), order.as_slice());
@@ -33,7 +37,7 @@ pub(super) async fn cut(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<V
     Ok(vec![(0..rows.len()).collect()])
 }
 
-/// How many of the first of `rows` fit into one part. A single row always does.
+/// Returns how many rows from the start of `rows` fit into one part. A single row always fits.
 fn part_length<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> usize {
     let mut bytes = 0;
     let fits = |row: &&Row<'_>| {
@@ -43,7 +47,10 @@ fn part_length<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> usize {
     rows.take(PART_JOBS_MAX).take_while(fits).count()
 }
 
-/// By id, so that overlapping calls do not deadlock; `None` if that changes the order within a group.
+/// Returns the indexes of `rows` in the order of their job ids, so that overlapping calls lock rows in the same order and do not
+/// deadlock. Returns `None` if that would reorder the jobs of a group.
+///
+/// Jobs with a random id come first and keep their order, since no other writer can be inserting them.
 fn safe_order(rows: &[Row<'_>]) -> Option<Vec<usize>> {
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_by_key(|&at| (!rows[at].has_random_id).then_some(&rows[at].job_id));

@@ -1,4 +1,4 @@
-//! Publish: writes an integration event in the caller's transaction. Its content is the message.
+//! Publishes integration events in the caller's transaction. Such an event has no job: its body is the message that is sent.
 //!
 //! ```
 //! # use tailcar::{NewEvent, publish};
@@ -7,7 +7,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! The SQL function `tailcar_publish` checks and writes it, here and for writers in other languages.
+//! The SQL function `tailcar_publish` validates and writes the event, both for this crate and for writers in other languages.
 
 use std::collections::BTreeMap;
 
@@ -21,19 +21,22 @@ use crate::fault::FaultPoint;
 /// An integration event: a message for the queue of another service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewEvent {
-    /// The name of an SQS queue that the relay knows. That of a FIFO queue ends with `.fifo`.
+    /// The name of an SQS queue that the relay knows. The name of a FIFO queue ends with `.fifo`.
     pub destination: String,
-    /// The message. With its attributes it has at most 1 MiB, less 128 bytes for those of Tailcar.
+    /// The body of the message. Together with the attributes it may take 1 MiB, less 128 bytes for the attributes that Tailcar
+    /// adds.
     pub body: String,
-    /// At most 8.
+    /// The SQS message attributes, of which there may be at most 8.
     pub attributes: BTreeMap<String, String>,
-    /// Events with the same key are sent in order, if each commits before the next is published. Only for a FIFO queue.
+    /// Events with the same key are sent in order, provided that each is committed before the next is published. Only an event
+    /// for a FIFO queue may have an ordering key.
     pub ordering_key: Option<String>,
-    /// An event is written only once for the same destination and id, as long as its row is kept (`docs/operating.md`).
+    /// An id for deduplication. Publishing the same id to the same destination again writes nothing, as long as the first event's
+    /// row is kept (`docs/operating/retention.md`).
     pub id: Option<String>,
 }
 
-/// Publishes `event` and returns its id, which its receivers see too.
+/// Writes `event` in the caller's transaction, and returns the event's id, which its receivers see too.
 ///
 /// ```
 /// use sqlx::PgPool;
@@ -65,7 +68,8 @@ pub struct NewEvent {
 ///
 /// # Errors
 ///
-/// [`Error::Event`] when the event is wrong, or [`Error::Database`]. Roll back.
+/// [`Error::Event`] if the event is invalid or its `id` was published with other content, [`Error::SchemaTooOld`] or
+/// [`Error::Database`]. Roll the transaction back after any of them.
 pub async fn publish(tx: &mut PgConnection, event: &NewEvent) -> Result<EventId, Error> {
     let event_id = sqlx::query_scalar!(
         r#"
@@ -86,7 +90,7 @@ pub async fn publish(tx: &mut PgConnection, event: &NewEvent) -> Result<EventId,
     Ok(event_id)
 }
 
-/// Whether `tailcar_publish` refused the event, or PostgreSQL a text with a NUL.
+/// Whether the error is the event's fault: `tailcar_publish` has refused the event, or PostgreSQL has refused a NUL in its text.
 fn is_wrong_event(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     code.is_some_and(|code| matches!(code.as_ref(), "22023" | "23505" | "22021" | "22P05"))

@@ -1,10 +1,13 @@
-//! The reason of an [`Error::Payload`](super::Error::Payload). That variant is released with only the job's id, and its
-//! enum is exhaustive, so the reason rides on the id.
+//! Carries the explanation of an [`Error::Payload`](super::Error::Payload) inside the job's id.
+//!
+//! That variant was released with the id as its only field, and the enum is exhaustive. Adding a field or a variant for the
+//! explanation would break users' code.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
-/// All remarks are equal, so that an id with one is still the same id.
+/// An optional text that is attached to a `JobId`. All remarks compare and hash as equal, so that a remark does not change which
+/// id it is.
 #[derive(Clone, Default)]
 pub(super) struct Remark(Option<Box<str>>);
 

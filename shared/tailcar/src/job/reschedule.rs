@@ -6,25 +6,26 @@ use sqlx::PgConnection;
 use super::{Error, JobId, JobState, wake};
 use crate::fault::FaultPoint;
 
-/// What a request to reschedule a job has done.
+/// The result of rescheduling a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rescheduling {
-    /// The job runs at the new time, with all its attempts.
+    /// The job will run at the new time, and has all its attempts again.
     Rescheduled {
-        /// Its state until now: scheduled, queued, retrying or cancelled.
+        /// The job's state before it was rescheduled: scheduled, queued, retrying or cancelled.
         was: JobState,
     },
-    /// It is running, has succeeded or is dead, or it was cancelled after its only attempt had begun. Nothing was changed.
+    /// Nothing was changed, because the job is running, has succeeded or is dead. This is also the result for a job that is
+    /// allowed only one attempt, and was cancelled after that attempt had begun.
     TooLate(JobState),
     /// There is no such job.
     Unknown,
 }
 
-/// Has a waiting or cancelled job run at `time`, if `tx` commits. A time in the past means now.
+/// Makes a waiting or cancelled job run at `time`, provided that `tx` commits. A time in the past means now.
 ///
-/// Its payload stays, and its age counts from then. It locks the job as [`cancel`](super::cancel()) does.
-/// [`Payload::reschedule`](super::Payload::reschedule) finds the job by its key.
+/// The job keeps its payload, and its age counts from the new time. Its row is locked as by [`cancel`](super::cancel()), so
+/// change your own rows first. [`Payload::reschedule`](super::Payload::reschedule) finds the job by its key instead of its id.
 pub async fn reschedule(
     tx: &mut PgConnection,
     id: &JobId,

@@ -10,16 +10,17 @@ words! {
     /// The test kit returns it. In a service, use [`JobState`](crate::JobState), which also tells scheduled and cancelled jobs
     /// apart.
     JobStatus {
-        /// Not claimed yet in this redrive generation.
+        /// The job has not been claimed since it was enqueued, redriven or rescheduled.
         Pending = "PENDING",
-        /// Held by one claim until its lease ends. The holder completes, retries, releases or buries it;
-        /// after the lease anybody may claim it again.
+        /// A consumer or a worker holds the job until its lease ends. That holder completes it, has it retried, releases it, or
+        /// makes it DEAD. After the lease has ended, anybody may claim the job again.
         Claimed = "CLAIMED",
-        /// Waits for its next attempt, which is due at `next_attempt_at`.
+        /// The job is waiting for its next attempt, which is due at `next_attempt_at`.
         Retry = "RETRY",
-        /// Done, effects committed. Terminal: the janitor removes it when it is old.
+        /// The job is done, and its effects are committed. This state is final, and the janitor removes the job when it is old.
         Succeeded = "SUCCEEDED",
-        /// Given up, with a reason. Only an operator's redrive brings it back.
+        /// The job was given up or cancelled, and has a reason. It runs again only if an operator redrives it, or if it was
+        /// cancelled and is then rescheduled.
         Dead = "DEAD",
     }
 }
@@ -27,30 +28,31 @@ words! {
 words! {
     /// What can happen to a job.
     Transition {
-        /// A consumer takes it, or takes it over after the lease.
+        /// A consumer takes the job, or takes it over after the previous lease has ended.
         Claim = "be claimed",
-        /// Its holder commits its effects.
+        /// The holder of the claim commits the job's effects.
         Complete = "be completed",
-        /// Its attempt failed, and another one may succeed.
+        /// The job's attempt has failed, and another attempt may succeed.
         Retry = "be retried",
-        /// Its holder gives it back because something was in the way or it was too early. The attempt does not
+        /// The holder of the claim gives the job back, because something was in the way or it was too early. The attempt does not
         /// count.
         Release = "be released",
-        /// It is given up for a [`DeadReason`].
+        /// The job is given up for a [`DeadReason`].
         Bury = "be buried",
-        /// Its message is sent once more, because the job was silent for too long or its message reached the
-        /// dead-letter queue. Its state does not change.
+        /// The job's message is sent again, because nothing has happened to the job for too long, or its message has reached the
+        /// dead-letter queue. The job's state does not change.
         Requeue = "be requeued",
-        /// An operator wants it to run again.
+        /// An operator has the dead job run again.
         Redrive = "be redriven",
-        /// An operator accepts that it is dead.
+        /// An operator accepts that the job is dead.
         Dismiss = "be dismissed",
     }
 }
 
-/// A move that [`JobStatus::after`] does not allow.
+/// A transition that [`JobStatus::after`] does not allow.
 ///
-/// Like the rest of the machinery that the crate's root has released, it is hidden but keeps its path:
+/// This type and a few other internals were released at the crate's root. They are hidden from the documentation, but their paths
+/// must keep working:
 ///
 /// ```
 /// use tailcar::{ExternalFn, FaultPoint, Guarded, TransactionFn, external_fn, sha256_hex, transaction_fn};
@@ -64,12 +66,13 @@ words! {
 pub struct IllegalMove {
     /// The status that the job has.
     pub from: JobStatus,
-    /// What cannot happen in that status.
+    /// The transition that is not allowed in that status.
     pub transition: Transition,
 }
 
 impl JobStatus {
-    /// The state that follows `self` after `transition`. This table is the specification.
+    /// Returns the state that follows `self` after `transition`. The table in this function is the specification that the SQL
+    /// implements.
     ///
     /// The SQL also checks what this table cannot show: whether a lease has ended, whether a retry is due,
     /// and who may bury a job that is held.
@@ -87,7 +90,7 @@ impl JobStatus {
         }
     }
 
-    /// Whether the system itself will never touch the job again.
+    /// Whether the job has finished, so that Tailcar will not run it again by itself.
     pub fn is_terminal(self) -> bool {
         matches!(self, Self::Succeeded | Self::Dead)
     }
@@ -99,21 +102,21 @@ impl fmt::Display for JobStatus {
     }
 }
 
-/// Why a job was given up. A word in capitals, stored in `dead_reason` and shown to operators.
+/// Why a job was given up. Each reason is a word in capitals, which is stored in `dead_reason` and shown to operators.
 ///
-/// A handler names its own reasons in [`Failure::permanent`](crate::Failure::permanent). Those of events are in
-/// `relay::classify`.
+/// A handler names its own reasons in [`Failure::permanent`](crate::Failure::permanent). The reasons for which an outbox event
+/// dies are in `relay::classify`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum DeadReason {
-    /// Its window was collected again with other content, or its subject has changed.
+    /// The job is out of date: its window was collected again with other content, or what the job is about has changed.
     Stale,
-    /// It waited longer than its type's `max_age`.
+    /// The job has waited longer than its type's `max_age`.
     Expired,
-    /// Each allowed attempt failed, or its process died.
+    /// The job has used all its attempts. In each of them the handler failed, or the process died.
     AttemptsExhausted,
-    /// Its outbox event can never be sent.
+    /// The job's outbox event can never be sent.
     Unsendable,
-    /// Its artifact is gone for good.
+    /// The job's artifact is permanently missing.
     ArtifactMissing,
     /// A handler's own reason, one word (`[A-Z][A-Z0-9_]*`).
     Handler(&'static str),

@@ -1,14 +1,18 @@
-//! The key of a periodic job. Only that keeps its tick: an outage or a redrive moves the job's times.
+//! Converts between the key of a periodic job and its *tick*, the scheduled time that the job stands for.
+//!
+//! The tick is stored only in the key. The job's timestamps cannot tell it, because an outage or a redrive moves them.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-/// `schedule` counts the schedules of the job's type, from 1. `tailcar_copy_job` gives a tick's copy a number above a million.
+/// Returns the key of the job for `tick`. `schedule` is the number of the schedule among those of the job's type, from 1.
+///
+/// `tailcar_copy_job` gives the copy of a periodic job a key of the same form, with a number above a million.
 pub(crate) fn key(tick: DateTime<Utc>, schedule: usize) -> String {
     let time = tick.to_rfc3339_opts(SecondsFormat::Secs, true);
     if schedule == 1 { format!("cron:{time}") } else { format!("cron:{time}#{schedule}") }
 }
 
-/// The tick from which [`key`] has made `text`, if it has.
+/// Returns the tick in the key `text`, or `None` if [`key`] could not have made that text.
 pub(crate) fn of_key(text: &str) -> Option<DateTime<Utc>> {
     let (start, schedule) = text.split_once('#').unwrap_or((text, "1"));
     let tick = start.strip_prefix("cron:")?.parse().ok()?;

@@ -1,4 +1,7 @@
-//! Typed jobs: one struct is what a writer enqueues and what its handler gets.
+//! The typed way to enqueue jobs, in which a service enqueues the same struct that the handler receives.
+//!
+//! That struct implements [`Payload`]. It is turned into a [`JobRequest`], which holds options such as the key and the due time,
+//! and enqueuing the request returns an [`EnqueuedJob`].
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
@@ -9,10 +12,10 @@ use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{Cancellation, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling};
 
-/// The payload of a job type: a struct of at most 1 MiB as JSON.
+/// The payload of a job type: a struct that holds the job's arguments, and takes at most 1 MiB as JSON.
 ///
-/// Its handler gets the same values. What would not arrive so, such as NaN or a text with a NUL, is refused when it is
-/// enqueued.
+/// The handler gets the same values that were enqueued. A payload that could not be stored unchanged, such as one with NaN or
+/// with a NUL in a string, is refused when it is enqueued.
 ///
 /// ```
 /// use std::time::Duration;
@@ -38,30 +41,31 @@ use super::{Cancellation, Enqueued, Error, Identity, JobId, JobState, JobType, N
     note = "write `impl Payload for {Self} {{ const TYPE: JobType = JobType::new(\"its-name\"); }}`"
 )]
 pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
-    /// The name of its jobs, their destination, and how they are retried.
+    /// The type of the jobs with this payload: their name, their destination, and how they are retried.
     const TYPE: JobType;
 
-    /// Says which work this is. While a job of this type and key exists, enqueuing it again does nothing.
+    /// Makes a job with a key, which identifies the piece of work. While a job of this type and key exists, enqueuing it again
+    /// does nothing.
     ///
-    /// Finished jobs are removed after some weeks, so enqueue in the transaction that inserts or changes the row
-    /// that the job is about.
+    /// Finished jobs are removed after some weeks, and the same key would then make a new job. So enqueue a job in the
+    /// transaction that inserts or changes the row that the job is about.
     fn key(self, key: impl AsRef<str>) -> JobRequest {
         let key = key.as_ref();
-        // PostgreSQL's text has no NUL.
+        // PostgreSQL cannot store a NUL in text. Only the stored copy of the key is changed; the id is made from the original.
         JobRequest { key: Some(key.replace('\0', "\u{fffd}")), ..JobRequest::new(&self, keyed::<Self>(key)) }
     }
 
-    /// A job without a key that waits until `time`. See [`JobRequest::run_at`].
+    /// Makes a job without a key that waits until `time`. See [`JobRequest::run_at`].
     fn run_at(self, time: impl Into<DateTime<Utc>>) -> JobRequest {
         JobRequest::from(self).run_at(time)
     }
 
-    /// A job without a key in the group `name`. See [`JobRequest::group`].
+    /// Makes a job without a key in the group `name`. See [`JobRequest::group`].
     fn group(self, name: impl Into<String>) -> JobRequest {
         JobRequest::from(self).group(name)
     }
 
-    /// Enqueues a job without a key, which is always a new one. See [`JobRequest::enqueue`].
+    /// Enqueues a job without a key, so each call makes a new job. See [`JobRequest::enqueue`].
     fn enqueue(self, tx: &mut PgConnection) -> impl Future<Output = Result<EnqueuedJob, Error>> + Send {
         JobRequest::from(self).enqueue(tx)
     }
@@ -85,7 +89,7 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
         async move { super::reschedule(tx, &id, time).await }
     }
 
-    /// The state of the job of this type with `key`. See [`job_state`](super::job_state).
+    /// Returns the state of the job of this type with `key`. See [`job_state`](super::job_state).
     fn state<'c>(
         db: impl PgExecutor<'c>,
         key: impl AsRef<str>,
@@ -99,11 +103,12 @@ fn keyed<P: Payload>(key: &str) -> Identity {
     P::TYPE.identity().text("key", key)
 }
 
-/// A job that is ready to be enqueued. [`Payload::key`] makes one with a key, and `From` one without.
+/// A job that is ready to be enqueued. [`Payload::key`] makes a request with a key, and `JobRequest::from(payload)` makes one
+/// without a key.
 #[derive(Clone, Debug)]
 #[must_use = "a job does nothing until it is enqueued"]
 pub struct JobRequest {
-    /// That of `job`, unless it has no key.
+    /// The id that the job will have. It is `job.id()`, except for a job without a key, whose id is random.
     id: JobId,
     has_random_id: bool,
     job: NewJob,
@@ -111,7 +116,7 @@ pub struct JobRequest {
     run_at: Option<DateTime<Utc>>,
     group: Option<String>,
     ignores_conflict: bool,
-    /// Why its payload cannot be enqueued.
+    /// Why the payload cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
     refusal: Option<Refusal>,
 }
 
@@ -147,64 +152,67 @@ impl JobRequest {
         Self { refusal, ..NewJob::new(&P::TYPE, identity, payload).into() }
     }
 
-    /// For a payload that no Rust type stands for.
+    /// Makes a request from plain JSON, for a job type that has no Rust struct, such as one of a Python pipeline.
     pub(crate) fn untyped(job_type: &JobType, key: &str, payload: serde_json::Value) -> Self {
         let job = NewJob::new(job_type, job_type.identity().text("key", key), payload);
         Self { key: Some(key.to_owned()), ..job.into() }
     }
 
-    /// The id that the job will have. For the same type and key it is the same everywhere, in SQL too.
+    /// Returns the id that the job will have. The same type and key always give the same id, in any process and also in SQL.
     pub fn id(&self) -> JobId {
         self.id.clone()
     }
 
-    /// Has the job wait until `time`, a `chrono` time or a `SystemTime`. A time in the past means now.
+    /// Delays the job until `time`, which is a `chrono` time or a `SystemTime`. A time in the past means now.
     ///
-    /// Its age, for alarms and `max_age`, counts from then. If its key exists already, that job keeps its time:
-    /// [`Payload::reschedule`] changes that.
+    /// The job's age, which alarms and `max_age` use, counts from that time. If a job with this key exists already, it keeps its
+    /// own time; use [`Payload::reschedule`] to change it.
     pub fn run_at(self, time: impl Into<DateTime<Utc>>) -> Self {
         Self { run_at: Some(time.into().max(DateTime::UNIX_EPOCH)), ..self }
     }
 
-    /// Puts the job into a group of its destination, such as that of a customer or a document. [`Limit`](crate::Limit)s count
-    /// each group apart.
+    /// Puts the job into a group within its destination, such as the jobs of one customer or one document. A
+    /// [`Limit`](crate::Limit) applies to each group separately.
     ///
     /// `name` is any text of 1 to 256 characters without a NUL. If the job's key exists already, that job keeps its group.
     pub fn group(self, name: impl Into<String>) -> Self {
         Self { group: Some(name.into()), ..self }
     }
 
-    /// Lets the key alone decide: if it exists with another payload or destination, that job stays and this one is not
-    /// new. Use it when a payload has gained a field, or holds something like the time of the request.
+    /// Ignores a conflict instead of failing: if a job with this key exists with another payload or destination, that job stays
+    /// as it is, and the result has `is_new: false`.
+    ///
+    /// Use this when a payload has gained a field, or holds something that differs between calls, such as the time of the
+    /// request.
     pub fn ignore_conflict(self) -> Self {
         Self { ignores_conflict: true, ..self }
     }
 
-    /// Names the job's tenant, so that SQS does not let the backlog of one delay the others.
+    /// Names the tenant that the job belongs to, so that SQS does not let one tenant's backlog delay the jobs of the others.
     ///
-    /// It only reorders messages, and only in a stack. To limit or order a customer's jobs, or in a worker, use
-    /// [`group`](Self::group) with a [`Limit`](crate::Limit).
+    /// This only changes the order in which SQS delivers messages, and only in a stack on AWS. To limit or order a customer's
+    /// jobs, or to share a worker fairly, use [`group`](Self::group) with a [`Limit`](crate::Limit).
     pub fn tenant(self, tenant: impl Into<String>) -> Self {
         Self { job: NewJob { ordering_key: Some(tenant.into()), ..self.job }, ..self }
     }
 
-    /// Continues an X-Ray trace, such as that of the job which enqueues this one.
+    /// Makes the job continue an X-Ray trace, such as the trace of the job that enqueues it.
     pub fn trace_header(self, header: Option<&str>) -> Self {
         Self { job: NewJob { trace_header: header.map(str::to_owned), ..self.job }, ..self }
     }
 
-    /// Writes the job in the caller's transaction. It runs if and only if that commits.
+    /// Writes the job in the caller's transaction. The job runs if and only if that transaction commits.
     ///
     /// # Errors
     ///
-    /// [`Error::Conflict`] if the key exists with another payload or destination, [`Error::Payload`],
-    /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll back.
+    /// [`Error::Conflict`] if the key exists with another payload or destination, [`Error::Payload`] if the job is invalid,
+    /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back after any of them.
     pub async fn enqueue(self, tx: &mut PgConnection) -> Result<EnqueuedJob, Error> {
         Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
     }
 
-    /// The statement that enqueues it, for a transaction of another driver or of another version of sqlx. With
-    /// `Profile=on-demand`, call [`wake`](crate::wake()) after it.
+    /// Returns the SQL statement that enqueues the job, for a transaction of another driver or of another version of sqlx. With
+    /// `Profile=on-demand`, call [`wake`](crate::wake()) after you have run the statement.
     ///
     /// ```
     /// # use tailcar::{JobType, Payload};
@@ -219,7 +227,7 @@ impl JobRequest {
     ///
     /// # Errors
     ///
-    /// [`Error::Payload`].
+    /// [`Error::Payload`] if the job is invalid.
     pub fn statement(&self) -> Result<Statement, Error> {
         let sql = if self.ignores_conflict {
             "select job_id, is_new from tailcar_outbox.tailcar_write_request(tailcar_outbox.tailcar_with_groups($1::text::json), true)"
@@ -242,11 +250,12 @@ impl JobRequest {
     }
 }
 
-/// Enqueues jobs of any types, and returns them in the same order. Up to 2,000 take one round trip.
+/// Enqueues jobs of any types, and returns a result for each, in the same order. Up to 2,000 jobs take one round trip.
 ///
 /// # Errors
 ///
-/// Those of [`JobRequest::enqueue`]. Roll back: after a conflict the other jobs are written.
+/// The same as for [`JobRequest::enqueue`]. Roll the transaction back after an error: when one job conflicts, the others have
+/// still been written.
 pub async fn enqueue_all(
     tx: &mut PgConnection,
     jobs: impl IntoIterator<Item: Into<JobRequest>>,
@@ -261,27 +270,29 @@ pub async fn enqueue_all(
     enqueued.collect()
 }
 
-/// What [`JobRequest::statement`] and `Job::finish_statement` return. Run it in the transaction that writes your rows.
+/// An SQL statement with its parameter, as [`JobRequest::statement`] and `Job::finish_statement` return it. Run it in the
+/// transaction that writes your rows.
 ///
-/// The one row of a request's has the text `job_id` and the boolean `is_new`. A key that exists with another payload or
-/// destination fails with `unique_violation`, unless the job [ignores conflicts](JobRequest::ignore_conflict).
+/// The statement of a [`JobRequest`] returns one row, with the text `job_id` and the boolean `is_new`. If the key exists with
+/// another payload or destination, the statement fails with `unique_violation`, unless the job [ignores
+/// conflicts](JobRequest::ignore_conflict).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a job does nothing until its statement is run"]
 #[non_exhaustive]
 pub struct Statement {
-    /// It has one parameter, `$1`.
+    /// The text of the statement, which has one parameter, `$1`.
     pub sql: &'static str,
-    /// Bind it as text.
+    /// The value for `$1`. Bind it as text.
     pub parameter: String,
 }
 
-/// A job that exists, once its transaction commits.
+/// The result of enqueuing a job. A new job exists as soon as the caller's transaction commits.
 ///
 /// [`JobRequest::enqueue`] and [`enqueue_all`] return it. [`Enqueued`] is only for the low-level calls that take a [`NewJob`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EnqueuedJob {
-    /// What pages, logs and its handler call it.
+    /// The job's id, as it appears in the console, in logs and to the handler.
     pub id: JobId,
     /// `false` if a job with its key existed already.
     pub is_new: bool,

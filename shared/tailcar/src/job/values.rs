@@ -4,27 +4,28 @@ use std::time::Duration;
 
 use sqlx::postgres::types::PgInterval;
 
-/// Characters of an error text that a row keeps: enough for a chain of causes.
+/// The most characters of an error's text that a row stores. That is enough for a chain of causes.
 const ERROR_TEXT_MAX: usize = 2_000;
 
 /// A thousand years, in effect for ever. PostgreSQL can add it to any timestamp we use. A longer interval
 /// could overflow and fail the statement, and with it a whole batch.
 const INTERVAL_MAX: Duration = Duration::from_hours(1_000 * 366 * 24);
 
-/// `duration` as an interval, rounded down to microseconds and at most [`INTERVAL_MAX`].
+/// Converts `duration` to an interval, rounded down to microseconds and limited to [`INTERVAL_MAX`].
 pub(crate) fn interval(duration: Duration) -> PgInterval {
     let microseconds = i64::try_from(duration.min(INTERVAL_MAX).as_micros()).unwrap_or(i64::MAX);
     PgInterval { months: 0, days: 0, microseconds }
 }
 
-/// `duration` as the text of an interval. PostgreSQL 14 reads each number in one as 32 bits.
+/// Formats `duration` as the text of an interval. It is split into minutes and microseconds, because PostgreSQL 14 accepts only
+/// 32-bit numbers in such a text.
 pub(crate) fn interval_text(duration: Duration) -> String {
     let microseconds = interval(duration).microseconds;
     let (minutes, rest) = (microseconds / 60_000_000, microseconds % 60_000_000);
     format!("{minutes} minutes {rest} microseconds")
 }
 
-/// Milliseconds from the database; a negative number is zero.
+/// Converts a number of milliseconds from the database to a duration. A negative number becomes zero.
 pub(crate) fn milliseconds(count: i64) -> Duration {
     Duration::from_millis(u64::try_from(count).unwrap_or(0))
 }

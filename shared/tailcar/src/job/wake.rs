@@ -1,4 +1,5 @@
-//! Wakes the relay of a stack with `Profile=on-demand`. Without `TAILCAR_WAKE_URL` nothing happens here.
+//! Wakes the relay of a stack with `Profile=on-demand`, where the relay exits when it has no work. A wake-up is a message to the
+//! SQS queue in `TAILCAR_WAKE_URL`. If that variable is not set, this module does nothing.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -8,9 +9,10 @@ use crate::fault::FaultPoint;
 use crate::lambda::sqs::waker::Waker;
 
 pub(crate) const VARIABLE: &str = "TAILCAR_WAKE_URL";
-/// A process sends no wake-up for so long after it has begun one. Released writers rely on the relay staying for longer.
+/// After a process has begun to send a wake-up, it sends no other for this long. Writers of earlier releases rely on this value
+/// too, so the relay must keep running for longer than this after each wake-up.
 pub(crate) const LASTS: Duration = Duration::from_secs(2);
-/// The relay does not read it, but SQS takes no empty message.
+/// The body of a wake-up. The relay ignores it, but SQS does not accept an empty message.
 pub(crate) const BODY: &str = "wake";
 
 static WAKER: LazyLock<Option<Waker>> = LazyLock::new(|| {
@@ -20,17 +22,19 @@ static WAKER: LazyLock<Option<Waker>> = LazyLock::new(|| {
 
 /// Wakes the relay of a stack with `Profile=on-demand`, if `TAILCAR_WAKE_URL` is set.
 ///
-/// Enqueuing, publishing, cancelling and rescheduling do that themselves. Call it when you have run a
-/// [`Statement`](crate::Statement) or an SQL function, after the statement and before the commit. It takes at most a second,
-/// only logs a failure, and works on any executor.
+/// This crate's calls that enqueue, publish, cancel and reschedule do that themselves. Call this function when you have run a
+/// [`Statement`](crate::Statement) or one of the SQL functions yourself, after the statement and before the commit.
+///
+/// It takes at most a second, and works on any executor. If the wake-up fails, that is only logged.
 pub async fn wake() {
     if let Some(waker) = &*WAKER {
-        // The call has this point too, but on a busy machine the process may end before its thread gets there.
+        // The call to SQS has the same fault point, but runs on another thread. On a busy machine, the process could end before
+        // that thread reaches the point.
         waker.wake().fault_point("sqs::send_wake_up").await;
     }
 }
 
-/// For a standing process that has committed already.
+/// Starts a wake-up without waiting for it. This is for a long-running process, such as a worker, that has committed already.
 pub(crate) fn wake_in_background() {
     drop(WAKER.as_ref().map(Waker::wake));
 }

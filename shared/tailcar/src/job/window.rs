@@ -1,8 +1,9 @@
-//! Windows: one closed minute of one dataset. Each correction raises its generation.
+//! Ties jobs to data that may be corrected later. A *window* is one completed minute of one dataset, and each correction of its
+//! content raises its *generation*.
 //!
-//! A window is inserted once and corrected by compare-and-set on its generation, so only one of two
-//! collectors succeeds. A job of an older generation is stale; its transaction calls [`lock`] to
-//! check that.
+//! The process that fetches the data is called a collector. It inserts a window once, and corrects it by compare-and-set on the
+//! generation, so only one of two concurrent collectors succeeds. A job that was made for an older generation is stale. The job's
+//! transaction calls [`lock`] to check for that.
 //!
 //! ```no_run
 //! use tailcar::Error;
@@ -29,77 +30,78 @@ use crate::fault::FaultPoint;
 /// The window and generation that a job belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct WindowRef {
-    /// The series of windows that it belongs to.
+    /// The name of the dataset, which is a series of windows.
     pub dataset: String,
     /// The start of the minute.
     pub start: DateTime<Utc>,
-    /// At least 1.
+    /// The generation of the window that the job was made for. It is at least 1.
     pub generation: i32,
 }
 
-/// A window as it was before the fetch.
+/// A stored window, as a collector reads it before it fetches the data again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// A correction compares it.
+    /// The window's generation. Pass it to [`correct`], which succeeds only if it has not changed since.
     pub generation: i32,
-    /// Digest of the canonical bars.
+    /// The digest of the window's content. See [`NewWindow::content_digest`].
     pub content_digest: String,
-    /// Stored by a backfill, without jobs.
+    /// Whether a backfill has stored the window, which enqueues no jobs for it.
     pub backfilled: bool,
 }
 
 /// The content of a new or corrected window.
 #[derive(Clone, Copy, Debug)]
 pub struct NewWindow<'a> {
-    /// The series of windows that it belongs to.
+    /// The name of the dataset, which is a series of windows.
     pub dataset: &'a str,
     /// The start of the minute.
     pub start: DateTime<Utc>,
-    /// The trading day it belongs to.
+    /// The trading day that the window belongs to.
     pub session_date: NaiveDate,
-    /// SHA-256 of the canonical bars, in hex.
+    /// The SHA-256 of the window's records (price bars) in their canonical form, in hex.
     pub content_digest: &'a str,
-    /// An artifact is required if there are bars, and only then.
+    /// The number of bars in the window. A window must have an artifact if this is above zero, and must have none otherwise.
     pub bar_count: i32,
-    /// The raw input. [Refer to it](crate::artifact::rows::refer) in the same transaction first.
+    /// The key of the artifact with the raw input. [Refer to it](crate::artifact::rows::refer) first, in the same transaction.
     pub artifact_key: Option<&'a str>,
-    /// Stored by a backfill, without jobs. A correction does not change this.
+    /// Whether a backfill stores the window, which enqueues no jobs for it. A correction does not change this.
     pub backfilled: bool,
 }
 
 /// What happened when a window was inserted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Opened {
-    /// Inserted, in generation 1.
+    /// The window was inserted, in generation 1.
     Opened,
-    /// Another collector has inserted it; nothing was changed.
+    /// Another collector has inserted the window already, so nothing was changed.
     Exists,
 }
 
 /// What happened when a window was corrected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
-    /// Its content was replaced.
+    /// The window's content was replaced.
     Done {
         /// The window's new generation.
         generation: i32,
     },
-    /// Somebody else has corrected it: fetch again.
+    /// Another collector has corrected the window meanwhile, so nothing was changed. Fetch the data again.
     Conflict,
 }
 
-/// Whether a window is still the one that a job was made for.
+/// Whether a window still has the generation that a job was made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WindowState {
-    /// Yes, and it stays so until the transaction ends.
+    /// The window has the job's generation, and keeps it until the transaction ends.
     Current,
-    /// It has a newer generation: the job is stale.
+    /// The window has a newer generation, so the job is stale.
     Newer,
-    /// It does not exist yet, or not in this generation.
+    /// The window does not exist yet, or has not reached the job's generation.
     Missing,
 }
 
-/// Reads which of `starts` have a window: one round trip for a whole look-back.
+/// Returns the windows of `dataset` that exist for any of `starts`, by their start. It takes one round trip, however many minutes
+/// it checks.
 pub async fn read_many(
     db: impl PgExecutor<'_>,
     dataset: &str,
@@ -128,7 +130,7 @@ pub async fn read_many(
 
 /// Inserts a window in generation 1, unless it exists.
 ///
-/// Waits if another collector is inserting the same one.
+/// If another collector is inserting the same window, this waits until that transaction ends.
 pub async fn open(tx: impl PgExecutor<'_>, window: &NewWindow<'_>) -> Result<Opened, Error> {
     let inserted = sqlx::query!(
         r#"
@@ -152,7 +154,7 @@ pub async fn open(tx: impl PgExecutor<'_>, window: &NewWindow<'_>) -> Result<Ope
     Ok(if inserted.rows_affected() == 1 { Opened::Opened } else { Opened::Exists })
 }
 
-/// Replaces a window's content and raises its generation, if that is still `from_generation`.
+/// Replaces a window's content and raises its generation, provided that the generation is still `from_generation`.
 pub async fn correct(
     tx: impl PgExecutor<'_>,
     window: &NewWindow<'_>,
@@ -193,7 +195,7 @@ pub async fn correct(
 ///
 /// # Errors
 ///
-/// [`Error::Database`], transient if a correction held a row for too long.
+/// [`Error::Database`]. The error is transient if a correction kept a window's row locked for too long.
 pub async fn lock(
     tx: impl PgExecutor<'_>,
     windows: &[&WindowRef],
@@ -225,7 +227,7 @@ pub async fn lock(
     Ok(windows.iter().map(|window| ((*window).clone(), state(window))).collect())
 }
 
-/// The database's clock, the only one that decides anything.
+/// Returns the time by the database's clock. Tailcar uses only that clock to decide what is due or has expired.
 pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Error> {
     let now = sqlx::query_scalar!(
         r#"
@@ -242,15 +244,15 @@ pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Erro
 /// How far a dataset has been collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewestWindow {
-    /// The series of windows that it belongs to.
+    /// The name of the dataset, which is a series of windows.
     pub dataset: String,
-    /// `None` when the dataset has no window yet.
+    /// The start of the dataset's newest window, or `None` if it has no window yet.
     pub start: Option<DateTime<Utc>>,
-    /// The database's clock.
+    /// The time of the query, by the database's clock.
     pub now: DateTime<Utc>,
 }
 
-/// The newest window of each dataset, and the database's clock to compare it with.
+/// Returns the newest window of each dataset, and the database's current time to compare it with.
 pub async fn newest_windows(
     db: impl PgExecutor<'_>,
     datasets: &[String],

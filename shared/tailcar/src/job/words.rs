@@ -1,6 +1,6 @@
 //! Enums that the database stores as text.
 
-/// Declares such an enum, with a list of all variants and the conversions from and to text.
+/// Declares an enum whose variants each have a text, with a list of all variants and the conversions from and to that text.
 macro_rules! words {
     ($(#[$meta:meta])* $name:ident { $($(#[$doc:meta])* $variant:ident = $text:literal,)* }) => {
         $(#[$meta])*
@@ -8,15 +8,15 @@ macro_rules! words {
         pub enum $name { $($(#[$doc])* $variant,)* }
 
         impl $name {
-            /// Every variant, in the order above.
+            /// All variants, in the order of their declaration.
             pub const ALL: [Self; [$($text),*].len()] = [$(Self::$variant),*];
 
-            /// Its text, which [`Self::parse`] reads.
+            /// Returns the variant's text, which [`Self::parse`] reads back.
             pub fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)* }
             }
 
-            /// The variant stored as `text`; `None` if there is none.
+            /// Returns the variant whose text is `text`, or `None` if there is none.
             pub fn parse(text: &str) -> Option<Self> {
                 Self::ALL.into_iter().find(|word| word.as_str() == text)
             }

@@ -1,4 +1,5 @@
-//! The statements that write jobs with their events: a typed one for a single job, and one that reads JSON for many.
+//! Writes jobs together with their outbox events. A single job without an artifact, a window or a group is passed as typed
+//! parameters. Everything else is passed as a JSON array.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use super::values::interval;
 use super::{Enqueued, Error, JobId, NewJob, Part, WindowRef, parts, payload, wake};
 use crate::fault::FaultPoint;
 
-/// A job that has been checked, as `tailcar_insert_jobs` reads it. What it leaves out, PostgreSQL need not parse.
+/// A validated job, in the form in which `tailcar_insert_jobs` reads it. Fields without a value are left out of the JSON, so that
+/// PostgreSQL has less to parse.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row<'a> {
     pub job_id: JobId,
@@ -36,7 +38,7 @@ pub(crate) struct Row<'a> {
     run_at: Option<DateTime<Utc>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) group: Option<&'a str>,
-    /// Then no other writer has the same job.
+    /// Whether the id is random. If so, no other writer can be inserting the same job, so it cannot cause a deadlock.
     #[serde(skip)]
     pub(super) has_random_id: bool,
 }
@@ -80,18 +82,20 @@ fn seconds<S: Serializer>(age: &Option<Duration>, serializer: S) -> Result<S::Ok
     age.map(|age| interval(age).microseconds as f64 / 1e6).serialize(serializer)
 }
 
-/// Without the sign of a year of five digits, so that the database can say what is wrong with it.
+/// Serializes a time without the `+` that chrono puts before a year of five digits. PostgreSQL can then parse the time, and
+/// reports that it is after the year 9999.
 #[expect(clippy::ref_option, reason = "serde passes the field by reference")]
 fn unsigned_year<S: Serializer>(time: &Option<DateTime<Utc>>, serializer: S) -> Result<S::Ok, S::Error> {
     time.map(|time| time.to_rfc3339().trim_start_matches('+').to_owned()).serialize(serializer)
 }
 
-/// The argument of `tailcar_write_jobs`.
+/// Returns `rows` as the JSON array that `tailcar_write_jobs` takes.
 pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
     Ok(serde_json::to_string(rows).map_err(|error| sqlx::Error::Encode(error.into()))?)
 }
 
-/// Returns the outcome of each row, in their order.
+/// Writes `rows`, and returns the outcome of each, in the same order. It also alerts this process's workers, and wakes a relay
+/// that runs on demand if a job is new.
 pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
     let outcomes = match rows {
         [] => Vec::new(),
@@ -106,6 +110,7 @@ pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec
     Ok(outcomes)
 }
 
+/// Tells this process's workers which destinations are about to get a job that is due at once.
 #[cfg(feature = "worker")]
 pub(super) fn hint(rows: &[Row<'_>]) {
     for same in rows.chunk_by(|one, other| one.destination == other.destination) {

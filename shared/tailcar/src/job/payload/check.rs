@@ -1,4 +1,5 @@
-//! Finds what would be changed or refused on the way: `serde_json` writes NaN and infinity as null, and `jsonb` has no NUL.
+//! Finds the values in a payload that cannot be stored unchanged: `serde_json` writes NaN and infinity as null, and `jsonb`
+//! refuses a NUL in a string.
 
 use std::fmt::Display;
 
@@ -11,7 +12,7 @@ pub(in crate::job) fn check(payload: &impl Serialize) -> Result<(), Refusal> {
     payload.serialize(Check)
 }
 
-/// A serializer that writes nothing.
+/// A serializer that writes nothing, and only fails on a value that cannot be stored.
 #[derive(Clone, Copy)]
 struct Check;
 

@@ -1,4 +1,8 @@
-//! A payload on its way through `jsonb`: it reads back equal, or is refused before any statement.
+//! Makes sure that a handler gets the same payload that was enqueued, although it is stored as `jsonb` in between. A payload that
+//! would change is refused before any statement is sent.
+//!
+//! `check` finds the values that cannot be stored, `text` writes the JSON and checks its size, and `read` parses it again without
+//! rounding floats.
 
 mod check;
 mod read;
@@ -24,11 +28,12 @@ impl Refusal {
     }
 }
 
-/// The JSON of a typed payload, if its handler will get the same.
+/// Converts a typed payload to JSON. It also reads that JSON back, so that a payload which its handler could not read is refused
+/// now.
 pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<Value, Refusal> {
     check(payload)?;
     let value = match serde_json::to_value(payload) {
-        // A struct without fields.
+        // serde writes a unit struct as null, but a payload must be an object.
         Ok(Value::Null) => json!({}),
         Ok(value) => value,
         Err(error) if error.to_string() == "number out of range" => {

@@ -1,8 +1,8 @@
 //! Reads a payload as `serde_json` does, except that every float is exact.
 //!
-//! `serde_json` is off by one in the last digit of many floats, unless it has the feature `float_roundtrip`. That would
-//! reach every other use of it in the program, and change the digests of stored windows. So each value is cut out as
-//! text: floats are parsed here, and everything else by `serde_json`.
+//! `serde_json` is off by one in the last digit of many floats, unless it has the feature `float_roundtrip`. Enabling that
+//! feature would affect every other use of `serde_json` in the program, and change the digests of stored windows. So this module
+//! takes each value as raw text, parses the floats itself, and leaves everything else to `serde_json`.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess
 use serde_json::value::RawValue;
 use serde_json::{Error, Number};
 
-/// The same as `serde_json` has. It keeps a payload from overflowing the stack.
+/// The deepest nesting of arrays and objects, which is the same as in `serde_json`. It keeps a payload from overflowing the
+/// stack.
 const DEPTH_MAX: u8 = 127;
 
 pub fn read<P: DeserializeOwned>(text: &str) -> Result<P, Error> {
@@ -23,7 +24,7 @@ pub fn read<P: DeserializeOwned>(text: &str) -> Result<P, Error> {
     })
 }
 
-/// One valid JSON value.
+/// A deserializer for the text of one valid JSON value, which reads floats exactly.
 #[derive(Clone, Copy)]
 struct Exact<'de> {
     text: &'de str,
@@ -51,19 +52,21 @@ impl<'de> Exact<'de> {
 
     fn by_serde_json<T>(self, read: impl FnOnce(&mut Json<'de>) -> Result<T, Error>) -> Result<T, Error> {
         let mut json = serde_json::Deserializer::from_str(self.text);
-        // Without the check of the end, a `u128` would be read from the first digit of 0.5.
+        // Check that the whole text was consumed. Otherwise 0.5 would be accepted as the `u128` 0.
         read(&mut json).and_then(|value| json.end().map(|()| value)).map_err(without_position)
     }
 }
 
-/// A position within one value would mislead.
+/// Removes the line and column from an error. They count from the start of one value and not of the payload, so they would
+/// mislead.
 fn without_position(error: Error) -> Error {
     let (text, position) =
         (error.to_string(), format!(" at line {} column {}", error.line(), error.column()));
     text.strip_suffix(&position).map_or(error, de::Error::custom)
 }
 
-/// Whether the program has `serde_json`'s `arbitrary_precision`, with which a `Value` keeps all digits by itself.
+/// Whether the program is built with `serde_json`'s feature `arbitrary_precision`, with which a `Value` keeps all digits without
+/// our help.
 fn keeps_digits() -> bool {
     "1e400".parse::<Number>().is_ok()
 }
@@ -126,7 +129,7 @@ impl<'de> Deserializer<'de> for Exact<'de> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // That is how a `RawValue` asks for its text.
+        // A `RawValue` asks for its text with this special name, which only `serde_json`'s own deserializer understands.
         if name.starts_with("$serde_json::") {
             return self.by_serde_json(|json| json.deserialize_newtype_struct(name, visitor));
         }
@@ -150,7 +153,8 @@ impl<'de> Deserializer<'de> for Exact<'de> {
     }
 }
 
-/// Wraps the visitor of an array or an object, and then its access to the parts, so that each is [`Exact`] again.
+/// Wraps the visitor of an array or an object, and then the `SeqAccess` or `MapAccess` that the visitor is given, so that each
+/// element is read through [`Exact`] too.
 struct Parts<T> {
     inner: T,
     depth: u8,

@@ -1,4 +1,5 @@
-//! The text of a payload for `jsonb`, and its two limits.
+//! Writes the JSON text that is stored for a payload, and checks its two size limits. One applies to the compact JSON, and the
+//! other to the longer text that PostgreSQL returns for a `jsonb`.
 
 use std::io::{self, Write};
 
@@ -10,9 +11,11 @@ use serde_json::value::RawValue;
 use super::Refusal;
 use crate::job::PAYLOAD_BYTES_MAX;
 
-/// The limit of what a claim reads: `jsonb` adds spaces, and writes out exponents.
+/// The largest size of a payload as a claim reads it. That text is longer than compact JSON, because `jsonb` adds spaces and
+/// writes numbers without exponents.
 const EXPANDED_BYTES_MAX: usize = 2 * PAYLOAD_BYTES_MAX;
 
+/// Returns the text to send to PostgreSQL for `payload`. Refuses a payload that is not an object or is too large.
 pub(in crate::job) fn stored(payload: &Value) -> Result<Box<RawValue>, Refusal> {
     if !payload.is_object() {
         return Err(Refusal("its payload is not a JSON object".to_owned()));
@@ -26,7 +29,7 @@ pub(in crate::job) fn stored(payload: &Value) -> Result<Box<RawValue>, Refusal> 
     if bytes > PAYLOAD_BYTES_MAX {
         return Err(too_long(""));
     }
-    // The fractions must not push a payload over the limit.
+    // If only the `.0` after very large floats pushes the payload over the limit, leave it out instead of refusing the payload.
     let text = expanded(payload, true).or_else(|| expanded(payload, false));
     text.ok_or_else(|| too_long(", and over 2 MiB as text without exponents"))
 }
@@ -42,7 +45,8 @@ fn expanded(payload: &Value, keeps_fractions: bool) -> Option<Box<RawValue>> {
 /// Writes numbers as `jsonb` will, and counts the spaces that it will add.
 struct Expanded<'a> {
     spaces: &'a mut usize,
-    /// Without its `.0`, 1e16 would come back as an integer.
+    /// Whether whole floats from 1e16 on get a `.0` too, as far as they could fit a 64-bit integer. Without it, 1e16 would be
+    /// read back as an integer.
     keeps_fractions: bool,
 }
 
