@@ -1,7 +1,10 @@
 //! Handlers made of a closure or a function, which may have state and return any error.
 //!
-//! Stable Rust cannot require the future of an `AsyncFn` to be `Send`. So each job calls a clone, once. Only the
-//! functions require a `Payload`, so that the compiler says when one is missing.
+//! Stable Rust cannot require the future of an `AsyncFn` to be `Send`. So the closure is treated as an `FnOnce`, and each call is
+//! made on a new clone of it.
+//!
+//! The `Payload` bound is on the functions `external` and `transaction`, and not on the closure traits. If a type lacks
+//! `Payload`, the compiler then says so, instead of rejecting the closure as a whole.
 
 use std::marker::PhantomData;
 
@@ -12,10 +15,10 @@ use super::{ExternalHandler, Failure, Handler, Job};
 use crate::job::{JobType, Payload};
 use crate::process::Failed;
 
-/// A handler whose only effects are outside the database, such as a mail. It runs **at least once** for each job: send
+/// Makes a handler whose only effects are outside the database, such as a mail. It runs **at least once** for each job, so send
 /// [`Job::id`] as the idempotency key.
 ///
-/// Usually you call `Pipeline::external`. This function is for where a [`Handler`] is needed as a value, as in
+/// Usually you call `Pipeline::external` instead. Use this function where a [`Handler`] is needed as a value, as in
 /// `Pipeline::handler_from` and the test kit.
 ///
 /// ```
@@ -32,16 +35,18 @@ use crate::process::Failed;
 /// });
 /// ```
 ///
-/// `run` takes a `Job<P>` or a `&Job<P>`, and is cloned for each job, so put what is not cheap to clone into an `Arc`. Any
-/// error is a transient failure, unless it carries a [`Failure`]. A closure that uses `?` has to name its error, as in
+/// `run` takes a `Job<P>` or a `&Job<P>`. It is cloned for each job, so put whatever is expensive to clone into an `Arc`. Any
+/// error is a transient failure, unless it carries a [`Failure`]. A closure that uses `?` has to name its error type, as in
 /// `async move |job: Job<Welcome>| -> Result<(), tailcar::Failed> { … }`.
 pub fn external<P: Payload, Form>(run: impl ExternalClosure<P, Form>) -> impl Handler<Payload = P> {
     External(run, PhantomData)
 }
 
-/// A handler that only writes rows. They are committed with the job's completion, so **exactly once**.
+/// Makes a handler that only writes rows. The rows are committed together with the job's completion, so they are written
+/// **exactly once**.
 ///
-/// Usually you call `Pipeline::transaction`. Like [`external`], this function is for where a value is needed.
+/// Usually you call `Pipeline::transaction` instead. Like [`external`], this function is for places where a [`Handler`] is needed
+/// as a value.
 ///
 /// ```
 /// # use sqlx::PgConnection;
@@ -56,17 +61,17 @@ pub fn external<P: Payload, Form>(run: impl ExternalClosure<P, Form>) -> impl Ha
 /// });
 /// ```
 ///
-/// State and errors are as for [`external`], and the rules of [`Handler::apply`] hold.
+/// The closure's state and errors are treated as by [`external`], and the rules of [`Handler::apply`] hold.
 pub fn transaction<P: Payload, Form>(apply: impl TransactionClosure<P, Form>) -> impl Handler<Payload = P> {
     InTransaction(apply, PhantomData)
 }
 
-/// The form of a closure that takes a `Job`.
+/// Marks a closure that takes a `Job`. The two markers keep the blanket implementations for the two forms from overlapping.
 pub enum ByValue {}
-/// The form of a closure that takes a `&Job`.
+/// Marks a closure that takes a `&Job`.
 pub enum ByReference {}
 
-/// What [`external`] takes.
+/// A closure or a function that [`external`] accepts.
 #[diagnostic::on_unimplemented(
     message = "this cannot be an external handler",
     label = "write `async move |job: Job<YourPayload>| …`, or an `async fn` with that argument",
@@ -101,7 +106,7 @@ where
     }
 }
 
-/// What [`transaction`] takes.
+/// A closure or a function that [`transaction`] accepts.
 #[diagnostic::on_unimplemented(
     message = "this cannot be a transaction handler",
     label = "write `async move |tx: &mut PgConnection, job: Job<YourPayload>| …`, or an `async fn` with these arguments",
@@ -135,7 +140,7 @@ where
     }
 }
 
-/// The future of a handler.
+/// The future that a handler's closure returns. Its error may be of any type that converts to `Failed`.
 pub trait Run: Send {
     fn outcome(self) -> impl Future<Output = Result<(), Failure>> + Send;
 }
@@ -146,7 +151,8 @@ impl<R: Future<Output = Result<(), E>> + Send, E: Into<Failed>> Run for R {
     }
 }
 
-/// A function whose future borrows from its arguments, so that its type depends on their lifetime.
+/// A function whose future may borrow from its arguments. The type of that future depends on the arguments' lifetime, so a single
+/// type parameter could not name it.
 pub trait Borrows<Arguments> {
     type Future: Run;
 

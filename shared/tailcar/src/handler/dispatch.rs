@@ -1,4 +1,7 @@
-//! Finds the handler of each job, and hides its types, so that one batch can hold jobs of several.
+//! Finds the handler of each job, and erases the handler's types, so that one batch can hold jobs of several types.
+//!
+//! A [`Dispatch`] returns an [`AnyHandler`] for a claimed job. That handler's `prepare` returns [`Effects`], which are then
+//! applied in the job's transaction.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +14,13 @@ use super::{Failure, FinishMode, Handler, Job};
 use crate::attempt::claim::ClaimedJob;
 use crate::job::JobType;
 
-/// The handlers of one destination. Every [`Handler`] is one; it cannot be implemented in another way.
+/// The handlers of one destination. Every [`Handler`] implements this trait, and other crates cannot implement it in any other
+/// way.
 pub trait Dispatch: Send + Sync {
     #[doc(hidden)]
     fn destination(&self) -> &'static str;
 
-    /// The handler of `job`, or what becomes of a job without one.
+    /// Returns the handler of `job`. If there is none, it returns the failure that decides what becomes of the job.
     #[doc(hidden)]
     fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Failure>
     where
@@ -47,7 +51,7 @@ impl<H: Handler> Dispatch for H {
     }
 }
 
-/// A [`Handler`] of any payload.
+/// A [`Handler`] whose associated types are erased, so that it can be a trait object.
 pub trait AnyHandler: Send + Sync {
     fn job_type(&self) -> JobType;
 
@@ -55,7 +59,8 @@ pub trait AnyHandler: Send + Sync {
 
     fn has_transaction(&self) -> bool;
 
-    /// Reads the payload and runs `prepare`. The effects own their handler, so that another task can apply them.
+    /// Reads the payload and runs the handler's `prepare`. The returned effects hold an `Arc` of the handler, so that another
+    /// task can apply them.
     fn prepare<'h>(
         self: Arc<Self>,
         claimed: ClaimedJob,
@@ -92,7 +97,7 @@ impl<H: Handler> AnyHandler for H {
     }
 }
 
-/// What is left to do for a prepared job.
+/// The work that remains after a job's `prepare`: the handler's `apply`, with the job and the prepared value.
 pub trait Effects: Send + Sync {
     fn finish_mode(&self) -> FinishMode;
 

@@ -6,10 +6,10 @@ use sqlx::PgConnection;
 use super::{Failure, FinishMode, Handler, Job};
 use crate::job::JobType;
 
-/// The work of a job type that writes no rows, such as a mail or a webhook. It can be used wherever a
+/// The handler of a job type that writes no rows, such as one that sends a mail or calls a webhook. It can be used wherever a
 /// [`Handler`] can.
 ///
-/// It gets no connection, so one statement can complete all its jobs that are ready.
+/// Its jobs need no transaction, so Tailcar can complete all that are ready with one statement.
 ///
 /// A closure for `Pipeline::external` does the same with less code. Implement this trait if the payload's type does not
 /// implement [`Payload`](crate::Payload).
@@ -45,8 +45,10 @@ pub trait ExternalHandler: Send + Sync {
     /// See [`Handler::job_type`].
     fn job_type(&self) -> JobType;
 
-    /// Does the work, **at least once**: send [`Job::id`] as the idempotency key. The rules of
-    /// [`Handler::prepare`] apply. A job's window is only checked before, at the claim.
+    /// Does the work. It runs **at least once** for each job, so send [`Job::id`] as the idempotency key.
+    ///
+    /// The rules of [`Handler::prepare`] apply. If the job has a window, that window is checked only beforehand, when the job is
+    /// claimed.
     fn run(&self, job: &Job<Self::Payload>) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 

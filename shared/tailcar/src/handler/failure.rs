@@ -1,4 +1,4 @@
-//! What a handler returns when it did not do its job. It decides what happens to the job.
+//! The error with which a handler says what should happen to a job that it could not do, and the conversions from other errors.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -8,69 +8,75 @@ use std::time::Duration;
 use crate::job::{DeadReason, bad_write};
 use crate::process::Failed;
 
-/// Why a handler did not do its job.
+/// Why a handler could not do its job. The variant decides whether the job is retried, waits, or is given up.
 ///
-/// It is an error like any other, so it may travel inside an `anyhow::Error`, a `Box` or an error of your own, and still
-/// decides what happens to the job. A handler whose errors should all be retried needs no `Failure`: it can return any
-/// error, such as the boxed [`Failed`](crate::Failed).
+/// A `Failure` is an ordinary error. You can wrap it in an `anyhow::Error`, a `Box` or an error of your own, and it still decides
+/// what happens to the job. A handler whose errors should all be retried needs no `Failure`: it can return any error, such as the
+/// boxed [`Failed`](crate::Failed).
 #[derive(Debug)]
 pub enum Failure {
-    /// It may succeed later: RETRY after the back-off, until no attempts are left.
+    /// The job may succeed later. It is retried after its type's backoff, until it has no attempts left.
     ///
-    /// A lock, a deadlock, a serialization failure or a missing connection to the job's database says nothing about
-    /// the job. Only every 20th of those counts as an attempt.
+    /// A lock timeout, a deadlock, a serialization failure or a missing connection to the job's database is not the job's fault,
+    /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt,
+    /// which is used up once its external work may have begun.
     Transient(Box<dyn Error + Send + Sync>),
-    /// It will never succeed: DEAD with `reason`.
+    /// The job will never succeed. It becomes DEAD with `reason`, without further attempts.
     Permanent {
         /// A word for operators to filter by.
         reason: DeadReason,
-        /// Why. It becomes the job's last error.
+        /// The cause, which is stored as the job's last error.
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The job's subject has changed: DEAD(`STALE`). Nobody has to look at it.
+    /// What the job is about has changed, so the job is no longer needed. It becomes DEAD(`STALE`), which needs no operator's
+    /// attention.
     Stale,
-    /// It is too early for this job. Only this job waits, and the attempt does not count.
+    /// It is too early for this job (a snooze). Only this job waits, and the attempt does not count.
     Later {
-        /// How long to wait. By default 2 s, doubled each time, at most 5 min.
+        /// How long to wait. By default the wait starts at 2 s, and doubles each time up to 5 min.
         after: Option<Duration>,
-        /// What it waits for.
+        /// What the job is waiting for.
         source: Box<dyn Error + Send + Sync>,
     },
     /// Something that all jobs of this destination need is throttled or down. The whole destination pauses,
     /// and the attempt does not count.
     Busy {
-        /// The length of the first pause: by default 2 s, at most a day. Until a job succeeds, a short pause
-        /// doubles each time, up to 5 min.
+        /// The length of the first pause. It is 2 s by default, and is kept between 2 s and a day. Until a job succeeds, each
+        /// further pause is twice as long, up to 5 min. A pause that is longer than that does not grow.
         after: Option<Duration>,
-        /// What was busy, with its error.
+        /// The error of the service that was busy.
         source: Box<dyn Error + Send + Sync>,
     },
 }
 
 impl Failure {
-    /// It may succeed later. `source` and its causes are stored with the job: include no secrets.
+    /// Retries the job after its backoff. `source` and its causes are stored with the job, so they must contain no secrets.
     pub fn transient(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Transient(source.into())
     }
 
-    /// Too early: try this job again after `after`, or after a growing delay. Only `max_age` ends this.
+    /// Snoozes the job: it runs again after `after`, or after a growing delay if that is `None`. This uses no attempt, so only
+    /// `max_age` ends a job that snoozes every time.
     pub fn later(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Later { after, source: source.into() }
     }
 
-    /// For a `429`, a `Retry-After` or a maintenance page: all jobs of the destination pause.
+    /// Pauses all jobs of the destination. Use it when a service responds with a `429`, a `Retry-After` or a maintenance page.
     pub fn busy(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Busy { after, source: source.into() }
     }
 
-    /// For a `429` that concerns one customer: no job of this job's [group](crate::JobRequest::group) starts while it waits.
+    /// Snoozes the job, and starts no other job of its [group](crate::JobRequest::group) while it waits. Use it for a `429` that
+    /// concerns only one customer.
     ///
-    /// It is a [`Later`](Self::Later), and for a job without a group nothing more. It waits for 2 s at least, and a day at most.
+    /// The result is a [`Later`](Self::Later), and a job without a group is simply snoozed. The wait is at least 2 s, and at most
+    /// a day.
     pub fn group_busy(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::later(after, GroupBusy(source.into()))
     }
 
-    /// It will never succeed. Operators filter by `word` (`[A-Z][A-Z0-9_]*`); any other text becomes `UNNAMED`.
+    /// Gives the job up at once, with `word` as the reason that operators filter by. `word` must match `[A-Z][A-Z0-9_]*`; any
+    /// other text is replaced by `UNNAMED`.
     pub fn permanent(word: &'static str, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         let word = if is_word(word) { word } else { "UNNAMED" };
         Self::Permanent { reason: DeadReason::Handler(word), source: source.into() }
@@ -92,7 +98,7 @@ impl Failure {
         }
     }
 
-    /// The same outcome with another cause.
+    /// Returns a failure that does the same to the job as this one, but has `source` as its cause.
     fn because(&self, source: Failed) -> Self {
         match self {
             Self::Transient(_) => Self::Transient(source),
@@ -104,7 +110,8 @@ impl Failure {
     }
 }
 
-/// Marks the cause of a [`Failure::Later`], since a new variant would break the programs that match them all.
+/// Wraps the cause of a [`Failure::Later`] to say that the job's whole group should pause. A new variant of [`Failure`] would
+/// break the programs that match all of its variants.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 struct GroupBusy(Failed);
@@ -119,23 +126,28 @@ impl fmt::Display for Failure {
 }
 
 thread_local! {
-    /// What the last [`Failure`] that was asked for its source would do to its job.
+    /// A copy, without its cause, of the last [`Failure`] whose `source` was called on this thread.
     static LAST_ASKED: Cell<Option<Failure>> = const { Cell::new(None) };
 }
 
 impl Error for Failure {
-    /// Also leaves word that there is a `Failure`. `anyhow`, `eyre` and `#[error(transparent)]` hide it from a downcast, but
-    /// pass this call on. `Error::provide` is made for that, and not stable.
+    /// Returns the cause. It also records this `Failure` in a thread-local, so that `Failure::from` can find it inside another
+    /// error.
+    ///
+    /// `anyhow`, `eyre` and `#[error(transparent)]` hide a `Failure` from a downcast, but forward this call. `Error::provide` is
+    /// meant for this purpose, but is not stable.
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        // Fails only while its thread ends.
+        // `try_with` fails only while the thread is exiting.
         let _ = LAST_ASKED.try_with(|last| last.set(Some(self.because("".into()))));
         Some(self.cause()?)
     }
 }
 
 impl From<Failed> for Failure {
-    /// Transient, unless the error or one of its causes is a `Failure`, or that of a bad follow-up job or event. The
-    /// outermost decides.
+    /// Converts any error, by default to a transient failure.
+    ///
+    /// If the error or one of its causes is a `Failure`, that decides instead. An error about an invalid or conflicting follow-up
+    /// job or event becomes a permanent failure. If the chain of causes has several such errors, the outermost decides.
     fn from(error: Failed) -> Self {
         let error = match error.downcast::<Self>() {
             Ok(failure) => return *failure,
@@ -157,8 +169,10 @@ fn is_word(text: &str) -> bool {
 }
 
 impl From<crate::Error> for Failure {
-    /// Transient, except for a bad follow-up job: DEAD(`JOB_CONFLICT`) when it exists with other content,
-    /// DEAD(`BAD_PAYLOAD`) when its payload is invalid. A bad integration event makes it DEAD(`BAD_EVENT`).
+    /// Converts Tailcar's error to a transient failure, unless the handler has tried to write something invalid.
+    ///
+    /// The handler's job becomes DEAD(`JOB_CONFLICT`) if a follow-up job exists with other content, DEAD(`BAD_PAYLOAD`) if a
+    /// follow-up job's payload is invalid, and DEAD(`BAD_EVENT`) if an integration event is invalid.
     fn from(error: crate::Error) -> Self {
         Failed::from(error).into()
     }

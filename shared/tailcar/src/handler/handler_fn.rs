@@ -25,9 +25,10 @@ where
     InTransaction(apply, PhantomData)
 }
 
-/// Any `async fn(&Job<P>) -> Result<(), Failure>` whose future is `Send`, which `AsyncFn` cannot require.
+/// Any `async fn(&Job<P>) -> Result<(), Failure>` whose future is `Send`. This trait exists because an `AsyncFn` bound cannot
+/// require that.
 pub trait ExternalFn<'a, P: 'a>: Fn(&'a Job<P>) -> Self::Future + Send + Sync {
-    /// What a call returns.
+    /// The future that the function returns.
     type Future: Future<Output = Result<(), Failure>> + Send;
 }
 
@@ -43,7 +44,7 @@ where
 pub trait TransactionFn<'a, P: 'a>:
     Fn(&'a mut PgConnection, &'a Job<P>) -> Self::Future + Send + Sync
 {
-    /// What a call returns.
+    /// The future that the function returns.
     type Future: Future<Output = Result<(), Failure>> + Send;
 }
 

@@ -1,4 +1,5 @@
-//! What surrounds each attempt. It can watch, but whatever it does or omits, the attempt ends as it would without it.
+//! Hooks, which observe each attempt for tracing and error reporting. Whatever a hook does or fails to do, even if it panics, the
+//! attempt ends as it would without the hook.
 
 use std::fmt;
 use std::future::poll_fn;
@@ -12,15 +13,21 @@ use super::{Failure, Job};
 use crate::attempt::claim::ClaimedJob;
 use crate::process::telemetry::panic_message;
 
-/// Accompanies one attempt: what the function that is given to `Pipeline::around` returns. Its panics are only logged.
+/// Observes one attempt, for tracing or error reporting. The function that you give to `Pipeline::around` returns a hook for each
+/// attempt.
+///
+/// A panic in a hook is only logged, and does not affect the job.
 pub trait Hook: Send + Sync + 'static {
-    /// Surrounds each `step` of the handler, from one `.await` to the next. Call it within what a thread keeps for its
-    /// current work, such as a span, a hub of Sentry or a context of OpenTelemetry.
+    /// Wraps each `step` of the handler, which is the code from one `.await` to the next.
+    ///
+    /// Call `step` inside the thread-local context that the handler should see, such as a span, a Sentry hub or an OpenTelemetry
+    /// context.
     fn enter(&self, step: &mut dyn FnMut()) {
         step();
     }
 
-    /// Called after the job's commit, or with what has kept it from that, such as an error, a panic or a timeout.
+    /// Called when the attempt ends. `failure` is `None` after the job's commit, and otherwise says what prevented the commit,
+    /// such as an error, a panic or a timeout.
     fn end(&self, failure: Option<&Failure>);
 }
 
@@ -35,6 +42,8 @@ impl Around {
         Self(make.and_then(|make| contained(|| make(&Job::untyped(job.clone())))))
     }
 
+    /// Runs `handler`, and polls it inside the hook's `enter` each time. If the hook does not call its step, the handler is
+    /// polled anyway.
     pub async fn run<T>(&self, handler: impl Future<Output = T>) -> T {
         let mut handler = pin!(handler);
         poll_fn(|context| {

@@ -12,19 +12,21 @@ use crate::job::{Death, JobId, JobType, Part, Statement, WindowRef, payload, tic
 
 /// A claimed job with its payload.
 ///
-/// The claim stays with the engine, which completes the job unless the handler [asks to](Self::finish_statement).
+/// Tailcar keeps the claim and completes the job, unless the handler [asks to do that itself](Self::finish_statement).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job<P> {
-    /// The arguments that it was enqueued with.
+    /// The arguments that the job was enqueued with.
     pub payload: P,
     claimed: ClaimedJob,
+    /// Whether the job is completed in the transaction of its handler's `apply`. If so, `finish_statement` is refused.
     has_apply: bool,
 }
 
 impl<P: DeserializeOwned> Job<P> {
     /// Reads `claimed` as a job of `job_type`.
     ///
-    /// If that fails the job is DEAD: only another release or a redrive could help.
+    /// If the job has another type or its payload cannot be read, this returns a permanent failure. A retry could not help; the
+    /// job needs other code and a redrive.
     pub fn read(job_type: &JobType, claimed: ClaimedJob) -> Result<Self, Failure> {
         let JobType { destination, name, .. } = job_type;
         if claimed.job_type != *name {
@@ -45,7 +47,7 @@ impl<P: DeserializeOwned> Job<P> {
         Self { has_apply: mode != FinishMode::NO_WRITES, ..self }
     }
 
-    /// A copy, although a payload need not be `Clone`.
+    /// Returns a copy of the job. It parses the payload again, because a payload need not be `Clone`.
     pub(crate) fn read_again(&self) -> Result<Self, Failure> {
         let payload = payload::read(&self.claimed.payload).map_err(Failure::transient)?;
         Ok(Self { payload, claimed: self.claimed.clone(), has_apply: self.has_apply })
@@ -53,60 +55,65 @@ impl<P: DeserializeOwned> Job<P> {
 }
 
 impl Job<serde_json::Value> {
-    /// For a hook, which must not take the finish statement.
+    /// Makes the job that a hook sees, with its payload as plain JSON. `has_apply` is set so that the hook cannot take the finish
+    /// statement.
     pub(super) fn untyped(claimed: ClaimedJob) -> Self {
         Self { payload: payload::read(&claimed.payload).unwrap_or_default(), claimed, has_apply: true }
     }
 }
 
 impl<P> Job<P> {
-    /// The same in every delivery, attempt and redrive of this job. Use it as the idempotency key of outside
-    /// effects.
+    /// Returns the job's id, which is the same in every delivery, attempt and redrive. Use it as the idempotency key of effects
+    /// outside the database.
     pub fn id(&self) -> &JobId {
         self.claimed.claim.job_id()
     }
 
-    /// The name of its [`JobType`].
+    /// Returns the name of the job's [`JobType`].
     pub fn job_type(&self) -> &str {
         &self.claimed.job_type
     }
 
-    /// Attempts of this redrive generation that count, including this one; at least 1.
+    /// Returns the number of this attempt, from 1. Runs that use no attempt, such as snoozes, are not counted, and a redrive
+    /// starts the count again.
     pub fn attempt(&self) -> i32 {
         self.claimed.claim.attempt_count()
     }
 
-    /// Whether a failure now makes the job DEAD(`ATTEMPTS_EXHAUSTED`).
+    /// Whether this is the job's last attempt, so that a failure which uses it up makes the job DEAD(`ATTEMPTS_EXHAUSTED`).
     pub fn is_last_attempt(&self) -> bool {
         self.attempt() >= self.claimed.max_attempts
     }
 
-    /// How often its handler returned [`Failure::Later`] or [`Failure::Busy`] in this redrive generation.
+    /// Returns how often the job's handler has returned [`Failure::Later`] or [`Failure::Busy`] in this redrive generation. A
+    /// wait for a deploy that has the job's handler counts too.
     pub fn deferrals(&self) -> u32 {
         self.claimed.claim.deferred_count()
     }
 
-    /// The [key](crate::Payload::key) that it was enqueued with. Only its first 256 characters are stored.
+    /// Returns the [key](crate::Payload::key) that the job was enqueued with. Only the first 256 characters of a key are stored.
     pub fn key(&self) -> Option<&str> {
         self.claimed.claim.key()
     }
 
-    /// The time that a periodic job stands for, however late it runs, and also after a redrive.
+    /// Returns the scheduled time that a periodic job stands for, or `None` for another job. That time stays the same however
+    /// late the job runs, and also after a redrive.
     pub fn tick(&self) -> Option<DateTime<Utc>> {
         tick::of_key(self.key()?)
     }
 
-    /// The [group](crate::JobRequest::group) that it was enqueued in.
+    /// Returns the [group](crate::JobRequest::group) that the job was enqueued in.
     pub fn group(&self) -> Option<&str> {
         self.claimed.claim.group()
     }
 
-    /// For a [failure job](crate::Pipeline::on_failure): which job has died, and why. It is `None` for any other job.
+    /// Returns which job has died and why, if this is a [failure job](crate::Pipeline::on_failure). Returns `None` for any other
+    /// job.
     pub fn death(&self) -> Option<&Death> {
         self.claimed.claim.death()
     }
 
-    /// How often it was redriven, or rescheduled with a new message.
+    /// Returns how often the job has been redriven, or rescheduled in a way that needed a new message.
     pub fn redrive_generation(&self) -> i32 {
         self.claimed.claim.redrive_generation()
     }
@@ -115,29 +122,31 @@ impl<P> Job<P> {
         &self.claimed
     }
 
-    /// The last redrive generation in which it may have started a workflow.
+    /// Returns the last redrive generation in which the job may have started a workflow.
     pub(crate) fn workflow_generation(&self) -> i32 {
         self.claimed.claim.workflow_generation()
     }
 
-    /// The part of an object that the work reads.
+    /// Returns the part of an artifact that the job was enqueued with, for the handler to read.
     pub fn artifact(&self) -> Option<&Part> {
         self.claimed.artifact.as_ref()
     }
 
-    /// The window it belongs to. A follow-up job belongs to none, unless its `NewJob` names it.
+    /// Returns the window that the job belongs to. A follow-up job does not inherit the window: its `NewJob` has to name it.
     pub fn window(&self) -> Option<&WindowRef> {
         self.claimed.window.as_ref()
     }
 
-    /// The trace that caused it, such as an `AWSTraceHeader` or a `traceparent`. To continue it in a follow-up job,
-    /// pass it to [`JobRequest::trace_header`](crate::JobRequest::trace_header).
+    /// Returns the trace header that the job was enqueued with, such as an `AWSTraceHeader` or a `traceparent`. To continue the
+    /// trace in a follow-up job, pass the header to [`JobRequest::trace_header`](crate::JobRequest::trace_header).
     pub fn trace_header(&self) -> Option<&str> {
         self.claimed.trace_header.as_deref()
     }
 
-    /// A signal that is set when this attempt should end: its worker shuts down, its time is over, its worker has found
-    /// the job cancelled or taken over, or the attempt has ended.
+    /// Returns a signal that tells the handler, and any thread or task that it has started, when to stop.
+    ///
+    /// The signal is set when the worker shuts down, when the attempt's time is over, when the worker finds that the job was
+    /// cancelled or taken over, and when the attempt has ended.
     ///
     /// ```
     /// # fn render(_frame: u32) {}
@@ -156,12 +165,13 @@ impl<P> Job<P> {
     /// }
     /// ```
     ///
-    /// Return an error then, since `Ok` completes the job. While the worker shuts down, that costs no attempt.
+    /// Return an error when you stop early, since `Ok` would complete the job. If the worker is shutting down, that error uses up
+    /// no attempt.
     pub fn stop_signal(&self) -> StopSignal {
         self.claimed.claim.stop().signal()
     }
 
-    /// The statement with which an external handler completes this job in a transaction of its own, with any driver. The
+    /// Returns the statement with which an external handler completes this job in a transaction of its own, with any driver. The
     /// rows of that transaction are then written **exactly once**.
     ///
     /// ```
@@ -174,12 +184,14 @@ impl<P> Job<P> {
     /// }
     /// ```
     ///
-    /// It fails with the SQLSTATE `TC001` if the job was cancelled or taken over. Once a handler has called this, only the
-    /// commit counts: without it the job is retried even after `Ok`, and with it the job is done even after an error.
+    /// The statement fails with the SQLSTATE `TC001` if the job was cancelled or taken over.
+    ///
+    /// Once a handler has called this method, only its commit decides whether the job is done. Without the commit, the job is
+    /// retried even if the handler returns `Ok`. With the commit, the job is done even if the handler returns an error.
     ///
     /// # Errors
     ///
-    /// The handler is not external. Its job is completed in the transaction that it is given.
+    /// Fails if the handler is not external. The job of any other handler is completed in the transaction that Tailcar gives it.
     pub fn finish_statement(&self) -> Result<Statement, Failure> {
         if self.has_apply {
             return Err(Failure::transient(

@@ -1,4 +1,8 @@
-//! What a job type defines: its payload, its outside work, its effects, and the meaning of its failures.
+//! The types with which users write handlers.
+//!
+//! Every handler is a [`Handler`], which gets a [`Job`] and may return a [`Failure`]. `external`, `closure` and `handler_fn`
+//! build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt takes these
+//! steps:
 //!
 //! ```text
 //! claim ──▶ payload read ──▶ prepare ──▶ begin ─▶ window locked ─▶ apply ─▶ complete ─▶ commit
@@ -35,8 +39,8 @@ pub use self::start::Start;
 pub use self::stop::StopSignal;
 use crate::job::JobType;
 
-/// The work of one job type that both calls something outside and writes rows. For only one of the two,
-/// [`external`](super::external()) and [`transaction`](super::transaction()) are simpler.
+/// The handler of a job type that both calls other services and writes rows. If a job does only one of the two,
+/// [`external`](super::external()) or [`transaction`](super::transaction()) is simpler.
 ///
 /// ```
 /// use sqlx::PgConnection;
@@ -71,21 +75,24 @@ use crate::job::JobType;
 /// }
 /// ```
 ///
-/// Both halves may run more than once for the same job, but the rows of only one run are committed. A panic
-/// counts as a transient failure.
+/// Both `prepare` and `apply` may run more than once for the same job, but the rows of only one run are committed. A panic counts
+/// as a transient failure.
 ///
 /// | | `prepare` | `apply` |
 /// |---|---|---|
-/// | runs | at least once for each completed job; again after every failure, crash or lost claim | the same, and only after a `prepare` of the same attempt; again after a deadlock, a lock or a lost connection |
+/// | runs | at least once for each completed job | likewise, but only after the `prepare` of the same attempt |
+/// | runs again | after every failure, crash or lost claim | likewise, and after a deadlock, lock timeout or lost connection |
 /// | may | call S3, HTTP, anything slow | use the transaction it is given |
-/// | must not | hold a connection of the engine's pool for long: completions need it | call anything outside or take long: it holds row locks |
+/// | must not | hold a connection of Tailcar's own pool for long | call other services or take long, since it holds row locks |
 /// | its effects | outside: **at least once** | rows: **exactly once**, committed with the job's completion |
+///
+/// A `prepare` that holds the connections of Tailcar's pool keeps other jobs from being completed.
 ///
 /// Each job has a transaction of its own, unless its handler chooses another [`FinishMode`].
 ///
-/// To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every
-/// delivery, attempt and redrive of the job. If the receiver takes no key, let `apply` write a row that the
-/// next `prepare` checks. The effect is then repeated only after a crash between the two.
+/// To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every delivery, attempt and
+/// redrive of the job. If the receiver accepts no such key, let `apply` write a row that the next `prepare` checks. The effect is
+/// then repeated only if the job is interrupted between the effect and the commit of that row, as by a crash.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a `Handler`",
     note = "add a closure or a function with `.external(…)`, or with `.transaction(…)` if it takes a connection",
@@ -96,42 +103,45 @@ pub trait Handler: Send + Sync {
     /// `serde_json::Value` accepts everything.
     type Payload: DeserializeOwned + Send + Sync;
 
-    /// What `prepare` passes to `apply`. [`Clone`], since `apply` may run again.
+    /// The value that `prepare` passes to `apply`. It must be [`Clone`], since `apply` may run again with the same value.
     type Prepared: Clone + Send + Sync;
 
-    /// The type of its jobs: their name, their destination and how they are tried.
+    /// Returns the type of the jobs that this handler runs: their name, their destination, and how they are retried.
     ///
-    /// Messages for jobs of other destinations are not touched. Outside a `Pipeline`, a job with another name
-    /// that was sent here becomes DEAD(`UNKNOWN_JOB_TYPE`).
+    /// The handler's consumer does not touch jobs of other destinations. Outside a `Pipeline`, a job of another type that was
+    /// sent to this destination becomes DEAD(`UNKNOWN_JOB_TYPE`).
     ///
-    /// `max_attempts` and `max_age` are stored with each job when it is
-    /// enqueued; the back-off is read here at each failure.
+    /// `max_attempts` and `max_age` are stored with each job when it is enqueued, so changing them affects only new jobs. The
+    /// backoff is read from here, so a change applies to the next failure of any job.
     fn job_type(&self) -> JobType;
 
-    /// Which transaction `apply` runs in. By default its job's own, with the database's isolation level.
+    /// Says which transaction `apply` runs in. By default each job has its own, with the database's default isolation level.
     fn finish_mode(&self) -> FinishMode {
         FinishMode::own_transaction()
     }
 
-    /// Whether `prepare` does anything. If not, a job that was blocked is released rather than applied again.
+    /// Whether `prepare` does any work. If it does, `apply` is repeated after an obstacle such as a lock, so that this work is
+    /// not wasted. If not, the job is released instead.
     #[doc(hidden)]
     fn prepares(&self) -> bool {
         true
     }
 
-    /// The slow work: S3, HTTP, reading. No transaction is open and no connection is held.
+    /// Does the slow work, such as HTTP calls or reading from S3. Tailcar holds no transaction and no connection for the job
+    /// meanwhile.
     ///
-    /// Set a timeout for everything it waits for, or `Pipeline::timeout`: Lambda stops it only a second before the
-    /// function ends, and a worker has no limit.
+    /// Set a timeout on everything that it waits for, or use `Pipeline::timeout`. Otherwise it is stopped only a second before
+    /// the Lambda function's timeout, and a worker has no limit.
     fn prepare(
         &self,
         job: &Job<Self::Payload>,
     ) -> impl Future<Output = Result<Self::Prepared, Failure>> + Send;
 
-    /// Writes the effects, and may enqueue follow-up jobs, in the transaction that completes the job.
+    /// Writes the job's rows, and may enqueue follow-up jobs, in the transaction that completes the job.
     ///
-    /// The job's window is locked and current. Use only the database, and be quick: row locks are held.
-    /// Neither commit nor roll back, and use `SET LOCAL`, never `SET`: the next job gets the same connection.
+    /// If the job has a window, that window is locked and still has the job's generation. Use only the database, and be quick,
+    /// since the transaction holds row locks. Do not commit or roll back. Use `SET LOCAL` and never `SET`, because the next job
+    /// gets the same connection.
     fn apply(
         &self,
         tx: &mut PgConnection,

@@ -1,4 +1,4 @@
-//! What the process gives to the code that makes its handlers.
+//! The resources that a process passes to the code that creates its handlers.
 
 #[cfg(feature = "lambda")]
 use aws_config::SdkConfig;
@@ -9,13 +9,13 @@ use crate::database::pool::Pools;
 #[cfg(feature = "lambda")]
 use crate::{artifact::objects::Artifacts, lambda::aws, process::settings::SettingsError};
 
-/// What a handler can be built from.
+/// The settings, connections and AWS configuration from which a handler can be built when its process starts.
 #[derive(Debug)]
 pub struct Start {
-    /// Those of its consumer.
+    /// The settings of the consumer that runs the handler.
     pub settings: ConsumerSettings,
-    /// The configuration for a handler's AWS clients. It limits only the time to connect, so that a slow call is not
-    /// made twice.
+    /// The configuration for a handler's AWS clients. Its only timeout is for connecting, so that the SDK does not abandon a slow
+    /// call and repeat it.
     #[cfg(feature = "lambda")]
     pub aws: SdkConfig,
     pub(crate) pools: Pools,
@@ -40,17 +40,17 @@ impl Start {
         Self { settings, aws: aws::without_call_timeouts(aws), pools }
     }
 
-    /// A pool of at most `max` connections for the handler's own `prepare`. The engine's pool is reserved for
-    /// completions, which must not wait for a `prepare`.
+    /// Returns a separate pool of at most `max` connections, for use in the handler's `prepare`. Tailcar's own pool is reserved
+    /// for completing jobs, which must not have to wait for a `prepare`.
     pub fn connections(&self, max: u32) -> PgPool {
         self.pools.another(max)
     }
 
-    /// The bucket with the artifacts of its jobs.
+    /// Returns a client for the bucket that holds the jobs' artifacts.
     ///
     /// # Errors
     ///
-    /// `ARTIFACT_BUCKET` is not set.
+    /// Fails if `ARTIFACT_BUCKET` is not set.
     #[cfg(feature = "lambda")]
     pub fn artifacts(&self) -> Result<Artifacts, SettingsError> {
         let bucket = self.settings.artifact_bucket.as_deref();

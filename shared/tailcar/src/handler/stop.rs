@@ -1,4 +1,5 @@
-//! Tells a handler to stop. Dropping its future reaches neither a thread nor a task that it has started.
+//! The signal that tells a handler to stop. Tailcar can drop a handler's future, but that does not stop a thread or a task that
+//! the handler has started.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,17 +8,17 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Says when an attempt should end: what [`Job::stop_signal`](crate::Job::stop_signal) returns.
+/// A signal that is set when an attempt should end. [`Job::stop_signal`](crate::Job::stop_signal) returns it.
 #[derive(Clone, Debug)]
 pub struct StopSignal(Stop);
 
 impl StopSignal {
-    /// Whether the handler should stop now. Any thread can ask.
+    /// Whether the handler should stop now. This can be called from any thread.
     pub fn is_set(&self) -> bool {
         self.0.left().is_zero()
     }
 
-    /// Returns once it is set.
+    /// Waits until the signal is set.
     pub async fn wait(&self) {
         loop {
             let changed = self.0.0.changed.notified();
@@ -29,13 +30,14 @@ impl StopSignal {
     }
 }
 
-/// The engine's side of the signal. All copies of a claim share it.
+/// The side of the signal with which Tailcar sets it. All copies of a claim share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stop(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// A time and not a flag, since a handler that blocks its thread also blocks the timer that would set one.
+    /// The time from which the signal counts as set. A flag would need a timer to set it, and a handler that blocks its thread
+    /// would block that timer too.
     at: Mutex<Option<Instant>>,
     changed: Notify,
     is_watched: AtomicBool,
@@ -47,6 +49,7 @@ impl Stop {
         StopSignal(self.clone())
     }
 
+    /// Whether the handler has asked for the signal. Only then can its error be a reaction to the signal.
     pub(crate) fn is_watched(&self) -> bool {
         self.0.is_watched.load(Ordering::Relaxed)
     }
@@ -55,7 +58,7 @@ impl Stop {
         self.set_after(Duration::ZERO);
     }
 
-    /// Replaces the time at which it is set, unless that has come.
+    /// Schedules the signal to be set after `time`, in place of any earlier schedule. A signal that is set already stays set.
     pub(crate) fn set_after(&self, time: Duration) {
         let (mut at, now) = (self.at(), Instant::now());
         *at = at.filter(|at| *at <= now).or(now.checked_add(time));
@@ -71,7 +74,7 @@ impl Stop {
     }
 }
 
-/// It is no part of what a claim proves.
+/// All signals compare as equal, so that the signal plays no part when two claims are compared.
 impl PartialEq for Stop {
     fn eq(&self, _: &Self) -> bool {
         true
