@@ -6,7 +6,10 @@ pub mod settings;
 pub mod telemetry;
 pub mod time_left;
 
-/// Any error. Returned by a `main` in Lambda, it ends the sandbox; returned for an event, it fails only that invocation.
+/// A boxed error of any type.
 ///
-/// A handler may return it too, and its job is then retried. To ask for anything else, return a [`Failure`](crate::Failure).
+/// If a `main` in Lambda returns it, the sandbox ends. If it is returned for an event, only that invocation fails.
+///
+/// A handler may return it too, and its job is then retried. To have the job wait or be given up instead, return a
+/// [`Failure`](crate::Failure).
 pub type Failed = Box<dyn std::error::Error + Send + Sync>;

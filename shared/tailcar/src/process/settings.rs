@@ -1,6 +1,6 @@
-//! Settings from the environment, checked before the first invocation.
+//! Reads settings from environment variables, and validates them before the first invocation.
 //!
-//! All errors are reported at once, by variable name and never with a value.
+//! All errors are reported together. They name the variable but never show its value, which may be a secret.
 //!
 //! ```
 //! # async fn example() -> Result<(), tailcar::Failed> {
@@ -18,7 +18,8 @@ use url::Url;
 #[error("the settings are wrong: {}", .0.join("; "))]
 pub struct SettingsError(pub(crate) Vec<String>);
 
-/// Reads what a function needs. After an error the function must not start.
+/// Calls `read` with a [`Reader`] of the process's environment, and returns its result or all errors that it has met. After an
+/// error, the function must not start.
 pub fn read<T>(read: impl FnOnce(&mut Reader) -> T) -> Result<T, SettingsError> {
     let variables = std::env::vars_os();
     let readable =
@@ -32,11 +33,13 @@ pub(crate) fn environment(name: &str) -> Option<String> {
 
 /// Reads variables and collects all errors instead of stopping at the first one.
 ///
-/// An empty variable counts as not set. An invalid one leaves an error and reads as a default.
+/// An empty variable counts as not set. For an invalid variable, the reader records an error and returns a default value, so that
+/// reading can go on.
 pub struct Reader {
     variables: BTreeMap<String, String>,
     errors: Vec<String>,
-    /// Broken rules between values. They are reported only if each value by itself is valid.
+    /// Violations of rules that relate several values. They are reported only if `errors` is empty, since the default that stands
+    /// in for an invalid value could break a rule too.
     broken: Vec<String>,
 }
 
@@ -51,7 +54,7 @@ impl Reader {
         if errors.is_empty() { Ok(settings) } else { Err(SettingsError(errors)) }
     }
 
-    /// `None` if the variable is missing or empty.
+    /// Returns the variable's value, or `None` if it is missing or empty.
     pub fn optional(&self, name: &str) -> Option<String> {
         self.variables.get(name).filter(|value| !value.is_empty()).cloned()
     }
@@ -72,7 +75,7 @@ impl Reader {
         self.optional(name).map(|_| self.parsed(name, "a port", |text| text.parse().ok()))
     }
 
-    /// A variable that is required.
+    /// Reads a required variable as text.
     pub fn text(&mut self, name: &str) -> String {
         self.parsed(name, "text", |text| Some(text.to_owned()))
     }
@@ -85,7 +88,7 @@ impl Reader {
         if self.optional(name).is_none() { default } else { self.whole(name) }
     }
 
-    /// Seconds, possibly with a fraction.
+    /// Reads a required number of seconds, which must be above zero and may have a fraction.
     pub fn positive_seconds(&mut self, name: &str) -> Duration {
         self.parsed(name, "a number of seconds above 0", |text| seconds(text).filter(|time| !time.is_zero()))
     }
@@ -98,7 +101,7 @@ impl Reader {
         }
     }
 
-    /// Whether the variable is `word`. Without a value it is `default`; anything else is an error.
+    /// Whether the variable is set to `word`. Its only other valid value is `default`, which also applies if it is not set.
     pub fn is_set_to(&mut self, name: &str, word: &str, default: &str) -> bool {
         let set = self.optional(name).unwrap_or_else(|| default.to_owned());
         if set != word && set != default {
@@ -109,7 +112,7 @@ impl Reader {
 
     /// Reads a JSON object of destinations and queue URLs, which must contain exactly `destinations`.
     ///
-    /// No two may share a queue: a message could not be traced back to its destination.
+    /// No two destinations may share a queue, because a message could then not be traced back to its destination.
     pub fn queues(&mut self, name: &str, destinations: &[&str]) -> BTreeMap<String, String> {
         let queues: BTreeMap<String, String> =
             self.parsed(name, "a JSON object of strings", |text| serde_json::from_str(text).ok());
@@ -133,12 +136,12 @@ impl Reader {
         queues
     }
 
-    /// `FUNCTION_TIMEOUT_SECONDS`: must be the timeout that the function has in Lambda.
+    /// Reads `FUNCTION_TIMEOUT_SECONDS`, which must equal the timeout that the function has in Lambda.
     pub fn timeout(&mut self) -> Duration {
         self.positive_seconds("FUNCTION_TIMEOUT_SECONDS")
     }
 
-    /// The queues' visibility timeout, and the reconciler's delay, which must not be shorter.
+    /// Reads the queues' visibility timeout and the reconciler's delay, and checks that the delay is not the shorter of the two.
     pub(crate) fn queue_times(&mut self) -> (Duration, Duration) {
         let visibility = self.positive_seconds("VISIBILITY_TIMEOUT_SECONDS");
         let reconciler = self.positive_seconds("RECONCILER_DELAY_SECONDS");

@@ -1,8 +1,8 @@
-//! Logs: JSON lines if the function's log format is JSON, otherwise text. Each is inside the span of its
-//! invocation.
+//! Sets up logging, and formats errors for it. Log lines are JSON if the Lambda function's log format is JSON, and text
+//! otherwise.
 //!
-//! `lambda_runtime` opens that span, with the request id and the trace. Log the ids of jobs and messages,
-//! never a payload or a secret.
+//! Each line is inside the span of its invocation, which `lambda_runtime` opens with the request id and the trace. Log the ids of
+//! jobs and messages, but never a payload or a secret.
 //!
 //! ```
 //! # async fn example(error: std::io::Error) -> Result<(), tailcar::Failed> {
@@ -19,11 +19,12 @@ use std::fmt;
 
 use sqlx::error::DatabaseError;
 
-/// Starts logging and metrics. The first line of every `main`; calling it again does nothing. A `tracing`
-/// subscriber that the program has installed before stays.
+/// Starts logging and metrics. Call it first in every `main`.
+///
+/// Calling it again does nothing. If the program has installed a `tracing` subscriber before, that subscriber is kept.
 #[cfg(feature = "lambda")]
 pub fn init() {
-    // Lambda records the time of each line.
+    // Lambda records the time of each line itself.
     start_logging(Times::Omitted);
     crate::process::metrics::init();
 }
@@ -36,7 +37,7 @@ pub(crate) enum Times {
     Omitted,
 }
 
-/// Uses the log format and level of the function's settings in Lambda; elsewhere `RUST_LOG` sets the level.
+/// Installs the `tracing` subscriber. In Lambda it uses the function's log format and level; elsewhere `RUST_LOG` sets the level.
 #[cfg(feature = "lambda")]
 pub(crate) fn start_logging(times: Times) {
     use tracing_subscriber::filter::LevelFilter;
@@ -46,7 +47,7 @@ pub(crate) fn start_logging(times: Times) {
     let level = environment("AWS_LAMBDA_LOG_LEVEL").or_else(|| environment("RUST_LOG"));
     let level = level.and_then(|level| level.parse().ok()).unwrap_or(LevelFilter::INFO);
     let lines = tracing_subscriber::fmt().with_ansi(false).with_target(false).with_max_level(level);
-    // Fails only if the program has a subscriber of its own, which then gets our lines.
+    // This fails only if the program has a subscriber of its own, which then gets our lines.
     let _ = match (environment("AWS_LAMBDA_LOG_FORMAT").as_deref(), times) {
         (Some("JSON"), Times::Shown) => lines.json().try_init(),
         (Some("JSON"), Times::Omitted) => lines.without_time().json().try_init(),

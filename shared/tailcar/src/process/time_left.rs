@@ -1,7 +1,7 @@
-//! How long this invocation may still run.
+//! The time that a Lambda invocation has left.
 //!
-//! It only decides when to stop taking work, and how long a lease to ask for. Whether a lease has ended is
-//! decided by the database's clock.
+//! This time is used only to decide when to stop taking work, and how long a lease to ask for. The database's clock decides
+//! whether a lease has ended.
 //!
 //! ```
 //! use std::time::Duration;
@@ -20,10 +20,10 @@ pub struct TimeLeft {
 }
 
 impl TimeLeft {
-    /// The time until the invocation's deadline, at most the function's own `timeout`.
+    /// Returns the time until the invocation's deadline, but at most the function's own `timeout`.
     ///
-    /// Emulators send deadlines that are missing or have passed; then `timeout` counts. A later deadline is
-    /// cut to it, since a lease must not be longer than the settings allow.
+    /// Emulators may send no deadline, or one that has passed, and `timeout` is used then. A deadline beyond `timeout` is cut to
+    /// it, since a lease must not be longer than the settings allow.
     #[cfg(feature = "lambda")]
     pub fn of(context: &lambda_runtime::Context, timeout: Duration) -> Self {
         let left = context.deadline().duration_since(std::time::SystemTime::now()).unwrap_or_default();
@@ -35,7 +35,7 @@ impl TimeLeft {
         Self { end: Instant::now() + duration }
     }
 
-    /// Zero after the end.
+    /// Returns the time that is left, which is zero after the invocation's end.
     pub fn remaining(&self) -> Duration {
         self.end.saturating_duration_since(Instant::now())
     }

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The bounds 1, 1.5, 2, 3, 5 and 7, times ten. They repeat for each power of ten.
+/// The buckets' bounds 1, 1.5, 2, 3, 5 and 7, multiplied by ten to make them integers. They repeat for each power of ten.
 const STEPS: [u64; 6] = [10, 15, 20, 30, 50, 70];
 /// The highest bound: more than two days.
 const LONGEST_MS: u64 = 200_000_000;
 
-/// The number of durations below each of some fifty bounds.
+/// A histogram of durations, with some fifty buckets.
 ///
-/// A duration counts as the next bound above it: 1, 1.5, 2, 3, 5, 7 × 10ⁿ ms. So a percentile is at most 50 %
-/// too high and never too low.
+/// A duration, in whole milliseconds, is rounded up to the next bound: 1, 1.5, 2, 3, 5 or 7 × 10ⁿ ms. So a percentile is never
+/// too low, and at most two thirds too high, as when 301 ms counts as 500 ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution(BTreeMap<u64, u64>);
 
@@ -34,7 +34,7 @@ impl Distribution {
         self.0.is_empty()
     }
 
-    /// Each bound in milliseconds with its count, lowest first.
+    /// Returns the upper bound in milliseconds and the count of each bucket that is not empty, lowest first.
     pub fn counts(&self) -> impl Iterator<Item = (u64, u64)> {
         self.0.iter().map(|(bound, count)| (*bound, *count))
     }

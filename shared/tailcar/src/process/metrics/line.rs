@@ -1,4 +1,4 @@
-//! One line of metrics with the same dimensions.
+//! Builds one log line in CloudWatch's embedded metric format.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Distribution, NAMESPACE, STACK, write};
 
-/// Metrics with the same dimensions; the first one is `Stack`.
+/// A log line of metrics that all have the same dimensions. The first dimension is always `Stack`.
 #[derive(Clone, Debug)]
 #[must_use = "only `emit` writes a line"]
 pub struct Line {
@@ -29,13 +29,14 @@ impl Line {
         Self::of(&[])
     }
 
-    /// A line with more dimensions. Each combination of their values is a metric of its own and costs money.
+    /// Starts a line with further dimensions after the stack. CloudWatch counts each combination of their values as a separate
+    /// metric, and charges for it.
     pub fn of(dimensions: &[(&'static str, &str)]) -> Self {
         let dimensions = dimensions.iter().map(|(name, value)| (*name, (*value).to_owned()));
         Self { dimensions: dimensions.collect(), fields: Vec::new(), metrics: Vec::new() }
     }
 
-    /// A field of the log line, for queries. It is no metric and costs nothing.
+    /// Adds a field to the log line, for log queries. A field is not a metric, so CloudWatch does not charge for it as one.
     pub fn field(mut self, name: &'static str, value: impl Into<Value>) -> Self {
         self.fields.push((name, value.into()));
         self
@@ -46,12 +47,12 @@ impl Line {
         self.with(name, "Count", json!(count))
     }
 
-    /// In whole seconds.
+    /// Adds a metric with the unit `Seconds`, rounded down to whole seconds.
     pub fn seconds(self, name: &'static str, duration: Duration) -> Self {
         self.with(name, "Seconds", json!(duration.as_secs()))
     }
 
-    /// In milliseconds. Adds nothing if it is empty.
+    /// Adds a histogram with the unit `Milliseconds`. Adds nothing if `durations` is empty.
     pub fn distribution(self, name: &'static str, durations: &Distribution) -> Self {
         if durations.is_empty() {
             return self;

@@ -1,10 +1,11 @@
-//! Metrics: a function's counts, as lines in the embedded metric format on standard output.
+//! Publishes a function's metrics as lines on standard output, in CloudWatch's embedded metric format.
 //!
-//! One [`Line`] is one JSON object on its own line. `CloudWatch` turns it into metrics, whatever the
-//! function's log format is, without a call or an endpoint. Nothing is written before [`init`], so tests stay
-//! silent. A metric that cannot be written is only logged.
+//! Each [`Line`] is written as one JSON object. CloudWatch turns it into metrics whatever the function's log format is, so the
+//! function needs no API call and no endpoint. Nothing is written before [`init`], so tests stay silent. If a line cannot be
+//! written, that is only logged.
 //!
-//! Each metric has exactly one set of dimensions, `Stack` first: an alarm on another set would see nothing.
+//! Each metric has exactly one set of dimensions, of which `Stack` is the first. An alarm must name the same set, or it sees no
+//! data.
 //!
 //! ```
 //! # async fn example() -> Result<(), tailcar::Failed> {
@@ -26,16 +27,16 @@ pub use line::Line;
 
 use super::settings::environment;
 
-/// Where CloudWatch lists the metrics.
+/// The CloudWatch namespace of all metrics.
 pub const NAMESPACE: &str = "Tailcar";
-/// The dimension of every metric.
+/// The name of the dimension that every metric has.
 pub const STACK: &str = "Stack";
-/// Its value when `STACK_NAME` is not set.
+/// The value of the dimension `Stack` when `STACK_NAME` is not set.
 const LOCAL: &str = "local";
 
 static STACK_NAME: OnceLock<String> = OnceLock::new();
 
-/// From now on lines are written. `STACK_NAME` names the stack.
+/// Turns the writing of metrics on. The variable `STACK_NAME` gives the value of the dimension `Stack`.
 pub fn init() {
     let name = environment("STACK_NAME").filter(|name| !name.is_empty());
     STACK_NAME.get_or_init(|| name.unwrap_or_else(|| LOCAL.to_owned()));
@@ -46,7 +47,7 @@ pub fn heartbeat(function: &'static str) {
     Line::of(&[("Function", function)]).count("Heartbeat", 1).emit();
 }
 
-/// Writes a line in one piece, however many threads write.
+/// Writes a line while it holds the lock on standard output, so that the lines of several threads do not mix.
 fn write(line: &Line) {
     let Some(stack) = STACK_NAME.get() else { return };
     let text = format!("{}\n", line.render(stack));
