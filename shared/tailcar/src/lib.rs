@@ -1,8 +1,8 @@
 //! A transactional outbox for PostgreSQL. Its jobs run in your own process, or on SQS and Lambda.
 //!
-//! A service commits a job together with its own rows, and the job runs. Whichever process dies at whichever
-//! line, the job is not lost, and the rows of its handler's transaction are written once. Anything else that a handler
-//! does, such as the greeting below, happens at least once.
+//! A service commits a job in the same transaction as its own rows, and Tailcar then runs the job's handler. No matter which
+//! process dies, or when, a committed job is not lost, and the rows of its handler's transaction are written exactly once.
+//! Anything else that a handler does, such as the greeting below, happens at least once.
 //!
 //! ```
 //! use tailcar::{Failed, Job, JobType, Payload, Pipeline, Worker};
@@ -38,15 +38,15 @@
 //! | log in by IAM, or with a secret that is rotated | [`connect`] |
 //! | declare a kind of work | [`Payload`] with its [`JobType`] |
 //! | commit a job with your rows | [`Payload::key`] and [`JobRequest::enqueue`]; [`enqueue_all`] for many |
-//! | do so with another driver | [`JobRequest::statement`], and [`wake()`] with `Profile=on-demand` |
-//! | run it later, or periodically | [`JobRequest::run_at`], [`Pipeline::every`] |
+//! | enqueue with another database driver | [`JobRequest::statement`], and [`wake()`] with `Profile=on-demand` |
+//! | run a job later, or periodically | [`JobRequest::run_at`], [`Pipeline::every`] |
 //! | limit, order or debounce the jobs of each customer | [`JobRequest::group`], [`Limit`] |
-//! | cancel it, move it, or ask how it went | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
-//! | do the work | [`Pipeline::external`] or [`Pipeline::transaction`], with a closure that gets a [`Job`] |
+//! | cancel or reschedule a job, or look up its state | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
+//! | write a handler | [`Pipeline::external`] or [`Pipeline::transaction`], with a closure that gets a [`Job`] |
 //! | say whether and when to try again | [`JobType::retry_for`], [`Failure`] |
-//! | work both outside and in the database | [`Handler`] |
-//! | run it in your own process | [`Worker`] |
-//! | run it in Lambda, and on your machine | [`Pipeline::run`] |
+//! | call another service and write rows in one job | [`Handler`] |
+//! | run jobs in your own process | [`Worker`] |
+//! | run jobs in Lambda, or locally for development | [`Pipeline::run`] |
 //! | publish an integration event | [`NewEvent`], [`publish()`] |
 //! | assemble jobs and functions yourself | [`NewJob`], [`enqueue()`], [`serve`] |
 //! | start workflows | [`workflow`], with the feature `step-functions` or `temporal` |
@@ -82,7 +82,7 @@ mod worker;
 #[cfg(feature = "lambda")]
 pub mod workflow;
 
-/// The axum of [`Worker::router`], for a service that has another version or another framework.
+/// The version of axum that [`Worker::router`] uses, for a service that has another version or another framework.
 #[cfg(feature = "worker")]
 pub use axum;
 #[cfg(feature = "_engine")]
@@ -103,7 +103,7 @@ pub use job::{
 pub use lambda::postgres::connect;
 #[cfg(feature = "_engine")]
 pub use process::Failed;
-/// The sqlx that Tailcar uses, for a service that has another version or another driver.
+/// The version of sqlx that Tailcar uses, for a service that has another version or another driver.
 pub use sqlx;
 #[cfg(feature = "worker")]
 pub use {
@@ -112,7 +112,7 @@ pub use {
     worker::{StartError, Worker},
 };
 
-// Released, and so kept. They are hidden because a new program needs none of them.
+// These items have been released, so they must stay. They are hidden because a new program needs none of them.
 #[doc(hidden)]
 pub use fault::{FaultPoint, Guarded};
 #[cfg(feature = "_engine")]
@@ -121,7 +121,7 @@ pub use handler::{ExternalFn, TransactionFn, external_fn, transaction_fn};
 #[doc(hidden)]
 pub use job::{Transition, identity::sha256_hex, state::IllegalMove};
 
-// For Tailcar's own functions, tools and tests. They may change in any release.
+// These items are public only for Tailcar's own functions, tools and tests. They may change in any release.
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod consumer;

@@ -1,10 +1,11 @@
-//! The `main`s of Lambda functions.
+//! A separate `main` for each Lambda function of a stack, for those who build each function as its own binary.
 //!
-//! Each starts logging, reads and checks its settings, and then handles events until its sandbox ends. Before
-//! each event it checks the database: while that is unreachable or its schema is too old, the invocation fails
-//! with that error. A pipeline passes in its own job types and handlers.
+//! Each of them starts logging, reads and checks its settings, and then handles events until its sandbox ends. Before each event
+//! it checks the database. While the database is unreachable or its schema is too old, the invocation fails with that error. You
+//! pass in your own job types and handlers.
 //!
-//! [`Pipeline::run`](crate::Pipeline::run) is all of them in one binary. This is the `main` of a separate relay:
+//! [`Pipeline::run`](crate::Pipeline::run) serves all these functions from one binary instead. This is the `main` of a separate
+//! relay:
 //!
 //! ```
 //! # async fn example() -> Result<(), tailcar::Failed> {
@@ -41,7 +42,7 @@ pub use crate::process::Failed;
 #[doc(inline)]
 pub use crate::repair::{janitor::Retention, reconciler::Pace};
 
-/// A consumer: runs the jobs with the handler that `make` returns.
+/// Runs a consumer function, which gives its jobs to the handler that `make` returns.
 ///
 /// ```no_run
 /// # use tailcar::{Failure, Handler, Job, JobType};
@@ -61,34 +62,37 @@ pub use crate::repair::{janitor::Retention, reconciler::Pace};
 ///
 /// # Errors
 ///
-/// The settings are wrong, the handler could not be created, or the Lambda runtime has ended.
+/// Fails if the settings are wrong, the handler could not be created, or the Lambda runtime has ended.
 pub async fn consumer<H: Handler>(
     make: impl AsyncFnOnce(&Start) -> Result<H, Box<dyn Error + Send + Sync>>,
 ) -> Result<(), Failed> {
     Box::pin(functions::consumer(make)).await
 }
 
-/// A relay: sends the events of the destinations of `job_types`, which must be those in `QUEUE_URLS`, and those for the
-/// queues in `EVENT_QUEUE_ARNS`.
+/// Runs the relay function, which sends outbox events to SQS.
+///
+/// It sends the events for the destinations of `job_types`, which must be exactly the destinations in `QUEUE_URLS`. It also sends
+/// the integration events for the queues in `EVENT_QUEUE_ARNS`.
 pub async fn relay(job_types: &[JobType]) -> Result<(), Failed> {
     crate::lambda::relay::serve(job_types, &BTreeSet::new(), |settings| settings).await
 }
 
-/// A reconciler: finds jobs whose message was lost, and has another one sent.
+/// Runs the reconciler function, which finds jobs whose message was lost, and has the message sent again.
 pub async fn reconciler() -> Result<(), Failed> {
     functions::reconciler(async |_| Ok(())).await
 }
 
-/// A monitor: publishes gauges once a minute, for alarms to watch. The destinations of `job_types` must be
-/// those in `DEAD_LETTER_QUEUE_URLS`.
+/// Runs the monitor function, which publishes gauges once a minute for the alarms to watch. The destinations of `job_types` must
+/// be exactly the destinations in `DEAD_LETTER_QUEUE_URLS`.
 pub async fn monitor(job_types: &[JobType]) -> Result<(), Failed> {
     functions::plain_monitor(job_types).await
 }
 
-/// A migrator: updates Tailcar's schema, then that of the pipeline, and returns the migrations it applied.
+/// Runs the migrator function. Each invocation updates Tailcar's schema, then applies the pipeline's `own` migrations, and
+/// responds with the migrations that it has applied.
 ///
-/// It creates a new outbox in the first schema of the search path. [`migrate`](crate::migrate) gives it a schema
-/// of its own, which this function then keeps.
+/// If the database has no outbox yet, this function creates it in the first schema of the search path. If
+/// [`migrate`](crate::migrate) has given the outbox a schema of its own, this function leaves it there.
 pub async fn migrator(own: &Migrator) -> Result<(), Failed> {
     Box::pin(deploy::serve(Plan { own: Some(own), ..Plan::new(Tables::Shared) })).await
 }
