@@ -1,11 +1,11 @@
-//! Tests the code that enqueues.
+//! Installs the outbox in a test's database, and checks which jobs the code under test has enqueued.
 
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::{Layout, migrate};
 use tailcar::{Payload, Pipeline};
 
-/// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no roles, which would outlive the
+/// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no roles, because they would outlive the
 /// test's database.
 pub async fn install(db: &PgPool) {
     let mut connection = db.acquire().await.unwrap();
@@ -15,18 +15,20 @@ pub async fn install(db: &PgPool) {
     }
 }
 
-/// Gives the outbox the job types of `pipeline`, as a worker or a stack does. From then on a job that dies in a test gets its
-/// [failure job](Pipeline::on_failure), which [`enqueued`] lists and a [`HandlerKit`](crate::HandlerKit) of its own runs.
+/// Stores the job types of `pipeline` in the outbox, as a worker or a stack does.
+///
+/// From then on, a job that dies in the test gets its [failure job](Pipeline::on_failure). [`enqueued`] lists the failure job,
+/// and a [`HandlerKit`](crate::HandlerKit) with that job's handler can run it.
 ///
 /// # Panics
 ///
-/// If the pipeline would be refused at its start.
+/// Panics if the pipeline has a mistake that would keep it from starting.
 pub async fn declare(db: &PgPool, pipeline: &Pipeline) {
     install(db).await;
     pipeline.declare_job_types(db).await.unwrap_or_else(|error| panic!("{error}"));
 }
 
-/// The payloads of all committed jobs of type `P`, oldest first, without those that were cancelled.
+/// Returns the payloads of all committed jobs of type `P`, oldest first. Cancelled jobs are left out.
 pub async fn enqueued<P: Payload>(db: &PgPool) -> Vec<P> {
     let payloads = sqlx::query_scalar::<_, String>(
         "select payload::text from tailcar_outbox.job

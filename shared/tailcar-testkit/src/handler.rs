@@ -1,7 +1,8 @@
-//! Tests a handler with what will happen to it: deliveries, repeated ones, and a process that dies halfway.
+//! Tests a handler against what happens in production: deliveries, repeated deliveries, and a process that dies halfway.
 //!
-//! Each test has its own database from `#[sqlx::test]`, to which the kit adds the outbox. The product's own
-//! statements enqueue, claim and complete the jobs; only time is moved by hand.
+//! Each test has its own database from `#[sqlx::test]`, to which the kit adds the outbox. The jobs are enqueued, claimed and
+//! completed by the same statements as in production. Only time is simulated: the kit ends a job's lease or wait instead of
+//! sleeping.
 //!
 //! ```
 //! # use sqlx::{PgConnection, PgPool};
@@ -39,40 +40,42 @@ use tailcar::{Handler, Job, JobId, JobRequest, NewJob, enqueue_one};
 use crate::inbox::{self, Inbox};
 use crate::number;
 
-/// The time of an invocation, longer than any test runs.
+/// The time limit of a simulated Lambda invocation, which is longer than any test runs.
 const INVOCATION: Duration = Duration::from_mins(1);
 
-/// A handler, its database, and the engine of a consumer.
+/// Runs the handler under test in a real consumer, with the test's database and a queue in memory.
 #[derive(Debug)]
 pub struct HandlerKit<H> {
     /// The test's database, which has the outbox.
     pub db: PgPool,
     engine: Engine<H, Inbox>,
-    /// In a pipeline, the destination's other jobs have handlers of their own.
+    /// The only job type that `deliver_all` delivers, if any. In a pipeline, the destination's other types have handlers of their
+    /// own.
     only_type: Option<&'static str>,
 }
 
 impl<H: Handler> HandlerKit<H> {
-    /// Adds an outbox to `db` as [`install`](crate::install) does.
+    /// Makes a kit for `handler`, and adds an outbox to `db` as [`install`](crate::install) does.
     pub async fn install(db: PgPool, handler: H) -> Self {
         crate::install(&db).await;
         Self { only_type: Some(handler.job_type().name), ..Self::beside(db, handler) }
     }
 
-    /// Migrates an empty database (`#[sqlx::test(migrations = false)]`) as `tailcar::serve::migrator` does.
+    /// Makes a kit for `handler` on an empty database (`#[sqlx::test(migrations = false)]`). It applies Tailcar's migrations and
+    /// then your `own`, as `tailcar::serve::migrator` does.
     pub async fn new(db: PgPool, own: &Migrator, handler: H) -> Self {
         migrate::migrate(&db).await.unwrap();
         migrate::migrate_own(&db, own).await.unwrap();
         Self::beside(db, handler)
     }
 
-    /// The same for a database that already has its tables, such as for the second handler of a pipeline.
+    /// Makes a kit for `handler` on a database that has its tables already, such as for the second handler of a pipeline.
     pub fn beside(db: PgPool, handler: H) -> Self {
         let engine = Engine::new(db.clone(), Inbox::default(), handler, Limits::default());
         Self { db, engine, only_type: None }
     }
 
-    /// The handler under test, to look at what its mocks have recorded.
+    /// Returns the handler under test, so that you can check what its mocks have recorded.
     pub fn handler(&self) -> &H {
         self.engine.handler()
     }
@@ -90,15 +93,18 @@ impl<H: Handler> HandlerKit<H> {
         job.id()
     }
 
-    /// Delivers the job's message once, even if it is not due or somebody still holds it. Returns the job's
-    /// state afterwards. A pause of its destination still holds.
+    /// Delivers the job's message once, and returns the job's status afterwards.
+    ///
+    /// The job runs even if it is not due yet, or if an earlier claim still holds it. It does not run while its destination is
+    /// paused.
     pub async fn deliver(&self, job: &JobId) -> JobStatus {
         self.let_time_pass(job).await;
         self.consume(&[("message", self.body(job).await)]).await;
         self.status(job).await
     }
 
-    /// Delivers it as queues do: two copies in one batch, and another one later.
+    /// Delivers the job's message repeatedly, as a queue may: two copies in one batch, and a third copy later. Returns the job's
+    /// status afterwards.
     pub async fn deliver_twice(&self, job: &JobId) -> JobStatus {
         self.let_time_pass(job).await;
         let body = self.body(job).await;
@@ -122,11 +128,13 @@ impl<H: Handler> HandlerKit<H> {
         states
     }
 
-    /// Delivers the messages of all unfinished jobs of the handler's destination, until none is left or no
-    /// attempt is made any more. Returns how many are left. A kit from [`install`](Self::install) takes only the
-    /// jobs of the handler's type.
+    /// Delivers the messages of all unfinished jobs of the handler's destination, and returns how many jobs are still unfinished.
     ///
-    /// Scheduled jobs are left out, or one that schedules the next would never end. [`deliver`](Self::deliver) runs them.
+    /// It repeats that until no job is left, or until a round uses no attempt and changes nothing in the list of unfinished jobs.
+    /// A kit from [`install`](Self::install) delivers only the jobs of the handler's type.
+    ///
+    /// Scheduled jobs are left out, because a job that schedules its successor would keep this call from ever returning. Use
+    /// [`deliver`](Self::deliver) to run them.
     pub async fn deliver_all(&self) -> usize {
         self.deliver_all_in_batches(1).await
     }
@@ -146,14 +154,14 @@ impl<H: Handler> HandlerKit<H> {
         }
     }
 
-    /// The consumer dies after `prepare`, with nothing written.
+    /// Simulates a consumer that dies after `prepare`. The job stays claimed, and `apply` does not run.
     pub async fn die_between_prepare_and_apply(&self, job: &JobId) {
         let claimed = self.claim(job).await;
         let prepared = self.handler().prepare(&claimed).await;
         assert!(prepared.is_ok(), "prepare failed: {:?}", prepared.err());
     }
 
-    /// The consumer dies after `apply`, before the commit.
+    /// Simulates a consumer that dies after `apply`, before the commit. The job stays claimed, and its rows are rolled back.
     pub async fn die_before_commit(&self, job: &JobId) {
         let claimed = self.claim(job).await;
         let prepared = self.handler().prepare(&claimed).await.unwrap();
@@ -174,8 +182,8 @@ impl<H: Handler> HandlerKit<H> {
         assert_eq!(row["dead_reason"], reason, "{row:#}");
     }
 
-    /// The whole number that `query` returns, of any integer type. Panics on anything else, and says what it
-    /// got.
+    /// Returns the integer that `query` selects, which may be of any integer type. If the query returns anything else, this
+    /// panics and says what it got.
     pub async fn count(&self, query: &'static str) -> i64 {
         number::whole(&self.db, query).await
     }
@@ -214,7 +222,7 @@ impl<H: Handler> HandlerKit<H> {
         self.engine.run(&inbox::event(messages), TimeLeft::lasting(INVOCATION)).await.unwrap();
     }
 
-    /// Ends the job's lease or wait.
+    /// Ends the job's lease or its wait, so that it can be claimed now.
     async fn let_time_pass(&self, job: &JobId) {
         sqlx::query(
             "update tailcar_outbox.job set lease_until = now() - interval '1 second' where job_id = $1 and status = 'CLAIMED'",

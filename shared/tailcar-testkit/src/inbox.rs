@@ -1,4 +1,4 @@
-//! A consumer's queue in memory, and the Lambda events of its messages.
+//! A mock of a consumer's SQS queue, and helpers that build a batch's Lambda event and read the consumer's response.
 //!
 //! ```
 //! let response = serde_json::json!({ "batchItemFailures": [{ "itemIdentifier": "second" }] });
@@ -12,9 +12,10 @@ use std::sync::{Mutex, PoisonError};
 use serde_json::{Value, json};
 use tailcar::consumer::{Queue, VisibilityChange};
 
-/// A queue whose messages were received. It records when each one should come back.
+/// A mock of the queue from which a consumer has received its messages. It records the visibility timeout that the consumer sets
+/// for each message.
 ///
-/// The receipt handle of a message is `receipt:` and its id.
+/// The receipt handle of a message is `receipt:` followed by the message's id.
 #[derive(Debug, Default)]
 pub struct Inbox {
     visibility: Mutex<HashMap<String, i32>>,
@@ -23,17 +24,17 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Fails every call.
+    /// Makes a queue on which every call fails.
     pub fn unreachable() -> Self {
         Self { unreachable: true, ..Self::default() }
     }
 
-    /// The message is no longer in flight.
+    /// Makes a queue in which the message `message_id` is no longer in flight, so that changing its visibility has no effect.
     pub fn without(message_id: &str) -> Self {
         Self { gone: Some(message_id.to_owned()), ..Self::default() }
     }
 
-    /// The seconds after which the message comes back, if somebody set them.
+    /// Returns the visibility timeout in seconds that was last set for the message, or `None` if none was set.
     pub fn visibility_of(&self, message_id: &str) -> Option<i32> {
         self.visibility.lock().unwrap_or_else(PoisonError::into_inner).get(message_id).copied()
     }
@@ -59,7 +60,7 @@ impl Queue for Inbox {
     }
 }
 
-/// The event of a batch of messages, given by id and body.
+/// Returns the Lambda event for a batch of SQS messages, each given as its id and its body.
 pub fn event(messages: &[(&str, String)]) -> Value {
     let records = messages.iter().map(|(id, body)| {
         json!({
@@ -73,7 +74,7 @@ pub fn event(messages: &[(&str, String)]) -> Value {
     json!({"Records": records.collect::<Vec<_>>()})
 }
 
-/// The ids of the messages that a response keeps, in order.
+/// Returns the sorted ids of the messages that a consumer's response reports as failed, and so keeps in the queue.
 pub fn kept(reply: &Value) -> Vec<String> {
     let failures = reply["batchItemFailures"].as_array().unwrap();
     let mut ids: Vec<_> =

@@ -1,5 +1,7 @@
-//! Tests a Tailcar handler in the real consumer, on a real PostgreSQL: see [`handler`]. [`assert_enqueued`] tests
-//! the code that enqueues its jobs.
+//! Helpers for testing your Tailcar handlers, and the code that enqueues their jobs, on a real PostgreSQL.
+//!
+//! [`HandlerKit`] runs a handler in the real consumer; see [`handler`] for repeated deliveries and crashes. [`assert_enqueued`]
+//! checks that your code has enqueued a job.
 //!
 //! ```
 //! # use tailcar::{Failure, Job, JobType, Payload, external};

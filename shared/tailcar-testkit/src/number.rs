@@ -9,11 +9,11 @@
 use sqlx::postgres::PgRow;
 use sqlx::{Column, PgPool, Row, TypeInfo};
 
-/// The whole number in the first column of `query`.
+/// Returns the integer in the first column of the first row of `query`.
 ///
 /// # Panics
 ///
-/// The query returns something else. The message says what, and how to change the query.
+/// Panics if the query returns anything else. The message says what it returned, and how to change the query.
 pub async fn whole(db: &PgPool, query: &'static str) -> i64 {
     let row = match sqlx::query(query).fetch_optional(db).await {
         Ok(row) => row.unwrap_or_else(|| panic!("{query}: no row; a count always returns one")),

@@ -11,10 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 use tailcar::{JobType, Pipeline};
 
-/// The most that SQS allows. Only attempts with short waits share a message, so it is enough for any number.
+/// The highest `maxReceiveCount` that SQS allows. It is enough for any number of attempts, because a job gets a new message after
+/// a long wait, and only attempts with short waits share one.
 const RECEIVES_MAX: i32 = 1_000;
 
-/// Checks that `template` has exactly the destinations of `job_types`, and one for each of them.
+/// Checks that `template` has exactly the destinations of `job_types`, and that no two of these types share a destination.
 ///
 /// A destination has a queue `…-NAME` and a dead-letter queue `…-NAME-dead-letter`, and every `QUEUE_URLS`
 /// lists exactly these destinations. `maxReceiveCount` must exceed the attempts of the queue's jobs by at
@@ -22,7 +23,7 @@ const RECEIVES_MAX: i32 = 1_000;
 ///
 /// # Panics
 ///
-/// With the difference, if there is one.
+/// Panics if the template and the job types differ, and shows the difference.
 pub fn assert_job_types(template: &str, job_types: &[JobType]) {
     let declared: BTreeSet<&str> = job_types.iter().map(|job_type| job_type.destination).collect();
     assert_eq!(
@@ -66,7 +67,7 @@ fn assert_queues(template: &str, job_types: &[JobType]) {
     }
 }
 
-/// The template's queues by name without the stack's, each with its `maxReceiveCount`.
+/// Returns the template's queues by name, without the prefix of the stack's name, each with its `maxReceiveCount`.
 fn queues(template: &str) -> BTreeMap<&str, Option<i32>> {
     let blocks = template.split("QueueName: !Sub ${AWS::StackName}-").skip(1);
     let queues = blocks.filter_map(|block| {
@@ -78,7 +79,7 @@ fn queues(template: &str) -> BTreeMap<&str, Option<i32>> {
     queues.collect()
 }
 
-/// Every JSON object after a `QUEUE_URLS`.
+/// Returns the JSON object that follows each `QUEUE_URLS` in the template.
 fn mappings(template: &str) -> Vec<Map<String, Value>> {
     let after = template.split("QUEUE_URLS:").skip(1);
     let texts = after.filter_map(|rest| rest.find('{').map(|start| &rest[start..]));
