@@ -1,9 +1,9 @@
 //! Reads the gauges: how many jobs and events are in each state, and how old the oldest of them is.
 //!
 //! Each statement reads a partial index of the unfinished, new or dead rows, and never the history. It stops counting after
-//! [`COUNT_MAX`] rows of a destination, oldest first, so a count that reaches this limit means "this many or more". The number of
-//! SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too. For a destination without rows
-//! nothing is returned, and the caller reports zero.
+//! [`COUNT_MAX`] rows of each kind in a destination, oldest first, so a count that reaches this limit means "this many or more".
+//! The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too. For a destination
+//! without rows nothing is returned, and the caller reports zero.
 //!
 //! During an outage, the table statistics are still those of a healthy day, so the planner expects almost no rows. It would then
 //! read the whole backlog to compute a `min()`, or sort the backlog if it can see the value of a limit. That is why the
@@ -20,7 +20,7 @@ use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{milliseconds, unsigned};
 
-/// The most rows that are counted for one destination, so that a backlog of millions is no more expensive to read than this.
+/// The most rows of one kind that are counted for a destination, so that a backlog of millions costs no more to read than this.
 pub const COUNT_MAX: i64 = 2_000;
 
 /// Begins a transaction without JIT compilation, for [`unfinished`], [`scheduled`] and [`new_events`].

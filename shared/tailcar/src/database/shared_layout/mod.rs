@@ -1,5 +1,6 @@
 //! The code that only the *shared layout* needs, in which the outbox's tables are in one schema with those of the market and the
-//! service. The market and `serve::migrator` install this layout, and a rollback needs it.
+//! service. The market and `serve::migrator` install this layout. It stays as it is, since an older release has to run on it
+//! after a rollback.
 
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 
