@@ -74,7 +74,10 @@ async fn run_for(
     from: &Mutex<Position>,
 ) -> Result<ReconcilerReport, crate::Error> {
     let mut report = ReconcilerReport::default();
-    let mut next = Some(std::mem::take(&mut *from.lock().unwrap_or_else(PoisonError::into_inner)));
+    let saved = || from.lock().unwrap_or_else(PoisonError::into_inner);
+    // The position is saved after each page, so after an error the next run tries the same page again. But it is taken out
+    // here, so a run whose first page fails leaves the default. Otherwise a page that always fails would stop all repair.
+    let mut next = Some(std::mem::take(&mut *saved()));
     while let Some(position) = &next {
         let reached = db.run(async |db| requeue(db, pace, position).await).await?;
         reached.requeued.iter().for_each(|job| report.add(job));
@@ -82,6 +85,7 @@ async fn run_for(
             crate::wake().await;
         }
         next = reached.next;
+        *saved() = next.clone().unwrap_or_default();
         let was_full = next.as_ref().is_some_and(|next| !next.job_id.is_empty());
         pages -= usize::from(was_full && reached.requeued.is_empty());
         if next.is_some() && (pages == 0 || !time.allows(PAGE_TIME)) {
@@ -89,7 +93,6 @@ async fn run_for(
             break;
         }
     }
-    *from.lock().unwrap_or_else(PoisonError::into_inner) = next.unwrap_or_default();
     report.log();
     Ok(report)
 }

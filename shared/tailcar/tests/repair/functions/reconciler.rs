@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use sqlx::PgPool;
 use tailcar::lambda::time_left::TimeLeft;
-use tailcar::repair::reconciler::{self, Pace};
+use tailcar::repair::reconciler::{self, Pace, Position};
 
 use super::{execute, job};
 
@@ -32,4 +32,22 @@ async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_th
         serde_json::to_value(with_time).unwrap(),
         json!({ "requeued": 2, "by_destination": { "news": 1, "price": 1 }, "requeue_count_max": 1, "limit_reached": false })
     );
+}
+
+#[testkit::test(OwnSchema)]
+async fn page_that_fails_is_tried_first_by_the_next_run_and_then_no_longer_holds_up_the_others(db: PgPool) {
+    job(&db, "a").await;
+    let price = job(&db, "b").await;
+    execute(&db, "update job set destination = 'price', requeue_count = 0 where job_id = $1", &price).await;
+    let refuse_price = "alter table job add check (destination <> 'price' or requeue_count = 0)";
+    sqlx::query(refuse_price).execute(&db).await.unwrap();
+    let (pace, from) = (Pace { limit: 1, ..Pace::default() }, Mutex::<Position>::default());
+
+    let mut starts_over = Vec::new();
+    for _ in 0..2 {
+        reconciler::run(&db, &pace, TimeLeft::lasting(Duration::from_mins(1)), &from).await.unwrap_err();
+        starts_over.push(*from.lock().unwrap() == Position::default());
+    }
+
+    assert_eq!(starts_over, [false, true]);
 }
