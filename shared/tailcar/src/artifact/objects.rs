@@ -37,7 +37,7 @@ pub struct Artifacts {
     bucket: String,
 }
 
-/// Why an artifact could not be written. The error is transient, so try again later.
+/// Why an artifact could not be written. Try again later.
 ///
 /// The object may or may not exist. You need not clean up, because the sweeper deletes an object that nothing refers to.
 #[derive(Debug, thiserror::Error)]

@@ -168,8 +168,8 @@ pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Resu
 /// Differences of one kind between the bucket and the rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a REFERENCED row whose object is
-    /// missing, or `OTHER_SIZE` if the two disagree about the size.
+    /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a REFERENCED row that is over an
+    /// hour old and whose object is missing, or `OTHER_SIZE` if the two disagree about the size.
     pub kind: String,
     /// How many differences of this kind there are, including those that `keys` does not list.
     pub count: i64,

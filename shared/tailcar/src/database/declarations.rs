@@ -16,7 +16,7 @@ pub struct Declarations {
 
 impl Declarations {
     /// Adds the job types and limits that the database lacks. This is for a release that is about to start and may still fail to,
-    /// so it does not replace what the running release has declared.
+    /// so it changes no existing job type, and no destination that already has limits.
     pub async fn add_missing(&self, db: &PgPool) -> Result<(), Error> {
         self.add_missing_on(&mut *db.acquire().await?).await
     }

@@ -89,8 +89,8 @@ pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) 
 /// Acquires a connection from `db`. If a pooler refuses a new connection because it is full, this retries, as sqlx does for a
 /// full server. One of the pool's own connections may become free in the meantime.
 ///
-/// An idle connection should be available at once. If it is not, its server has stopped responding, and all idle connections are
-/// closed. Otherwise sqlx would spend its whole acquire timeout on each of them.
+/// An idle connection should be available at once. If it is not, its server is assumed to have stopped responding, and all idle
+/// connections are closed. Otherwise sqlx would spend its whole acquire timeout on each of them.
 pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
     let mut retries = Retries::lasting(db.options().get_acquire_timeout());
     loop {

@@ -73,8 +73,8 @@ impl Session {
         enter.execute(&mut self.connection).await.map(drop)
     }
 
-    /// Returns those of `migrations` that the table `record` does not list. Fails if a migration that it does list has been
-    /// edited since, or was only partly applied.
+    /// Returns those of `migrations` that the table `record` does not list, comparing by number. Fails if a migration that it
+    /// does list has been edited since, or was only partly applied.
     pub async fn pending<'m>(
         &mut self,
         mut migrations: Vec<&'m Migration>,

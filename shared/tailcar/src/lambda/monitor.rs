@@ -40,7 +40,8 @@ pub async fn run(db: &PgPool, queues: &BTreeMap<String, SqsQueue>, own: Vec<Line
     Ok(count)
 }
 
-/// Returns the number of messages in each destination's queue, and separately the destinations whose queue could not be read.
+/// Returns the number of messages in each destination's dead-letter queue, and separately the destinations whose queue could not
+/// be read.
 async fn depths(queues: &BTreeMap<String, SqsQueue>) -> (BTreeMap<String, u64>, Vec<String>) {
     let asked =
         queues.iter().map(|(destination, queue)| async move { (destination.clone(), queue.depth().await) });

@@ -1,6 +1,6 @@
 //! Repairs what a crash or an outage has left behind, and lets a person decide about dead jobs.
 //!
-//! The four parts run independently of each other:
+//! It has four parts:
 //!
 //! - `reconciler` finds jobs whose message was lost, and has the relay send another.
 //! - `dead_letter` does the same for jobs whose message SQS has moved to a dead-letter queue.

@@ -54,8 +54,8 @@ pub async fn run(
     run_for(usize::MAX, &BoundedPool::whole(db), pace, time, from).await
 }
 
-/// Like [`run`], but reads only a few pages unless it finds lost jobs. Workers use this, because there may be many of them and
-/// each reconciles often.
+/// Like [`run`], but reads only a few pages unless it finds lost jobs. Workers and local runs use this, because they reconcile
+/// often.
 pub(crate) async fn run_briefly(
     db: &BoundedPool,
     pace: &Pace,

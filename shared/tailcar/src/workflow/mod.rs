@@ -10,7 +10,7 @@
 //! another.
 //!
 //! A redrive normally uses the same id too. The generation in the id rises only if the job has died of a [`conflict`], or because
-//! the service has refused its input.
+//! the service has refused its input at the very first start with that id.
 //!
 //! ```
 //! use tailcar::workflow::{Starter, Workflows};

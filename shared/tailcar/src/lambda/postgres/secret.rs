@@ -42,7 +42,7 @@ pub(super) struct Secret {
 }
 
 /// Reads the secret that `access` names, and adds its values to `options`. A host, port or database name from the environment
-/// overrides the secret's.
+/// overrides the secret's, except that a URL which names another database is an error.
 pub(super) async fn read(
     aws: &SdkConfig,
     access: &Access,

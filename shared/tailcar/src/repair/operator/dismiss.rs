@@ -1,7 +1,7 @@
 //! Lets an operator accept DEAD jobs as dead.
 //!
-//! A dismissed job fires no alarm, matches no filter, and is removed at the end of its retention. It stays DEAD, and can still be
-//! redriven by its id.
+//! A dismissed job fires no alarm, matches no filter, and may be removed at the end of its retention. It stays DEAD, and can
+//! still be redriven by its id.
 
 use sqlx::{PgConnection, PgPool};
 

@@ -23,7 +23,8 @@ pub struct Filter {
     /// The state of an unfinished job, which filters for dead jobs ignore. `None` matches all unfinished jobs that are not
     /// scheduled.
     pub state: Option<JobState>,
-    /// The id of an earlier action. Jobs that were enqueued, were woken or died after that action do not match.
+    /// The id of an earlier action. Dead jobs that died after that action do not match, and neither do unfinished jobs that were
+    /// enqueued after it. `run_now` also leaves out the jobs that were woken after it.
     ///
     /// A large selection takes a series of actions, and this field makes sure that the series ends and selects no job twice.
     pub as_of: Option<i64>,

@@ -47,7 +47,7 @@ impl JobOutcome for Redriven {
     }
 }
 
-/// Redrives the jobs of `order`. Their messages are sent at `rate` per second at most, or all at once if `rate` is `None`.
+/// Redrives the jobs of `order`. Their events become due at `rate` per second, or all at once if `rate` is `None`.
 ///
 /// All jobs are PENDING at once; `rate` only spreads the times at which their events are due.
 ///
