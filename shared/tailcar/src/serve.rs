@@ -88,8 +88,8 @@ pub async fn monitor(job_types: &[JobType]) -> Result<(), Failed> {
     functions::plain_monitor(job_types).await
 }
 
-/// Runs the migrator function. Each invocation updates Tailcar's schema, then applies the pipeline's `own` migrations, and
-/// responds with the migrations that it has applied.
+/// Runs the migrator function. An invocation updates Tailcar's schema, then applies the pipeline's `own` migrations, and responds
+/// with the migrations that it has applied. A `Delete` request from CloudFormation does nothing.
 ///
 /// If the database has no outbox yet, this function creates it in the first schema of the search path. If
 /// [`migrate`](crate::migrate) has given the outbox a schema of its own, this function leaves it there.

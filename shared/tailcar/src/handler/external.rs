@@ -9,7 +9,7 @@ use crate::job::JobType;
 /// The handler of a job type that writes no rows, such as one that sends a mail or calls a webhook. It can be used wherever a
 /// [`Handler`] can.
 ///
-/// Its jobs need no transaction, so Tailcar can complete all that are ready with one statement.
+/// The handler gets no connection, so Tailcar can complete all its jobs that are ready with one statement.
 ///
 /// A closure for `Pipeline::external` does the same with less code. Implement this trait if the payload's type does not
 /// implement [`Payload`](crate::Payload).

@@ -165,8 +165,8 @@ impl<P> Job<P> {
     /// }
     /// ```
     ///
-    /// Return an error when you stop early, since `Ok` would complete the job. If the worker is shutting down, that error uses up
-    /// no attempt.
+    /// Return an error when you stop early, since `Ok` would complete the job. If the worker is shutting down, a transient error
+    /// normally uses up no attempt. The exceptions are the same as for a lock timeout (see [`Failure::Transient`]).
     pub fn stop_signal(&self) -> StopSignal {
         self.claimed.claim.stop().signal()
     }

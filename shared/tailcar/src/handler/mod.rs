@@ -92,7 +92,7 @@ use crate::job::JobType;
 ///
 /// To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every delivery, attempt and
 /// redrive of the job. If the receiver accepts no such key, let `apply` write a row that the next `prepare` checks. The effect is
-/// then repeated only if the job is interrupted between the effect and the commit of that row, as by a crash.
+/// then repeated only if the attempt fails, crashes or loses its claim between the effect and the commit of that row.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a `Handler`",
     note = "add a closure or a function with `.external(…)`, or with `.transaction(…)` if it takes a connection",

@@ -21,7 +21,8 @@ const NO_MIGRATION: &str = "none";
 pub enum Error {
     /// PostgreSQL returned an error or could not be reached. [`Error::is_transient`] says whether to try again.
     Database(sqlx::Error),
-    /// The sweeper reclaimed the artifact before the transaction referred to it. Write the object again under a new key.
+    /// The sweeper reclaimed the artifact before the transaction referred to it, or the artifact's key has no row. Write the
+    /// object again under a new key.
     ArtifactReclaimed,
     /// A job with this id exists already, with another type, destination, payload or window. That is a bug of the caller. Roll
     /// the transaction back.
@@ -45,7 +46,8 @@ pub enum Error {
     },
     /// The database to migrate is missing, and could not be created.
     NoDatabase(String, sqlx::Error),
-    /// The login users could not be set up, because a role does not exist or cannot be granted. An operator has to investigate.
+    /// The login users could not be set up, for example because a role does not exist or cannot be granted. An operator has to
+    /// investigate.
     Logins(sqlx::Error),
 }
 

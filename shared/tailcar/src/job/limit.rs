@@ -66,8 +66,8 @@ impl Limit {
 
     /// Debounces jobs: of the waiting jobs of one type in a group, only the newest runs, and the others become `STALE`.
     ///
-    /// The newest job runs when no further job has been enqueued for `quiet`, but no later than `at_most` after the first was
-    /// enqueued.
+    /// The newest job becomes due when no further job has been enqueued for `quiet`, or `at_most` after the first was enqueued,
+    /// whichever comes first.
     ///
     /// A group runs one job at a time. A job that is enqueued during a run causes another run afterwards.
     pub const fn latest(quiet: Duration, at_most: Duration) -> Self {

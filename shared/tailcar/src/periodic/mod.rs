@@ -62,8 +62,8 @@ impl PeriodicJobs {
             .collect()
     }
 
-    /// Enqueues the jobs of all ticks up to `ahead` from now. If the job of one tick cannot be built, the other ticks still get
-    /// theirs, and the first error is returned at the end.
+    /// Enqueues the jobs of the ticks up to `ahead` from now, except for missed ticks that are too old. If the job of one tick
+    /// cannot be built, the other ticks still get theirs, and the first error is returned at the end.
     pub async fn enqueue(&self, db: &PgPool, ahead: TimeDelta) -> Result<(), Error> {
         self.enqueue_on(&BoundedPool::whole(db), ahead).await
     }

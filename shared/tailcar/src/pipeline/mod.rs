@@ -57,7 +57,7 @@ use crate::{Handler, Hook, Job, JobType, Limit, Payload};
 ///
 /// Job types with the same destination share a queue and a consumer, and are paused together. During a deploy, a job may arrive
 /// whose type or destination the running pipeline does not know yet. Such a job waits for a release that knows it, and becomes
-/// DEAD when it is an hour old.
+/// DEAD when it is an hour old. If there are only workers and no stack, a job of an unknown destination keeps waiting instead.
 #[derive(Default)]
 #[must_use = "a pipeline does nothing until it is run"]
 pub struct Pipeline {

@@ -10,8 +10,8 @@ const LONGEST_MS: u64 = 200_000_000;
 
 /// A histogram of durations, with some fifty buckets.
 ///
-/// A duration, in whole milliseconds, is rounded up to the next bound: 1, 1.5, 2, 3, 5 or 7 × 10ⁿ ms. So a percentile is never
-/// too low, and at most two thirds too high, as when 301 ms counts as 500 ms.
+/// A duration, in whole milliseconds, is rounded up to the next bound: 1, 1.5, 2, 3, 5 or 7 × 10ⁿ ms. So between 1 ms and the
+/// highest bound, a percentile is never too low, and at most two thirds too high, as when 301 ms counts as 500 ms.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution(BTreeMap<u64, u64>);
 
