@@ -5,8 +5,8 @@ use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::database::{Layout, migrate};
 use tailcar::{Payload, Pipeline};
 
-/// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no roles, because they would outlive the
-/// test's database.
+/// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no PostgreSQL roles, because those belong
+/// to the whole server and would outlive the test's database.
 pub async fn install(db: &PgPool) {
     let mut connection = db.acquire().await.unwrap();
     if Layout::find(&mut connection).await.unwrap().is_none() {
@@ -15,10 +15,11 @@ pub async fn install(db: &PgPool) {
     }
 }
 
-/// Stores the job types of `pipeline` in the outbox, as a worker or a stack does.
+/// Stores the job types of `pipeline` in the database, as a worker or a deployment to AWS does.
 ///
-/// From then on, a job that dies in the test gets its [failure job](Pipeline::on_failure). [`enqueued`] lists the failure job,
-/// and a [`HandlerKit`](crate::HandlerKit) with that job's handler can run it.
+/// From then on, when a job is given up in the test, the database enqueues the [failure job](Pipeline::on_failure) that the
+/// pipeline names for its type. [`enqueued`] lists the failure job, and a [`HandlerKit`](crate::HandlerKit) with that job's
+/// handler can run it.
 ///
 /// # Panics
 ///

@@ -49,8 +49,8 @@ pub struct HandlerKit<H> {
     /// The test's database, which has the outbox.
     pub db: PgPool,
     engine: Engine<H, Inbox>,
-    /// The only job type that `deliver_all` delivers, if any. In a pipeline, the destination's other types have handlers of their
-    /// own.
+    /// If set, `deliver_all` delivers only jobs of this type. Other types may share the handler's destination (its queue), but
+    /// they have other handlers, and this one would fail their jobs.
     only_type: Option<&'static str>,
 }
 
@@ -62,7 +62,7 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     /// Makes a kit for `handler` on an empty database (`#[sqlx::test(migrations = false)]`). It applies Tailcar's migrations and
-    /// then your `own`, as `tailcar::serve::migrator` does.
+    /// then `own`, the migrations of your own tables, as `tailcar::serve::migrator` does.
     pub async fn new(db: PgPool, own: &Migrator, handler: H) -> Self {
         migrate::migrate(&db).await.unwrap();
         migrate::migrate_own(&db, own).await.unwrap();
@@ -95,8 +95,8 @@ impl<H: Handler> HandlerKit<H> {
 
     /// Delivers the job's message once, and returns the job's status afterwards.
     ///
-    /// The job runs even if it is not due yet, or if an earlier claim still holds it. It does not run while its destination is
-    /// paused.
+    /// The job runs even if it is not due yet, or if an earlier claim still holds it. It does not run while its destination (its
+    /// queue) is paused, as after a handler has returned `Failure::Busy`.
     pub async fn deliver(&self, job: &JobId) -> JobStatus {
         self.let_time_pass(job).await;
         self.consume(&[("message", self.body(job).await)]).await;
@@ -188,7 +188,7 @@ impl<H: Handler> HandlerKit<H> {
         number::whole(&self.db, query).await
     }
 
-    /// Claims the job for an invocation that will die.
+    /// Claims the job as a consumer would, for the `die_…` methods, which then leave it claimed as a crash does.
     async fn claim(&self, job: &JobId) -> Job<H::Payload> {
         self.let_time_pass(job).await;
         let asked = self.asked(job).await;

@@ -11,15 +11,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 use tailcar::{JobType, Pipeline};
 
-/// The highest `maxReceiveCount` that SQS allows. It is enough for any number of attempts, because a job gets a new message after
-/// a long wait, and only attempts with short waits share one.
+/// The highest `maxReceiveCount` that SQS allows. The check never asks for more, however many attempts a job type has.
+///
+/// A message is received again only for a retry that is due within a minute. For a longer wait the message is deleted and a new
+/// one is sent later, whose receive count starts again. So a job whose backoff grows beyond a minute uses few receives of any one
+/// message.
 const RECEIVES_MAX: i32 = 1_000;
 
-/// Checks that `template` has exactly the destinations of `job_types`, and that no two of these types share a destination.
+/// Checks that the SAM `template` has queues for exactly the destinations to which `job_types` send their jobs, and that no two
+/// of these types share a destination.
 ///
-/// A destination has a queue `…-NAME` and a dead-letter queue `…-NAME-dead-letter`, and every `QUEUE_URLS`
-/// lists exactly these destinations. `maxReceiveCount` must exceed the attempts of the queue's jobs by at
-/// least 3, so that a job which only waits never reaches the dead-letter queue.
+/// A destination has a queue `…-NAME` and a dead-letter queue `…-NAME-dead-letter`, and every function's variable `QUEUE_URLS`
+/// lists exactly these destinations. `maxReceiveCount` must exceed the attempts of the queue's jobs by at least 3, or be SQS's
+/// maximum of 1,000. The margin is for receives that use no attempt, as when a message arrives before its job is due, so that
+/// these do not send it to the dead-letter queue.
 ///
 /// # Panics
 ///

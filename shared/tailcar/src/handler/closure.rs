@@ -1,7 +1,7 @@
 //! Handlers made of a closure or a function, which may have state and return any error.
 //!
-//! Stable Rust cannot require the future of an `AsyncFn` to be `Send`. So the closure is treated as an `FnOnce`, and each call is
-//! made on a new clone of it.
+//! Stable Rust cannot require the future of an `AsyncFn` to be `Send`. It can do so for the future that an `FnOnce` returns. So
+//! the closure is treated as an `FnOnce`, and since a call consumes it, each call is made on a new clone.
 //!
 //! The `Payload` bound is on the functions `external` and `transaction`, and not on the closure traits. If a type lacks
 //! `Payload`, the compiler then says so, instead of rejecting the closure as a whole.
@@ -66,7 +66,8 @@ pub fn transaction<P: Payload, Form>(apply: impl TransactionClosure<P, Form>) ->
     InTransaction(apply, PhantomData)
 }
 
-/// Marks a closure that takes a `Job`. The two markers keep the blanket implementations for the two forms from overlapping.
+/// Marks a closure that takes a `Job`. Without this marker and `ByReference` as a type parameter, the blanket implementations for
+/// closures that take a `Job` and a `&Job` would overlap.
 pub enum ByValue {}
 /// Marks a closure that takes a `&Job`.
 pub enum ByReference {}

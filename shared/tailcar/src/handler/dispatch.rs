@@ -14,13 +14,14 @@ use super::{Failure, FinishMode, Handler, Job};
 use crate::attempt::claim::ClaimedJob;
 use crate::job::JobType;
 
-/// The handlers of one destination. Every [`Handler`] implements this trait, and other crates cannot implement it in any other
-/// way.
+/// The handlers of one destination (one queue), from which the handler of each job is picked. Every [`Handler`] implements this
+/// trait, and other crates cannot implement it in any other way.
 pub trait Dispatch: Send + Sync {
     #[doc(hidden)]
     fn destination(&self) -> &'static str;
 
-    /// Returns the handler of `job`. If there is none, it returns the failure that decides what becomes of the job.
+    /// Returns the handler of `job`. If there is none, it returns the `Failure` to record for the job, which either has it wait
+    /// for a deploy that adds the handler, or gives it up.
     #[doc(hidden)]
     fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Failure>
     where

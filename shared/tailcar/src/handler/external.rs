@@ -9,7 +9,8 @@ use crate::job::JobType;
 /// The handler of a job type that writes no rows, such as one that sends a mail or calls a webhook. It can be used wherever a
 /// [`Handler`] can.
 ///
-/// The handler gets no connection, so Tailcar can complete all its jobs that are ready with one statement.
+/// The handler gets no connection, so its jobs need no transaction each: one statement marks as done all those whose handler has
+/// returned.
 ///
 /// A closure for `Pipeline::external` does the same with less code. Implement this trait if the payload's type does not
 /// implement [`Payload`](crate::Payload).
@@ -47,8 +48,8 @@ pub trait ExternalHandler: Send + Sync {
 
     /// Does the work. It runs **at least once** for each job, so send [`Job::id`] as the idempotency key.
     ///
-    /// The rules of [`Handler::prepare`] apply. If the job has a window, that window is checked only beforehand, when the job is
-    /// claimed.
+    /// The rules of [`Handler::prepare`] apply. If the job was made for a window (a minute of input data that may be corrected),
+    /// a correction is noticed only when the job is claimed, and not while it runs.
     fn run(&self, job: &Job<Self::Payload>) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 

@@ -18,8 +18,8 @@ pub enum Failure {
     /// The job may succeed later. It is retried after its type's backoff, until it has no attempts left.
     ///
     /// A lock timeout, a deadlock, a serialization failure or a missing connection to the job's database is not the job's fault,
-    /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt,
-    /// which is used up once its external work may have begun.
+    /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt. If
+    /// its work outside the database may have begun, even such an error uses that attempt up, so that the work is not repeated.
     Transient(Box<dyn Error + Send + Sync>),
     /// The job will never succeed. It becomes DEAD with `reason`, without further attempts.
     Permanent {
@@ -31,18 +31,18 @@ pub enum Failure {
     /// What the job is about has changed, so the job is no longer needed. It becomes DEAD(`STALE`), which needs no operator's
     /// attention.
     Stale,
-    /// It is too early for this job (a snooze). Only this job waits, and the attempt does not count.
+    /// The job cannot be done yet, and should run again later (a snooze). Only this job waits, and the attempt does not count.
     Later {
         /// How long to wait. By default the wait starts at 2 s, and doubles each time up to 5 min.
         after: Option<Duration>,
         /// What the job is waiting for.
         source: Box<dyn Error + Send + Sync>,
     },
-    /// Something that all jobs of this destination need is throttled or down. The whole destination pauses,
-    /// and the attempt does not count.
+    /// Something that all jobs of this destination (the job's queue) need is throttled or down. The whole destination pauses, and
+    /// the attempt does not count.
     Busy {
         /// The length of the first pause. It is 2 s by default, and is kept between 2 s and a day. Until a job succeeds, each
-        /// further pause is twice as long, up to 5 min. A pause that is longer than that does not grow.
+        /// further pause is twice as long, up to 5 min. If `after` itself is above 5 min, each pause lasts `after`.
         after: Option<Duration>,
         /// The error of the service that was busy.
         source: Box<dyn Error + Send + Sync>,
@@ -61,7 +61,8 @@ impl Failure {
         Self::Later { after, source: source.into() }
     }
 
-    /// Pauses all jobs of the destination. Use it when a service responds with a `429`, a `Retry-After` or a maintenance page.
+    /// Pauses all jobs of this job's destination (its queue), without using an attempt. Use it when a service responds with a
+    /// `429`, a `Retry-After` or a maintenance page.
     pub fn busy(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Busy { after, source: source.into() }
     }
@@ -110,8 +111,8 @@ impl Failure {
     }
 }
 
-/// Wraps the cause of a [`Failure::Later`] to say that the job's whole group should pause. A new variant of [`Failure`] would
-/// break the programs that match all of its variants.
+/// Wraps the cause of a [`Failure::Later`] to say that the job's whole group should pause. It is a wrapper because a new variant
+/// of [`Failure`] would break the programs that match all of its variants.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 struct GroupBusy(Failed);
@@ -126,7 +127,8 @@ impl fmt::Display for Failure {
 }
 
 thread_local! {
-    /// A copy, without its cause, of the last [`Failure`] whose `source` was called on this thread.
+    /// A copy, without its cause, of the last [`Failure`] whose `source` was called on this thread. `Failure::from` reads it to
+    /// find a `Failure` inside a wrapper such as `anyhow::Error`, which forwards `source` but defeats a downcast.
     static LAST_ASKED: Cell<Option<Failure>> = const { Cell::new(None) };
 }
 
@@ -146,8 +148,9 @@ impl Error for Failure {
 impl From<Failed> for Failure {
     /// Converts any error, by default to a transient failure.
     ///
-    /// If the error or one of its causes is a `Failure`, that decides instead. An error about an invalid or conflicting follow-up
-    /// job or event becomes a permanent failure. If the chain of causes has several such errors, the outermost decides.
+    /// If the error or one of its causes is a `Failure`, the result is of the same kind as that one. An error which says that the
+    /// handler has tried to write an invalid or conflicting job or event becomes a permanent failure. If the chain of causes has
+    /// several such errors, the outermost decides.
     fn from(error: Failed) -> Self {
         let error = match error.downcast::<Self>() {
             Ok(failure) => return *failure,

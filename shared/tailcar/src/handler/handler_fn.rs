@@ -26,7 +26,7 @@ where
 }
 
 /// Any `async fn(&Job<P>) -> Result<(), Failure>` whose future is `Send`. This trait exists because an `AsyncFn` bound cannot
-/// require that.
+/// require the future to be `Send`.
 pub trait ExternalFn<'a, P: 'a>: Fn(&'a Job<P>) -> Self::Future + Send + Sync {
     /// The future that the function returns.
     type Future: Future<Output = Result<(), Failure>> + Send;

@@ -33,7 +33,7 @@ pub trait Hook: Send + Sync + 'static {
 
 pub type MakeHook = dyn Fn(&Job<Value>) -> Box<dyn Hook> + Send + Sync;
 
-/// The hook of one attempt, if it has one.
+/// Holds the user's tracing or error-reporting `Hook` for one attempt, if there is one, and catches that hook's panics.
 #[derive(Default)]
 pub(crate) struct Around(Option<Box<dyn Hook>>);
 
@@ -42,8 +42,8 @@ impl Around {
         Self(make.and_then(|make| contained(|| make(&Job::untyped(job.clone())))))
     }
 
-    /// Runs `handler`, and polls it inside the hook's `enter` each time. If the hook does not call its step, the handler is
-    /// polled anyway.
+    /// Runs `handler`, and polls it inside the hook's `enter` each time. If `enter` does not call the closure that it is given,
+    /// the handler is polled anyway.
     pub async fn run<T>(&self, handler: impl Future<Output = T>) -> T {
         let mut handler = pin!(handler);
         poll_fn(|context| {

@@ -12,21 +12,23 @@ use crate::job::{Death, JobId, JobType, Part, Statement, WindowRef, payload, tic
 
 /// A claimed job with its payload.
 ///
-/// Tailcar keeps the claim and completes the job, unless the handler [asks to do that itself](Self::finish_statement).
+/// Tailcar holds the claim while the handler runs, and then marks the job as done, unless the handler
+/// [asks to do that itself](Self::finish_statement).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job<P> {
     /// The arguments that the job was enqueued with.
     pub payload: P,
     claimed: ClaimedJob,
-    /// Whether the job is completed in the transaction of its handler's `apply`. If so, `finish_statement` is refused.
+    /// Whether the job is completed in the transaction of its handler's `apply`. If so, `finish_statement`, with which a handler
+    /// would complete the job in a transaction of its own, is refused.
     has_apply: bool,
 }
 
 impl<P: DeserializeOwned> Job<P> {
     /// Reads `claimed` as a job of `job_type`.
     ///
-    /// If the job has another type or its payload cannot be read, this returns a permanent failure. A retry could not help; the
-    /// job needs other code and a redrive.
+    /// If the job has another type or its payload cannot be read, this returns a permanent failure. A retry could not help:
+    /// someone has to deploy code that can read the job, and then have it run again (a redrive).
     pub fn read(job_type: &JobType, claimed: ClaimedJob) -> Result<Self, Failure> {
         let JobType { destination, name, .. } = job_type;
         if claimed.job_type != *name {
@@ -55,16 +57,16 @@ impl<P: DeserializeOwned> Job<P> {
 }
 
 impl Job<serde_json::Value> {
-    /// Makes the job that a hook sees, with its payload as plain JSON. `has_apply` is set so that the hook cannot take the finish
-    /// statement.
+    /// Makes the job that a tracing or error-reporting `Hook` sees, with its payload as plain JSON. `has_apply` is set so that
+    /// `finish_statement` fails, because a hook must not be able to complete the job.
     pub(super) fn untyped(claimed: ClaimedJob) -> Self {
         Self { payload: payload::read(&claimed.payload).unwrap_or_default(), claimed, has_apply: true }
     }
 }
 
 impl<P> Job<P> {
-    /// Returns the job's id, which is the same in every delivery, attempt and redrive. Use it as the idempotency key of effects
-    /// outside the database.
+    /// Returns the job's id, which is the same in every delivery and attempt, and also when an operator runs a dead job again.
+    /// Use it as the idempotency key of effects outside the database.
     pub fn id(&self) -> &JobId {
         self.claimed.claim.job_id()
     }
@@ -74,8 +76,8 @@ impl<P> Job<P> {
         &self.claimed.job_type
     }
 
-    /// Returns the number of this attempt, from 1. Runs that use no attempt, such as snoozes, are not counted, and a redrive
-    /// starts the count again.
+    /// Returns the number of this attempt, from 1. Runs that use no attempt, such as those that end in `Failure::Later`, are not
+    /// counted. The count starts again if an operator revives the job (a redrive).
     pub fn attempt(&self) -> i32 {
         self.claimed.claim.attempt_count()
     }
@@ -85,8 +87,11 @@ impl<P> Job<P> {
         self.attempt() >= self.claimed.max_attempts
     }
 
-    /// Returns how often the job's handler has returned [`Failure::Later`] or [`Failure::Busy`] in this redrive generation. A
-    /// wait for a deploy that has the job's handler counts too.
+    /// Returns how often the job's handler has returned [`Failure::Later`] or [`Failure::Busy`] for this job. The count starts
+    /// again when an operator revives the job (a redrive), or when the job is rescheduled.
+    ///
+    /// If the running `Pipeline` has no handler for a job's type, it has the job wait for a while, in case a deploy is about to
+    /// add one. Each such wait counts too.
     pub fn deferrals(&self) -> u32 {
         self.claimed.claim.deferred_count()
     }
@@ -97,7 +102,7 @@ impl<P> Job<P> {
     }
 
     /// Returns the scheduled time that a periodic job stands for, or `None` for another job. That time stays the same however
-    /// late the job runs, and also after a redrive.
+    /// late the job runs, and also if an operator has it run again.
     pub fn tick(&self) -> Option<DateTime<Utc>> {
         tick::of_key(self.key()?)
     }
@@ -107,13 +112,14 @@ impl<P> Job<P> {
         self.claimed.claim.group()
     }
 
-    /// Returns which job has died and why, if this is a [failure job](crate::Pipeline::on_failure). Returns `None` for any other
-    /// job.
+    /// Returns which job has died and why, if this is a [failure job](crate::Pipeline::on_failure), which was enqueued because
+    /// another job was given up. Returns `None` for any other job.
     pub fn death(&self) -> Option<&Death> {
         self.claimed.claim.death()
     }
 
-    /// Returns how often the job has been redriven, or rescheduled in a way that needed a new message.
+    /// Returns how often the job has been redriven (revived by an operator), or rescheduled in a way that needed a new message.
+    /// Every reschedule needs one, except postponing a job that is still waiting for its first run.
     pub fn redrive_generation(&self) -> i32 {
         self.claimed.claim.redrive_generation()
     }
@@ -122,17 +128,21 @@ impl<P> Job<P> {
         &self.claimed
     }
 
-    /// Returns the last redrive generation in which the job may have started a workflow.
+    /// Returns the number at the end of the id of the external workflow that this job starts, if it starts one.
+    ///
+    /// It is the last `redrive_generation` in which a start may have succeeded. So a job that an operator runs again uses the
+    /// same id, and does not start a second workflow.
     pub(crate) fn workflow_generation(&self) -> i32 {
         self.claimed.claim.workflow_generation()
     }
 
-    /// Returns the part of an artifact that the job was enqueued with, for the handler to read.
+    /// Returns the key and byte range of the S3 object (the artifact) that the job was enqueued with, for the handler to read.
     pub fn artifact(&self) -> Option<&Part> {
         self.claimed.artifact.as_ref()
     }
 
-    /// Returns the window that the job belongs to. A follow-up job does not inherit the window: its `NewJob` has to name it.
+    /// Returns the minute of time-series data (the window) that the job was made for, with its version. A job that the handler
+    /// enqueues does not inherit the window: its `NewJob` has to name it.
     pub fn window(&self) -> Option<&WindowRef> {
         self.claimed.window.as_ref()
     }
@@ -171,8 +181,10 @@ impl<P> Job<P> {
         self.claimed.claim.stop().signal()
     }
 
-    /// Returns the statement with which an external handler completes this job in a transaction of its own, with any driver. The
-    /// rows of that transaction are then written **exactly once**.
+    /// Returns the SQL statement that marks this job as done, for an external handler (one that gets no transaction from Tailcar)
+    /// to run in a transaction of its own, with any driver.
+    ///
+    /// The rows of that transaction are then written **exactly once**.
     ///
     /// ```
     /// async fn bonus(db: &sqlx::PgPool, job: tailcar::Job<i64>) -> Result<(), tailcar::Failed> {
@@ -184,7 +196,7 @@ impl<P> Job<P> {
     /// }
     /// ```
     ///
-    /// The statement fails with the SQLSTATE `TC001` if the job was cancelled or taken over.
+    /// The statement fails with the SQLSTATE `TC001` if the job was cancelled, or another consumer or worker has taken it over.
     ///
     /// Once a handler has called this method, only its commit decides whether the job is done. Without the commit, the job is
     /// retried even if the handler returns `Ok`. With the commit, the job is done even if the handler returns an error.

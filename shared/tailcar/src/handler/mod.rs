@@ -1,8 +1,8 @@
 //! The types with which users write handlers.
 //!
 //! Every handler is a [`Handler`], which gets a [`Job`] and may return a [`Failure`]. `external`, `closure` and `handler_fn`
-//! build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt takes these
-//! steps:
+//! build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt takes the
+//! steps below. "Window locked" applies only to a job that was made for a minute of correctable input data (see `job::window`).
 //!
 //! ```text
 //! claim ──▶ payload read ──▶ prepare ──▶ begin ─▶ window locked ─▶ apply ─▶ complete ─▶ commit
@@ -120,8 +120,8 @@ pub trait Handler: Send + Sync {
         FinishMode::own_transaction()
     }
 
-    /// Whether `prepare` does any work. If it does, `apply` is repeated after an obstacle such as a lock, so that this work is
-    /// not wasted. If not, the job is released instead.
+    /// Whether `prepare` does any work. If it does, and `apply` then meets a lock timeout, a deadlock or the like, `apply` is
+    /// repeated with the same prepared value, so that this work is not wasted. If not, the job is given back to run again later.
     #[doc(hidden)]
     fn prepares(&self) -> bool {
         true
@@ -139,9 +139,9 @@ pub trait Handler: Send + Sync {
 
     /// Writes the job's rows, and may enqueue follow-up jobs, in the transaction that completes the job.
     ///
-    /// If the job has a window, that window is locked and still has the job's generation. Use only the database, and be quick,
-    /// since the transaction holds row locks. Do not commit or roll back. Use `SET LOCAL` and never `SET`, because the next job
-    /// gets the same connection.
+    /// If the job was made for a window (a minute of input data that may be corrected), that data is still in the job's version,
+    /// and is locked against corrections. Use only the database, and be quick, since the transaction holds row locks. Do not
+    /// commit or roll back. Use `SET LOCAL` and never `SET`, because the next job gets the same connection.
     fn apply(
         &self,
         tx: &mut PgConnection,

@@ -46,7 +46,8 @@ impl Start {
         self.pools.another(max)
     }
 
-    /// Returns a client for the bucket that holds the jobs' artifacts.
+    /// Returns a client for the S3 bucket that holds the jobs' artifacts, which are objects with input that is too large for a
+    /// payload.
     ///
     /// # Errors
     ///

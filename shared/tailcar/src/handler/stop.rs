@@ -30,7 +30,8 @@ impl StopSignal {
     }
 }
 
-/// The side of the signal with which Tailcar sets it. All copies of a claim share it.
+/// The handle with which Tailcar sets a handler's `StopSignal`. It is stored in the job's claim, and all its clones set the same
+/// signal.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stop(Arc<Shared>);
 
@@ -49,7 +50,8 @@ impl Stop {
         StopSignal(self.clone())
     }
 
-    /// Whether the handler has asked for the signal. Only then can its error be a reaction to the signal.
+    /// Whether the handler has called `Job::stop_signal`. Only then can an error that it returns mean that it stopped because it
+    /// was told to, and not that its work failed.
     pub(crate) fn is_watched(&self) -> bool {
         self.0.is_watched.load(Ordering::Relaxed)
     }
@@ -74,7 +76,8 @@ impl Stop {
     }
 }
 
-/// All signals compare as equal, so that the signal plays no part when two claims are compared.
+/// All signals compare as equal, so that a job's claim, which holds a `Stop`, can derive `PartialEq` and be compared by its other
+/// fields.
 impl PartialEq for Stop {
     fn eq(&self, _: &Self) -> bool {
         true

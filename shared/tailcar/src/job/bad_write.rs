@@ -18,12 +18,13 @@ const BAD_EVENT: &str = "BAD_EVENT";
 const JOB_WRITERS: [&str; 3] = ["tailcar_enqueue", "tailcar_try_enqueue", "tailcar_write_"];
 
 thread_local! {
-    /// The dead reason that belongs to the last [`Error`] whose `source` was called on this thread. See [`record_asked`].
+    /// The `dead_reason` that a job should get for the last [`Error`] whose `source` was called on this thread, if that error is
+    /// about an invalid job or event. This is how such an error is found inside a wrapper; see [`record_asked`].
     static LAST_ASKED: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
-/// Returns the reason with which a job should die if its handler has failed with `error`, or `None` if this is no error of an
-/// invalid write. It examines only `error` itself, so the caller has to go through the causes.
+/// If `error` says that a handler has tried to write an invalid or conflicting job or event, returns the `dead_reason` with which
+/// the handler's own job should be given up. It examines only `error` itself, so the caller has to go through the causes.
 pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
     LAST_ASKED.set(None);
     error.source();
@@ -43,8 +44,9 @@ pub(super) fn record_asked(error: &Error) {
     });
 }
 
-/// Returns the dead reason for an error from PostgreSQL, which a handler gets if it calls Tailcar's SQL functions directly. The
-/// handler's own statements can fail with the same SQLSTATEs, so this also checks which function has raised the error.
+/// Returns the `dead_reason` for a handler's job if `refusal` means that the handler has called one of Tailcar's SQL functions
+/// directly, with an invalid or conflicting job or event. The handler's own statements can fail with the same SQLSTATEs, so this
+/// also checks which function has raised the error.
 fn of_refusal(refusal: &PgDatabaseError) -> Option<&'static str> {
     let of_job = match refusal.code() {
         "23505" => JOB_CONFLICT, // unique violation

@@ -16,8 +16,8 @@ pub enum Cancellation {
         /// The job's state before it was cancelled.
         was: JobState,
     },
-    /// Nothing was changed, because the job has succeeded, was cancelled before, or is dead as `STALE`. This is also the result
-    /// if a handler tries to cancel its own job in that job's transaction.
+    /// Nothing was changed, because the job has succeeded, was cancelled before, or was dropped as no longer needed (DEAD with
+    /// the reason `STALE`). This is also the result if a handler tries to cancel its own job in that job's transaction.
     Finished(JobState),
     /// There is no such job.
     Unknown,
@@ -52,7 +52,8 @@ pub async fn cancel(tx: &mut PgConnection, id: &JobId) -> Result<Cancellation, E
     .fault_point("cancel::cancel")
     .await
     .map_err(Error::of_writer)?;
-    // The cancellation may allow the next job of the group to run, and the relay has to admit that job.
+    // Under a limit on the job's group, another job may have been waiting for this one. It is the relay that lets such a job
+    // start, so wake the relay in case it has stopped for lack of work.
     if row.is_cancelled {
         wake().await;
     }

@@ -1,10 +1,12 @@
-//! What a failure job is told about the dead job for which it was enqueued.
+//! What a failure job is told about the dead job for which it was enqueued. A failure job is one that Tailcar enqueues when
+//! another job is given up, if the pipeline asks for that with `on_failure`.
 
 use serde::{Deserialize, Serialize};
 
 use super::JobId;
 
-/// Which job has died, and why. A failure job gets this from `Job::death`.
+/// Which job has died, and why. A failure job, which is enqueued to react when another job is given up, gets this from
+/// `Job::death`.
 ///
 /// It is a copy from the moment of that death, so it stays the same if the dead job is redriven or deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

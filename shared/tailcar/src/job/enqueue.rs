@@ -10,9 +10,9 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Enqueuing the same job again does nothing while its row exists. But the janitor removes finished jobs after some weeks, and
-//! enqueuing such a job again would then run it again. So enqueue a job only in the transaction that inserts or changes the row
-//! that it is about.
+//! Enqueuing the same job again does nothing while its row exists. But finished jobs are removed after some weeks, and enqueuing
+//! such a job again would then run it again. So enqueue a job only in the transaction that inserts or changes the row that it is
+//! about.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use crate::Error;
 /// The largest size of a payload in bytes, as compact JSON. It is 1 MiB, the same as the limit of an SQS message.
 pub const PAYLOAD_BYTES_MAX: usize = 1024 * 1024;
 
-/// A range of bytes within an [artifact](crate::artifact).
+/// A range of bytes within an [artifact](crate::artifact), which is an S3 object that holds input for jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Part {
     /// The object's key in the bucket.
@@ -45,14 +45,17 @@ pub struct NewJob {
     pub identity: Identity,
     /// The name of the job's type, which is also the type of its outbox event.
     pub job_type: String,
-    /// The destination whose consumer or worker runs the job.
+    /// The name of the queue that the job goes to, which decides the Lambda consumer or the worker that runs it.
     pub destination: String,
     /// The handler's arguments: a JSON object of at most [`PAYLOAD_BYTES_MAX`].
     pub payload: Value,
-    /// The part of an artifact that the handler reads. The artifact must be [referred to](crate::artifact::rows::refer) in the
-    /// same transaction. If the job is enqueued again, a different part is no conflict.
+    /// The bytes of an S3 object (an artifact) that the handler reads. The object must be
+    /// [referred to](crate::artifact::rows::refer) in the same transaction, which keeps it from being deleted as unused.
+    ///
+    /// If the job exists already, this field is not compared, so a different value causes no conflict.
     pub artifact: Option<Part>,
-    /// The window that the job belongs to. When that window gets a newer generation, the job is stale.
+    /// The minute of time-series data (the window) that the job works on, with its version. If that data is corrected before the
+    /// job runs, the job becomes DEAD(`STALE`).
     pub window: Option<WindowRef>,
     /// How many attempts the job gets before it is given up. It must be at least 1.
     pub max_attempts: i32,
@@ -66,10 +69,10 @@ pub struct NewJob {
 }
 
 impl NewJob {
-    /// Makes a job of `job_type` that belongs to no window.
+    /// Makes a job of `job_type`, with that type's destination, attempts and maximum age. The other optional fields are `None`.
     ///
-    /// `payload` is what the handler reads. It should refer to the data rather than hold it, and usually repeats the fields of
-    /// the identity.
+    /// `payload` is what the handler reads. It should hold the ids of your rows rather than their content, and usually repeats
+    /// the fields of the identity.
     ///
     /// ```
     /// use tailcar::JobType;
@@ -132,9 +135,9 @@ impl Enqueued {
 ///
 /// This is the low-level call. For jobs with a [`Payload`](crate::Payload), use [`enqueue_all`](crate::enqueue_all).
 ///
-/// Rows are inserted in the order of their ids, so that overlapping calls do not deadlock. If another
-/// transaction is inserting the same job, the call waits for it. Two jobs conflict when they have the same id
-/// but another type, destination, payload or window.
+/// Rows are inserted in the order of their ids, so that overlapping calls do not deadlock. If another transaction is inserting
+/// the same job, the call waits for it. Two jobs conflict when they have the same id but differ in `job_type`, `destination`,
+/// `payload` or `window`.
 ///
 /// A conflict is no error here, so that the other jobs are still enqueued: check for [`Enqueued::Conflict`].
 ///

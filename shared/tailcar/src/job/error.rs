@@ -16,13 +16,13 @@ const NO_MIGRATION: &str = "none";
 
 /// Why a database operation of Tailcar has failed.
 ///
-/// An expected outcome, such as a lost claim or a corrected window, is returned as a value and not as an error. An error does not
-/// prove that nothing happened: if only the response was lost, the statement may have been carried out.
+/// An expected outcome, such as finding that another consumer has taken a job over, is returned as a value and not as an error.
+/// An error does not prove that nothing happened: if only the response was lost, the statement may have been carried out.
 pub enum Error {
     /// PostgreSQL returned an error or could not be reached. [`Error::is_transient`] says whether to try again.
     Database(sqlx::Error),
-    /// The sweeper reclaimed the artifact before the transaction referred to it, or the artifact's key has no row. Write the
-    /// object again under a new key.
+    /// The transaction wanted to refer to an uploaded S3 object (an artifact), but the cleanup of unused objects (the sweeper)
+    /// had already taken it for deletion, or its key has no row. Write the object again under a new key.
     ArtifactReclaimed,
     /// A job with this id exists already, with another type, destination, payload or window. That is a bug of the caller. Roll
     /// the transaction back.
@@ -46,8 +46,8 @@ pub enum Error {
     },
     /// The database to migrate is missing, and could not be created.
     NoDatabase(String, sqlx::Error),
-    /// The login users could not be set up, for example because a role does not exist or cannot be granted. An operator has to
-    /// investigate.
+    /// The PostgreSQL users with which Tailcar's functions log in could not be set up, for example because a role does not exist
+    /// or cannot be granted. An operator has to investigate.
     Logins(sqlx::Error),
 }
 
@@ -111,13 +111,15 @@ impl fmt::Debug for Error {
 }
 
 impl Error {
-    /// Returns the error for a database that has no outbox, or has one that is older than the schema `tailcar_outbox`.
+    /// Returns the error for a database that has no outbox, or whose outbox is so old that it lacks the PostgreSQL schema
+    /// `tailcar_outbox`.
     pub(crate) fn no_schema() -> Self {
         Self::SchemaTooOld { needed: "0010 guest".to_owned(), there: NO_MIGRATION.to_owned() }
     }
 
-    /// Converts the error of a call that a service makes, such as enqueuing. Unlike a Lambda function, a service does not check
-    /// the schema's version first. So a missing schema or SQL function is reported here as [`Error::SchemaTooOld`].
+    /// Converts the error of a call that a service makes, such as enqueuing. Unlike Tailcar's own Lambda functions, a user's
+    /// service does not check first that the migrations have been applied. So a missing schema or SQL function is reported here
+    /// as [`Error::SchemaTooOld`].
     pub(super) fn of_writer(error: sqlx::Error) -> Self {
         const NO_SUCH_SCHEMA: &str = "3F000";
         const NO_SUCH_FUNCTION: &str = "42883";
@@ -136,7 +138,7 @@ impl Error {
 
     /// Whether the same call may succeed later.
     ///
-    /// This is also true for [`Error::ArtifactReclaimed`], because the work that wrote the artifact can run again.
+    /// This is also true for [`Error::ArtifactReclaimed`], because the caller can start over and upload its S3 object again.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Database(error) => is_transient(error),
@@ -182,8 +184,10 @@ pub(crate) fn is_turned_away(error: &sqlx::Error) -> bool {
     refusal.is_some_and(is_from_pooler)
 }
 
-/// Whether the error is a pooler's temporary refusal. Poolers differ in their messages and codes, so this relies on the fact that
-/// only PostgreSQL itself names the source file of an error.
+/// Whether the error is a temporary refusal by a connection pooler.
+///
+/// Poolers differ in their messages and codes. But PostgreSQL names a C source file in each of its errors and poolers do not, so
+/// a fatal error without one is a pooler's.
 fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
     // These classes mean a wrong configuration, which waiting does not fix: 28 is the login, 3D the database's name, and 42 a
     // permission.
@@ -194,8 +198,8 @@ fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
     refusal.severity() == PgSeverity::Fatal && refusal.file().is_none() && !is_mistake && !names_mistake
 }
 
-/// Whether `error` or one of its causes was an obstacle: a lock, a deadlock, a serialization failure, or no
-/// connection. Such an error says nothing about the work itself.
+/// Whether `error` or one of its causes was an obstacle: a lock, a deadlock, a serialization failure, or no connection. Such an
+/// error is not the fault of the job that met it, and should not cost that job an attempt.
 pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
     Obstacle::of(error).is_some()
 }
@@ -229,8 +233,8 @@ impl Obstacle {
         if is_from_pooler(refusal) {
             return Some(Self::Refusal);
         }
-        // After a statement timeout (57014) or an idle transaction's timeout (25P03), a retry may succeed. But the work itself
-        // was too slow, so these are no obstacles.
+        // After a statement timeout (57014) or an idle transaction's timeout (25P03), a retry may succeed. But the job's own work
+        // was too slow, so they do not count as an `Obstacle`, which is never the job's fault.
         let passes = may_pass(refusal) && !matches!(refusal.code(), "57014" | "25P03");
         passes.then_some(match (refusal.severity(), refusal.code()) {
             (PgSeverity::Error, "40001" | "40P01" | "55P03") => Self::Contention,

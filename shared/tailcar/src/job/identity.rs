@@ -1,7 +1,8 @@
 //! A job's identity: the same work has the same id, in any process, on any day.
 //!
-//! `job_id` is the SHA-256 of the identity's canonical JSON, in hex, and `event_id` names the outbox event for one generation of
-//! that job. Neither depends on a clock or on anything random. The exception is a job without a key, which gets a random id.
+//! `job_id` is the SHA-256 of the identity's canonical JSON, in hex, and `event_id` names the outbox event that sends the job's
+//! message; a job that is redriven gets a new event. Neither depends on a clock or on anything random. The exception is a job
+//! without a key, which gets a random id.
 
 use std::fmt;
 
@@ -30,7 +31,7 @@ impl JobId {
     }
 
     /// Makes a random id in the same way as the SQL function `tailcar_random_id`. The first three digits count quarters of an
-    /// hour, so that new jobs are inserted into the same few index pages.
+    /// hour, so jobs that are enqueued at about the same time have neighbouring ids, and touch only a few index pages.
     pub(super) fn random(now: DateTime<Utc>) -> Self {
         let quarter = now.timestamp().div_euclid(900).rem_euclid(0x1000);
         Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]), Remark::default())
@@ -86,8 +87,9 @@ impl From<JobId> for String {
 
 /// The fields that identify a job, in the order they were given.
 ///
-/// The order of the fields is part of the identity, so build the identity of a job type in only one place. A job that belongs to
-/// a window includes its `window_generation`. No job includes its `redrive_generation`, since a redrive keeps the id.
+/// The order of the fields is part of the identity, so build the identity of a job type in only one place. A job that is made for
+/// a window (one minute of input data that may be corrected later) includes its `window_generation`, so that each correction
+/// gives a new job. No job includes its `redrive_generation`, since a job that an operator runs again keeps its id.
 ///
 /// Adding a field panics if its name is used twice or is `job_type`: one value would replace the other, and two different jobs
 /// would have the same id. The SQL function `tailcar_job_id` returns an error instead.
@@ -147,9 +149,10 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
 /// An outbox event's primary key. It contains `:`, so it is never a valid SQS batch entry id.
 pub type EventId = String;
 
-/// The id of the event that wakes `job_id` in `redrive_generation`.
+/// Returns the id of the outbox event whose message tells a consumer to run `job_id`.
 ///
-/// The id is the same in every redelivery. It changes only with the generation, which a redrive raises, and a reschedule may.
+/// The id is the same in every redelivery. It changes only with `redrive_generation`, the job's counter that rises when an
+/// operator runs the job again (a redrive), and when a reschedule needs a new message.
 pub fn event_id(event_type: &str, job_id: &JobId, redrive_generation: i32) -> EventId {
     format!("{event_type}:{job_id}:{redrive_generation}")
 }

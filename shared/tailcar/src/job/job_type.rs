@@ -30,9 +30,11 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 pub struct JobType {
     /// The name of the type. It is also the first field of its jobs' identities, and the type of their outbox events.
     pub name: &'static str,
-    /// The destination whose consumer or worker runs these jobs. Several types can share a destination only in a `Pipeline`.
+    /// The name of the queue that these jobs go to, which decides the Lambda consumer or the worker that runs them. Several types
+    /// can share a destination only in a `Pipeline`.
     pub destination: &'static str,
-    /// How many attempts a job gets before it is given up, at least 1. A redrive starts the count again.
+    /// How many attempts a job gets before it is given up, at least 1. The count starts again if an operator revives the job (a
+    /// redrive).
     pub max_attempts: i32,
     /// The age after which a job becomes DEAD(`EXPIRED`) instead of running, or `None` for no limit. The age counts from when the
     /// job was enqueued or redriven, or from the due time of a scheduled job.
@@ -109,8 +111,8 @@ impl JobType {
         Self { backoff, ..self }
     }
 
-    /// An alias of [`destination`](Self::destination()). This alias and the next three have been released, so they must keep
-    /// working:
+    /// An alias of [`destination`](Self::destination()). Published versions have this alias and the next three, so this test
+    /// checks that they keep working:
     ///
     /// ```
     /// use tailcar::{Backoff, JobType};
@@ -144,7 +146,8 @@ impl JobType {
         self.backoff(backoff)
     }
 
-    /// Starts the identity of a job of this type.
+    /// Starts the identity of a job of this type: the fields whose hash is the job's id. Add the fields that tell this job from
+    /// others.
     ///
     /// ```
     /// use tailcar::JobType;

@@ -7,8 +7,8 @@ use super::payload::Refusal;
 
 /// The most characters in a group's name.
 const NAME_MAX: usize = 256;
-/// The shortest period of a rate. The database counts admitted jobs in buckets of a fiftieth of the period, and its times are
-/// only exact to a microsecond.
+/// The shortest period of a rate. The database counts the jobs that it has allowed to start in buckets of a fiftieth of the
+/// period, and its times are only exact to a microsecond.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
 const TIME_MAX: Duration = Duration::from_hours(366 * 24);
 const JOBS_MAX: u32 = 999_999_999;
@@ -16,7 +16,8 @@ const JOBS_MAX: u32 = 999_999_999;
 /// A limit on the concurrency, the order or the rate of a destination's jobs. Pass it to `Pipeline::limit`.
 ///
 /// Every limit except [`destination_rate`](Self::destination_rate) applies to each [group](crate::JobRequest::group) separately,
-/// and does not affect jobs without a group. A job that waits for its turn stays in the database, and uses no attempt.
+/// and does not affect jobs without a group. A job that a limit does not yet allow to start stays in the database, and uses no
+/// attempt.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -58,8 +59,8 @@ impl Limit {
 
     /// Runs the jobs of each group one after the other, in the order in which they were enqueued.
     ///
-    /// A job that is waiting for a retry holds back the later jobs of its group. So does a dead job, until it is redriven,
-    /// dismissed or cancelled.
+    /// A job that is waiting for a retry holds back the later jobs of its group. So does a dead job, until it is cancelled, or an
+    /// operator runs it again (a redrive) or accepts its death (a dismissal).
     pub const fn in_order() -> Self {
         Self(Rule::Turns(Turns::InOrder))
     }
@@ -107,7 +108,7 @@ impl Limit {
     }
 }
 
-/// All limits of one destination.
+/// All limits on the concurrency, order and rate of the jobs of one destination (one named queue).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     pub(crate) turns: Option<Turns>,

@@ -29,7 +29,8 @@ words! {
 }
 
 impl JobState {
-    /// Whether the job has finished, which means that it will not run again unless it is redriven or rescheduled.
+    /// Whether the job has finished, which means that it will not run again unless it is rescheduled, or an operator revives it
+    /// with a redrive.
     pub fn is_finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Dead | Self::Cancelled)
     }

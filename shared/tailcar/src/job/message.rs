@@ -1,7 +1,8 @@
 //! The queue message that tells a consumer to run a job. It holds only ids and routing, never the job's data.
 //!
-//! A consumer reads the job's row and its artifact again, so a message may be old, repeated or out of order
-//! without harm. A message that this module cannot read is not deleted; it goes to the dead-letter queue.
+//! A consumer reads the job's state and data from its row (and from S3, if the row refers to an object), so a message may be old,
+//! repeated or out of order without harm. A message that this module cannot read is not deleted; it goes to the dead-letter
+//! queue.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,8 @@ pub struct Message {
     /// The type of the event, which is always the name of the job's type.
     pub event_type: String,
     pub job_id: JobId,
-    /// The job's redrive generation when the message was sent. It is at least 0.
+    /// The job's `redrive_generation` when the message was sent. That counter starts at 0, and rises when the job is redriven
+    /// (run again by an operator) and with some reschedules, so a consumer can recognise an outdated message.
     pub redrive_generation: i32,
 }
 
@@ -43,7 +45,8 @@ struct Versioned {
 }
 
 impl Message {
-    /// Creates the message for the job `job_id` in `redrive_generation`.
+    /// Creates the message for the job `job_id`. `redrive_generation` is the job's current count of redrives and of reschedules
+    /// that needed a new message.
     pub fn new(event_type: &str, job_id: JobId, redrive_generation: i32) -> Self {
         Self {
             version: VERSION,

@@ -14,8 +14,9 @@
 //!    └──redrive── DEAD ◀── bury or cancel (from any state but SUCCEEDED)
 //! ```
 //!
-//! If a PENDING job is rescheduled to a later time, only its time changes. Any other reschedule is a cancellation and a redrive
-//! in one step.
+//! To *release* a job is to give it back without using an attempt, and to *bury* it is to give it up. A *redrive* is an
+//! operator's decision to run it again. If a PENDING job is rescheduled to a later time, only its time changes. Any other
+//! reschedule is a cancellation and a redrive in one step.
 
 pub mod backoff;
 pub(crate) mod bad_write;

@@ -2,7 +2,8 @@
 //! the batch.
 //!
 //! The parts must guarantee what a single statement does: all jobs commit together, overlapping calls do not deadlock, and the
-//! jobs of a group keep their order. If the parts could not guarantee that, the batch is not split.
+//! jobs of a group (such as one customer's) keep the order in which they were given, because they may have to run in it. If the
+//! parts could not guarantee that, the batch is not split.
 
 use std::collections::HashMap;
 
@@ -12,13 +13,14 @@ use super::Error;
 use super::write::Row;
 use crate::fault::FaultPoint;
 
-/// The most jobs in one part. This many small jobs need only a few megabytes on the server, and the round trip costs little
-/// compared with inserting them.
+/// The most jobs that one statement inserts; a larger batch is split into several statements. This many small jobs need only a
+/// few megabytes on the server, and the round trip costs little compared with inserting them.
 const PART_JOBS_MAX: usize = 2_000;
-/// The most bytes of payloads in one part. The server holds several copies of them in memory.
+/// The most bytes of payloads that one insert statement carries. The server holds several copies of them in memory.
 const PART_BYTES_MAX: usize = 16 << 20;
 
-/// Splits `rows` into parts, and returns the indexes into `rows` that make up each part.
+/// Splits `rows` into parts that are each small enough for one insert statement, and returns the indexes into `rows` of each
+/// part. All rows stay in one part if `tx` is not in a transaction, or if `safe_order` finds no order for them.
 pub(super) async fn cut(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Vec<usize>>, Error> {
     if part_length(rows.iter()) < rows.len()
         && let Some(order) = safe_order(rows)
@@ -37,7 +39,8 @@ pub(super) async fn cut(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<V
     Ok(vec![(0..rows.len()).collect()])
 }
 
-/// Returns how many rows from the start of `rows` fit into one part. A single row always fits.
+/// Returns how many rows from the start of `rows` fit into one part, which is what one statement inserts. A single row always
+/// fits.
 fn part_length<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> usize {
     let mut bytes = 0;
     let fits = |row: &&Row<'_>| {
@@ -48,7 +51,8 @@ fn part_length<'a>(rows: impl Iterator<Item = &'a Row<'a>>) -> usize {
 }
 
 /// Returns the indexes of `rows` in the order of their job ids, so that overlapping calls lock rows in the same order and do not
-/// deadlock. Returns `None` if that would reorder the jobs of a group.
+/// deadlock. Returns `None` if that would reorder two jobs of the same `group`, which may have to run in the order in which they
+/// were inserted.
 ///
 /// Jobs with a random id come first and keep their order, since no other writer can be inserting them.
 fn safe_order(rows: &[Row<'_>]) -> Option<Vec<usize>> {

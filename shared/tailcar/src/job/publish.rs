@@ -21,7 +21,8 @@ use crate::fault::FaultPoint;
 /// An integration event: a message for the queue of another service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewEvent {
-    /// The name of an SQS queue that the relay knows. The name of a FIFO queue ends with `.fifo`.
+    /// The name of the SQS queue to send to. The relay, which sends the outbox's events, must be configured with that queue. The
+    /// name of a FIFO queue ends with `.fifo`.
     pub destination: String,
     /// The body of the message. Together with the attributes it may take 1 MiB, less 128 bytes for the attributes that Tailcar
     /// adds.

@@ -6,8 +6,8 @@
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
-/// An optional text that is attached to a `JobId`. All remarks compare and hash as equal, so that a remark does not change which
-/// id it is.
+/// An optional text inside a `JobId` that says why the job is invalid, for `Error::Payload`, which has no other field to hold it.
+/// All remarks compare and hash as equal, so that two ids with the same digits stay equal.
 #[derive(Clone, Default)]
 pub(super) struct Remark(Option<Box<str>>);
 

@@ -16,7 +16,7 @@ pub enum Rescheduling {
         was: JobState,
     },
     /// Nothing was changed, because the job is running, has succeeded or is dead. This is also the result for a job that is
-    /// allowed only one attempt, and was cancelled after that attempt had begun.
+    /// allowed only one attempt, and was cancelled after that attempt had begun: its handler must not start a second time.
     TooLate(JobState),
     /// There is no such job.
     Unknown,
@@ -24,8 +24,9 @@ pub enum Rescheduling {
 
 /// Makes a waiting or cancelled job run at `time`, provided that `tx` commits. A time in the past means now.
 ///
-/// The job keeps its payload, and its age counts from the new time. Its row is locked as by [`cancel`](super::cancel()), so
-/// change your own rows first. [`Payload::reschedule`](super::Payload::reschedule) finds the job by its key instead of its id.
+/// The job keeps its payload, and its age counts from the new time. Its row stays locked until `tx` ends, as with
+/// [`cancel`](super::cancel()). So change your own rows first, as a handler's transaction does, or the two could deadlock.
+/// [`Payload::reschedule`](super::Payload::reschedule) finds the job by its key instead of its id.
 pub async fn reschedule(
     tx: &mut PgConnection,
     id: &JobId,

@@ -10,14 +10,15 @@ words! {
     /// The test kit returns it. In a service, use [`JobState`](crate::JobState), which also tells scheduled and cancelled jobs
     /// apart.
     JobStatus {
-        /// The job has not been claimed since it was enqueued, redriven or rescheduled.
+        /// The job has not been claimed since it was enqueued, rescheduled, or redriven (revived by an operator).
         Pending = "PENDING",
-        /// A consumer or a worker holds the job until its lease ends. That holder completes it, has it retried, releases it, or
-        /// makes it DEAD. After the lease has ended, anybody may claim the job again.
+        /// A consumer or a worker holds the job until its lease ends. That holder completes it, has it retried, gives it back
+        /// without using an attempt, or makes it DEAD. After the lease has ended, anybody may claim the job again.
         Claimed = "CLAIMED",
         /// The job is waiting for its next attempt, which is due at `next_attempt_at`.
         Retry = "RETRY",
-        /// The job is done, and its effects are committed. This state is final, and the janitor removes the job when it is old.
+        /// The job is done, and its effects are committed. This state is final, and the periodic cleanup (the janitor) removes
+        /// the job when it is old.
         Succeeded = "SUCCEEDED",
         /// The job was given up or cancelled, and has a reason. It runs again only if an operator redrives it, or if it was
         /// cancelled and is then rescheduled.
@@ -34,8 +35,8 @@ words! {
         Complete = "be completed",
         /// The job's attempt has failed, and another attempt may succeed.
         Retry = "be retried",
-        /// The holder of the claim gives the job back, because something was in the way or it was too early. The attempt does not
-        /// count.
+        /// The holder of the claim gives the job back to be run later, for example after a lock timeout, or because its handler
+        /// has asked to wait. The attempt does not count.
         Release = "be released",
         /// The job is given up for a [`DeadReason`].
         Bury = "be buried",
@@ -44,15 +45,15 @@ words! {
         Requeue = "be requeued",
         /// An operator has the dead job run again.
         Redrive = "be redriven",
-        /// An operator accepts that the job is dead.
+        /// An operator acknowledges a dead job without running it again. It stays DEAD, but no longer needs attention.
         Dismiss = "be dismissed",
     }
 }
 
 /// A transition that [`JobStatus::after`] does not allow.
 ///
-/// This type and a few other internals were released at the crate's root. They are hidden from the documentation, but their paths
-/// must keep working:
+/// Published versions export this type and a few other internals from the crate's root. They are hidden from the documentation,
+/// but users may import them, so this test checks that their paths keep working:
 ///
 /// ```
 /// use tailcar::{ExternalFn, FaultPoint, Guarded, TransactionFn, external_fn, sha256_hex, transaction_fn};
@@ -74,8 +75,8 @@ impl JobStatus {
     /// Returns the state that follows `self` after `transition`. The table in this function is the specification that the SQL
     /// implements.
     ///
-    /// The SQL also checks what this table cannot show: whether a lease has ended, whether a retry is due,
-    /// and who may bury a job that is held.
+    /// The SQL also checks what this table cannot show: whether a lease has ended, whether a retry is due, and who may make a job
+    /// DEAD while it is claimed.
     #[doc(hidden)]
     pub fn after(self, transition: Transition) -> Result<Self, IllegalMove> {
         use Transition::{Bury, Claim, Complete, Dismiss, Redrive, Release, Requeue, Retry};
@@ -108,15 +109,16 @@ impl fmt::Display for JobStatus {
 /// dies are in `relay::classify`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum DeadReason {
-    /// The job is out of date: its window was collected again with other content, or what the job is about has changed.
+    /// The job is no longer needed. For example, its handler has returned `Failure::Stale`, or the minute of input data that it
+    /// was made for (its window) has been corrected since.
     Stale,
     /// The job has waited longer than its type's `max_age`.
     Expired,
     /// The job has used all its attempts. In each of them the handler failed, or the process died.
     AttemptsExhausted,
-    /// The job's outbox event can never be sent.
+    /// The job's message can never be sent to its queue, so nothing would start the job.
     Unsendable,
-    /// The job's artifact is permanently missing.
+    /// The S3 object that holds the job's input (its artifact) is permanently missing.
     ArtifactMissing,
     /// A handler's own reason, one word (`[A-Z][A-Z0-9_]*`).
     Handler(&'static str),

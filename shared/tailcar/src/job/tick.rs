@@ -1,18 +1,22 @@
 //! Converts between the key of a periodic job and its *tick*, the scheduled time that the job stands for.
 //!
-//! The tick is stored only in the key. The job's timestamps cannot tell it, because an outage or a redrive moves them.
+//! The tick is stored only in the key. The job's timestamps cannot tell it, because they are later if the job was enqueued late
+//! after an outage, or if an operator has had it run again.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-/// Returns the key of the job for `tick`. `schedule` is the number of the schedule among those of the job's type, from 1.
+/// Returns the key of the periodic job for `tick`, a time at which its cron schedule fires. A job type can have several
+/// schedules, and `schedule` is the number of this one, from 1.
 ///
-/// `tailcar_copy_job` gives the copy of a periodic job a key of the same form, with a number above a million.
+/// When an operator copies a periodic job, `tailcar_copy_job` gives the copy a key of the same form, so that it keeps the tick.
+/// In place of `schedule` it has a number above a million, which no real schedule has.
 pub(crate) fn key(tick: DateTime<Utc>, schedule: usize) -> String {
     let time = tick.to_rfc3339_opts(SecondsFormat::Secs, true);
     if schedule == 1 { format!("cron:{time}") } else { format!("cron:{time}#{schedule}") }
 }
 
-/// Returns the tick in the key `text`, or `None` if [`key`] could not have made that text.
+/// Returns the scheduled time (the tick) that `text`, the key of a periodic job, contains, or `None` if [`key`] could not have
+/// made that text.
 pub(crate) fn of_key(text: &str) -> Option<DateTime<Utc>> {
     let (start, schedule) = text.split_once('#').unwrap_or((text, "1"));
     let tick = start.strip_prefix("cron:")?.parse().ok()?;

@@ -48,7 +48,7 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// does nothing.
     ///
     /// Finished jobs are removed after some weeks, and the same key would then make a new job. So enqueue a job in the
-    /// transaction that inserts or changes the row that the job is about.
+    /// transaction that inserts or changes the row that the job is about: it is then enqueued only when that change happens.
     fn key(self, key: impl AsRef<str>) -> JobRequest {
         let key = key.as_ref();
         // PostgreSQL cannot store a NUL in text. Only the stored copy of the key is changed; the id is made from the original.
@@ -108,7 +108,8 @@ fn keyed<P: Payload>(key: &str) -> Identity {
 #[derive(Clone, Debug)]
 #[must_use = "a job does nothing until it is enqueued"]
 pub struct JobRequest {
-    /// The id that the job will have. It is `job.id()`, except for a job without a key, whose id is random.
+    /// The id that the job will have. It is `job.id()`, the hash of its type and key, except for a job without a key, whose id is
+    /// random.
     id: JobId,
     has_random_id: bool,
     job: NewJob,
@@ -190,8 +191,9 @@ impl JobRequest {
 
     /// Names the tenant that the job belongs to, so that SQS does not let one tenant's backlog delay the jobs of the others.
     ///
-    /// This only changes the order in which SQS delivers messages, and only in a stack on AWS. To limit or order a customer's
-    /// jobs, or to share a worker fairly, use [`group`](Self::group) with a [`Limit`](crate::Limit).
+    /// This only changes the order in which SQS delivers messages, and only in a pipeline that is deployed to AWS with SQS
+    /// queues. To limit or order a customer's jobs, or to share a worker fairly, use [`group`](Self::group) with a
+    /// [`Limit`](crate::Limit).
     pub fn tenant(self, tenant: impl Into<String>) -> Self {
         Self { job: NewJob { ordering_key: Some(tenant.into()), ..self.job }, ..self }
     }
@@ -211,8 +213,10 @@ impl JobRequest {
         Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
     }
 
-    /// Returns the SQL statement that enqueues the job, for a transaction of another driver or of another version of sqlx. With
-    /// `Profile=on-demand`, call [`wake`](crate::wake()) after you have run the statement.
+    /// Returns the SQL statement that enqueues the job, for a transaction of another driver or of another version of sqlx.
+    ///
+    /// If you deploy with `Profile=on-demand`, the relay that sends jobs to SQS stops when it is idle. Call
+    /// [`wake`](crate::wake()) after you have run the statement, to start it.
     ///
     /// ```
     /// # use tailcar::{JobType, Payload};

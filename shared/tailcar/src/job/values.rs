@@ -34,8 +34,8 @@ pub(crate) fn unsigned(rows: i64) -> u64 {
     u64::try_from(rows).unwrap_or(0)
 }
 
-/// Shortens an error text and removes NUL, which `text` refuses. Otherwise a claim would stay open because
-/// its error could not be stored.
+/// Shortens an error text and removes NUL, which `text` refuses. Otherwise the statement that records a job's failure would
+/// itself fail, and the job would stay claimed.
 pub(crate) fn error_text(text: &str) -> String {
     text.chars().filter(|&character| character != '\0').take(ERROR_TEXT_MAX).collect()
 }

@@ -1,5 +1,5 @@
-//! Ties jobs to data that may be corrected later. A *window* is one completed minute of one dataset, and each correction of its
-//! content raises its *generation*.
+//! Ties jobs to time-series data, such as stock prices, that its provider may correct later. A *window* is one completed minute
+//! of one dataset, and its *generation* is a version number that rises with each correction.
 //!
 //! The process that fetches the data is called a collector. It inserts a window once, and corrects it by compare-and-set on the
 //! generation, so only one of two concurrent collectors succeeds. A job that was made for an older generation is stale. The job's
@@ -27,32 +27,36 @@ use sqlx::PgExecutor;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The window and generation that a job belongs to.
+/// Names the input that a job was made for: one minute of a time series (a *window*), in one version (its *generation*).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct WindowRef {
-    /// The name of the dataset, which is a series of windows.
+    /// The name of the time series, such as the prices of one set of stocks. It is stored in windows of one minute each.
     pub dataset: String,
     /// The start of the minute.
     pub start: DateTime<Utc>,
-    /// The generation of the window that the job was made for. It is at least 1.
+    /// The version of the minute's data that the job was made for. It starts at 1, and rises with each correction.
     pub generation: i32,
 }
 
-/// A stored window, as a collector reads it before it fetches the data again.
+/// What is stored about one minute of a time series (a *window*).
+///
+/// The process that fetches the series from its provider reads this first, to tell whether what it then fetches for that minute
+/// is a correction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The window's generation. Pass it to [`correct`], which succeeds only if it has not changed since.
+    /// The version of the minute's data, which rises with each correction. Pass it to [`correct`], which succeeds only if it has
+    /// not changed since.
     pub generation: i32,
-    /// The digest of the window's content. See [`NewWindow::content_digest`].
+    /// The hash of the minute's stored records. See [`NewWindow::content_digest`].
     pub content_digest: String,
-    /// Whether a backfill has stored the window, which enqueues no jobs for it.
+    /// Whether the minute was stored by a backfill, which is an import of past data that enqueues no jobs.
     pub backfilled: bool,
 }
 
-/// The content of a new or corrected window.
+/// The description of one minute of a time series (a *window*), to be stored for the first time or as a correction.
 #[derive(Clone, Copy, Debug)]
 pub struct NewWindow<'a> {
-    /// The name of the dataset, which is a series of windows.
+    /// The name of the time series, such as the prices of one set of stocks. It is stored in windows of one minute each.
     pub dataset: &'a str,
     /// The start of the minute.
     pub start: DateTime<Utc>,
@@ -60,48 +64,52 @@ pub struct NewWindow<'a> {
     pub session_date: NaiveDate,
     /// The SHA-256 of the window's records (price bars) in their canonical form, in hex.
     pub content_digest: &'a str,
-    /// The number of bars in the window. A window must have an artifact if this is above zero, and must have none otherwise.
+    /// The number of records (price bars) in the minute. `artifact_key` must be set if this is above zero, and only then.
     pub bar_count: i32,
-    /// The key of the artifact with the raw input. [Refer to it](crate::artifact::rows::refer) first, in the same transaction.
+    /// The key of the S3 object (an artifact) that holds the minute's raw input. [Refer to it](crate::artifact::rows::refer)
+    /// first, in the same transaction, which keeps it from being deleted as unused.
     pub artifact_key: Option<&'a str>,
-    /// Whether a backfill stores the window, which enqueues no jobs for it. A correction does not change this.
+    /// Whether the minute is stored by a backfill, which is an import of past data that enqueues no jobs. A correction does not
+    /// change this.
     pub backfilled: bool,
 }
 
-/// What happened when a window was inserted.
+/// The result of `open`, which inserts the row for one minute of a time series (a *window*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Opened {
-    /// The window was inserted, in generation 1.
+    /// The row was inserted, with the version number (`generation`) 1.
     Opened,
-    /// Another collector has inserted the window already, so nothing was changed.
+    /// Another process has stored this minute already, so nothing was changed.
     Exists,
 }
 
-/// What happened when a window was corrected.
+/// The result of `correct`, which replaces the stored content of one minute of a time series (a *window*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Correction {
     /// The window's content was replaced.
     Done {
-        /// The window's new generation.
+        /// The version number of the new content, which is one more than before.
         generation: i32,
     },
-    /// Another collector has corrected the window meanwhile, so nothing was changed. Fetch the data again.
+    /// Another process has corrected this minute since the caller read its version, so nothing was changed. Fetch the minute from
+    /// its provider again.
     Conflict,
 }
 
-/// Whether a window still has the generation that a job was made for.
+/// Whether a job's input, one minute of a time series (a *window*), is still in the version (*generation*) that the job was made
+/// for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WindowState {
     /// The window has the job's generation, and keeps it until the transaction ends.
     Current,
-    /// The window has a newer generation, so the job is stale.
+    /// The window has been corrected since the job was made, so the job is out of date.
     Newer,
     /// The window does not exist yet, or has not reached the job's generation.
     Missing,
 }
 
-/// Returns the windows of `dataset` that exist for any of `starts`, by their start. It takes one round trip, however many minutes
-/// it checks.
+/// Returns what is stored about each minute (window) of `dataset` that begins at one of `starts`, leaving out the minutes that
+/// have no row. It takes one round trip, however many minutes it checks.
 pub async fn read_many(
     db: impl PgExecutor<'_>,
     dataset: &str,
@@ -128,9 +136,9 @@ pub async fn read_many(
         .collect())
 }
 
-/// Inserts a window in generation 1, unless it exists.
+/// Inserts the row for one minute of a dataset (a window), with the version number `generation` 1, unless the row exists.
 ///
-/// If another collector is inserting the same window, this waits until that transaction ends.
+/// If another process is inserting the same window, this waits until that transaction ends.
 pub async fn open(tx: impl PgExecutor<'_>, window: &NewWindow<'_>) -> Result<Opened, Error> {
     let inserted = sqlx::query!(
         r#"
@@ -154,7 +162,10 @@ pub async fn open(tx: impl PgExecutor<'_>, window: &NewWindow<'_>) -> Result<Ope
     Ok(if inserted.rows_affected() == 1 { Opened::Opened } else { Opened::Exists })
 }
 
-/// Replaces a window's content and raises its generation, provided that the generation is still `from_generation`.
+/// Replaces the content of one stored minute of a dataset (a window) and raises its version number `generation`, provided that
+/// this is still `from_generation`.
+///
+/// So only one of two concurrent corrections succeeds.
 pub async fn correct(
     tx: impl PgExecutor<'_>,
     window: &NewWindow<'_>,
@@ -187,8 +198,10 @@ pub async fn correct(
     Ok(generation.map_or(Correction::Conflict, |generation| Correction::Done { generation }))
 }
 
-/// Checks whether each window still has the generation in its reference, and blocks corrections until the
-/// transaction ends.
+/// Checks whether each of `windows`, a minute of input data that a job was made for, is still in the version (`generation`) that
+/// the job expects.
+///
+/// It locks their rows, so that none can be corrected until the transaction ends.
 ///
 /// The locks are shared: jobs of one window do not wait for each other, and rows that refer to it can be
 /// inserted. Do not correct a window in the same transaction.
@@ -241,18 +254,18 @@ pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Erro
     Ok(now)
 }
 
-/// How far a dataset has been collected.
+/// Up to which minute a time series has been fetched and stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewestWindow {
-    /// The name of the dataset, which is a series of windows.
+    /// The name of the time series, such as the prices of one set of stocks. It is stored in windows of one minute each.
     pub dataset: String,
-    /// The start of the dataset's newest window, or `None` if it has no window yet.
+    /// The start of the dataset's newest stored minute, or `None` if none is stored yet.
     pub start: Option<DateTime<Utc>>,
     /// The time of the query, by the database's clock.
     pub now: DateTime<Utc>,
 }
 
-/// Returns the newest window of each dataset, and the database's current time to compare it with.
+/// Returns the newest stored minute (window) of each dataset, and the database's current time to compare it with.
 pub async fn newest_windows(
     db: impl PgExecutor<'_>,
     datasets: &[String],

@@ -1,5 +1,5 @@
-//! Writes jobs together with their outbox events. A single job without an artifact, a window or a group is passed as typed
-//! parameters. Everything else is passed as a JSON array.
+//! Writes jobs together with their outbox events. In the common case of a single job that sets none of the fields `artifact`,
+//! `window` and `group`, the job goes to PostgreSQL as typed parameters. Everything else goes as a JSON array.
 
 use std::time::Duration;
 
@@ -82,8 +82,8 @@ fn seconds<S: Serializer>(age: &Option<Duration>, serializer: S) -> Result<S::Ok
     age.map(|age| interval(age).microseconds as f64 / 1e6).serialize(serializer)
 }
 
-/// Serializes a time without the `+` that chrono puts before a year of five digits. PostgreSQL can then parse the time, and
-/// reports that it is after the year 9999.
+/// Serializes a time without the `+` that chrono puts before a year of five digits. With the `+`, PostgreSQL could not parse the
+/// time. Without it, the caller gets the clearer error that the time is after the year 9999.
 #[expect(clippy::ref_option, reason = "serde passes the field by reference")]
 fn unsigned_year<S: Serializer>(time: &Option<DateTime<Utc>>, serializer: S) -> Result<S::Ok, S::Error> {
     time.map(|time| time.to_rfc3339().trim_start_matches('+').to_owned()).serialize(serializer)
@@ -94,8 +94,10 @@ pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
     Ok(serde_json::to_string(rows).map_err(|error| sqlx::Error::Encode(error.into()))?)
 }
 
-/// Writes `rows`, and returns the outcome of each, in the same order. It also alerts this process's workers, and wakes a relay
-/// that runs on demand if a job is new.
+/// Writes `rows`, and returns the outcome of each, in the same order.
+///
+/// It also tells the workers in this process to poll soon. If a job is new, it calls `wake`, which starts the relay (the sender
+/// of outbox events) in deployments where that stops when idle.
 pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
     let outcomes = match rows {
         [] => Vec::new(),
@@ -110,7 +112,8 @@ pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec
     Ok(outcomes)
 }
 
-/// Tells this process's workers which destinations are about to get a job that is due at once.
+/// Tells this process's workers which destinations are about to get a job that is due at once, so that they poll for it sooner
+/// than they otherwise would.
 #[cfg(feature = "worker")]
 pub(super) fn hint(rows: &[Row<'_>]) {
     for same in rows.chunk_by(|one, other| one.destination == other.destination) {

@@ -1,14 +1,15 @@
-//! Finds out from the environment whether this process is a Lambda function, and which function of its stack it is.
+//! Finds out from the environment whether this process is a Lambda function, and if so, which of a deployment's functions it is.
 
 use super::settings::environment;
 
-/// Returns the name that the stack's template gives this function, if there is one.
+/// Returns which of a deployment's Lambda functions this process is, such as `relay` or `mail-consumer`. The CloudFormation
+/// template sets that variable.
 pub(crate) fn name() -> Option<String> {
     environment("TAILCAR_FUNCTION")
 }
 
 /// Whether this process is a Lambda function, in AWS or in an emulator. A process that `cargo lambda watch` has started counts
-/// only if it has a function's name.
+/// only if `TAILCAR_FUNCTION` says which function it is.
 pub(crate) fn is_lambda() -> bool {
     name().is_some() || (environment("AWS_LAMBDA_RUNTIME_API").is_some() && !is_watched())
 }

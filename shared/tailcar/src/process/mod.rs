@@ -8,7 +8,8 @@ pub mod time_left;
 
 /// A boxed error of any type.
 ///
-/// If a `main` in Lambda returns it, the sandbox ends. If it is returned for an event, only that invocation fails.
+/// If the `main` of a Lambda function returns it, the process ends, and with it the execution environment. If the code that
+/// handles one Lambda event returns it, only that invocation fails.
 ///
 /// A handler may return it too, and its job is then retried. To have the job wait or be given up instead, return a
 /// [`Failure`](crate::Failure).

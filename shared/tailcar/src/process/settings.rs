@@ -18,8 +18,8 @@ use url::Url;
 #[error("the settings are wrong: {}", .0.join("; "))]
 pub struct SettingsError(pub(crate) Vec<String>);
 
-/// Calls `read` with a [`Reader`] of the process's environment, and returns its result or all errors that it has met. After an
-/// error, the function must not start.
+/// Calls `read` with a [`Reader`] of the process's environment, and returns its result or all errors that it has met. If it
+/// returns errors, the process must not start its work.
 pub fn read<T>(read: impl FnOnce(&mut Reader) -> T) -> Result<T, SettingsError> {
     let variables = std::env::vars_os();
     let readable =
@@ -110,7 +110,8 @@ impl Reader {
         set == word
     }
 
-    /// Reads a JSON object of destinations and queue URLs, which must contain exactly `destinations`.
+    /// Reads a JSON object that maps each destination (the name to which jobs are addressed) to the URL of its SQS queue. Its
+    /// keys must be exactly `destinations`.
     ///
     /// No two destinations may share a queue, because a message could then not be traced back to its destination.
     pub fn queues(&mut self, name: &str, destinations: &[&str]) -> BTreeMap<String, String> {
@@ -141,7 +142,9 @@ impl Reader {
         self.positive_seconds("FUNCTION_TIMEOUT_SECONDS")
     }
 
-    /// Reads the queues' visibility timeout and the reconciler's delay, and checks that the delay is not the shorter of the two.
+    /// Reads the queues' visibility timeout, and the time without progress after which the reconciler takes a job's message for
+    /// lost and has it sent again. That time must not be the shorter one, or a message that SQS is only hiding would count as
+    /// lost.
     pub(crate) fn queue_times(&mut self) -> (Duration, Duration) {
         let visibility = self.positive_seconds("VISIBILITY_TIMEOUT_SECONDS");
         let reconciler = self.positive_seconds("RECONCILER_DELAY_SECONDS");

@@ -58,7 +58,7 @@ pub(crate) fn start_logging(times: Times) {
 
 /// Logs why an invocation fails and returns the same text, with all causes, as its error.
 ///
-/// Use it with `map_err` at the outermost line of a function, so that each error is logged once.
+/// Use it with `map_err` only where an error leaves a Lambda function's handler, so that each error is logged once.
 pub fn failed(error: impl Error + 'static) -> super::Failed {
     let chain = Chain(&error).to_string();
     tracing::error!(error = chain, "the invocation failed");

@@ -1,7 +1,7 @@
 //! The time that a Lambda invocation has left.
 //!
-//! This time is used only to decide when to stop taking work, and how long a lease to ask for. The database's clock decides
-//! whether a lease has ended.
+//! This time is used only to decide when to stop taking work, and for how long to reserve work in the database (a lease). The
+//! database's clock decides whether a lease has ended.
 //!
 //! ```
 //! use std::time::Duration;
@@ -13,7 +13,7 @@
 
 use std::time::{Duration, Instant};
 
-/// The end of an invocation.
+/// The deadline of a Lambda invocation, from which the time left is computed.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeLeft {
     end: Instant,
@@ -23,7 +23,8 @@ impl TimeLeft {
     /// Returns the time until the invocation's deadline, but at most the function's own `timeout`.
     ///
     /// Emulators may send no deadline, or one that has passed, and `timeout` is used then. A deadline beyond `timeout` is cut to
-    /// it, since a lease must not be longer than the settings allow.
+    /// it, since the time left decides for how long jobs are claimed, and the other settings assume that no invocation outlasts
+    /// `timeout`.
     #[cfg(feature = "lambda")]
     pub fn of(context: &lambda_runtime::Context, timeout: Duration) -> Self {
         let left = context.deadline().duration_since(std::time::SystemTime::now()).unwrap_or_default();

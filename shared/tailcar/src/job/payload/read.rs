@@ -1,8 +1,9 @@
 //! Reads a payload as `serde_json` does, except that every float is exact.
 //!
 //! `serde_json` is off by one in the last digit of many floats, unless it has the feature `float_roundtrip`. Enabling that
-//! feature would affect every other use of `serde_json` in the program, and change the digests of stored windows. So this module
-//! takes each value as raw text, parses the floats itself, and leaves everything else to `serde_json`.
+//! feature would affect every other use of `serde_json` in the program, and the market pipeline would then compute other hashes
+//! for price data that it has stored already. So this module takes each value as raw text, parses the floats itself, and leaves
+//! everything else to `serde_json`.
 
 use std::fmt;
 
@@ -65,8 +66,8 @@ fn without_position(error: Error) -> Error {
     text.strip_suffix(&position).map_or(error, de::Error::custom)
 }
 
-/// Whether the program is built with `serde_json`'s feature `arbitrary_precision`, with which a `Value` keeps all digits without
-/// our help.
+/// Whether the program is built with `serde_json`'s feature `arbitrary_precision`, with which a `Value` keeps all digits of a
+/// number, so that this module need not parse it. Only with that feature does `1e400`, too large for an `f64`, parse.
 fn keeps_digits() -> bool {
     "1e400".parse::<Number>().is_ok()
 }

@@ -11,8 +11,8 @@ use serde_json::value::RawValue;
 use super::Refusal;
 use crate::job::PAYLOAD_BYTES_MAX;
 
-/// The largest size of a payload as a claim reads it. That text is longer than compact JSON, because `jsonb` adds spaces and
-/// writes numbers without exponents.
+/// The largest size of a payload in the text form in which PostgreSQL returns it when the job is claimed. That text is longer
+/// than compact JSON, because `jsonb` adds spaces and writes numbers without exponents.
 const EXPANDED_BYTES_MAX: usize = 2 * PAYLOAD_BYTES_MAX;
 
 /// Returns the text to send to PostgreSQL for `payload`. Refuses a payload that is not an object or is too large.
@@ -29,7 +29,8 @@ pub(in crate::job) fn stored(payload: &Value) -> Result<Box<RawValue>, Refusal> 
     if bytes > PAYLOAD_BYTES_MAX {
         return Err(too_long(""));
     }
-    // If only the `.0` after very large floats pushes the payload over the limit, leave it out instead of refusing the payload.
+    // Whole floats of 1e16 and more are first written with `.0`, so that they are read back as floats. If only those extra bytes
+    // push the payload over the limit, write it without them instead of refusing it.
     let text = expanded(payload, true).or_else(|| expanded(payload, false));
     text.ok_or_else(|| too_long(", and over 2 MiB as text without exponents"))
 }
@@ -45,8 +46,8 @@ fn expanded(payload: &Value, keeps_fractions: bool) -> Option<Box<RawValue>> {
 /// Writes numbers as `jsonb` will, and counts the spaces that it will add.
 struct Expanded<'a> {
     spaces: &'a mut usize,
-    /// Whether whole floats from 1e16 on get a `.0` too, as far as they could fit a 64-bit integer. Without it, 1e16 would be
-    /// read back as an integer.
+    /// Whether whole floats from 1e16 up to 2e19 are written with `.0`, as smaller ones always are. Such a number may fit a
+    /// 64-bit integer, so without the `.0` it would be read back as one.
     keeps_fractions: bool,
 }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The buckets' bounds 1, 1.5, 2, 3, 5 and 7, multiplied by ten to make them integers. They repeat for each power of ten.
+/// The upper bounds of the histogram's buckets: 1, 1.5, 2, 3, 5 and 7, multiplied by ten to make them integers. They repeat for
+/// each power of ten.
 const STEPS: [u64; 6] = [10, 15, 20, 30, 50, 70];
-/// The highest bound: more than two days.
+/// The upper bound of the histogram's last bucket, which is more than two days. Longer durations are counted in that bucket too.
 const LONGEST_MS: u64 = 200_000_000;
 
 /// A histogram of durations, with some fifty buckets.

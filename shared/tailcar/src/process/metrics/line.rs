@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{Distribution, NAMESPACE, STACK, write};
 
-/// A log line of metrics that all have the same dimensions. The first dimension is always `Stack`.
+/// A log line of metrics that all have the same dimensions. The first dimension is always `Stack`, the name of the CloudFormation
+/// stack.
 #[derive(Clone, Debug)]
 #[must_use = "only `emit` writes a line"]
 pub struct Line {
@@ -24,13 +25,13 @@ struct Metric {
 }
 
 impl Line {
-    /// A line whose only dimension is the stack.
+    /// Starts a line of metrics whose only dimension is `Stack`, the name of the CloudFormation stack.
     pub fn stack() -> Self {
         Self::of(&[])
     }
 
-    /// Starts a line with further dimensions after the stack. CloudWatch counts each combination of their values as a separate
-    /// metric, and charges for it.
+    /// Starts a line of metrics that have `dimensions` in addition to `Stack`, the name of the CloudFormation stack. CloudWatch
+    /// counts each combination of their values as a separate metric, and charges for it.
     pub fn of(dimensions: &[(&'static str, &str)]) -> Self {
         let dimensions = dimensions.iter().map(|(name, value)| (*name, (*value).to_owned()));
         Self { dimensions: dimensions.collect(), fields: Vec::new(), metrics: Vec::new() }

@@ -29,7 +29,7 @@ use super::settings::environment;
 
 /// The CloudWatch namespace of all metrics.
 pub const NAMESPACE: &str = "Tailcar";
-/// The name of the dimension that every metric has.
+/// The name of the dimension that every metric has. Its value is the name of the CloudFormation stack.
 pub const STACK: &str = "Stack";
 /// The value of the dimension `Stack` when `STACK_NAME` is not set.
 const LOCAL: &str = "local";
