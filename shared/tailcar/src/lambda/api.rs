@@ -1,4 +1,4 @@
-//! The console and the operator's actions as Lambda functions.
+//! The Lambda functions that people use: the console, which only reads, and the operator function, which changes jobs on request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,16 +22,16 @@ use crate::process::time_left::TimeLeft;
 use crate::process::{Failed, function};
 use crate::repair::operator;
 
-/// About as long as a person waits for a page.
+/// The time limit that a request assumes when it waits for the database. It is about as long as a person waits for a page.
 const PAGE_TIME: Duration = Duration::from_secs(15);
 
-/// Serves `routes` at a function's URL: the last line of a `main`.
+/// Serves `routes` over HTTP at a Lambda function URL. Call it as the last line of a `main`.
 pub async fn serve(routes: OpenApiRouter<PgPool>) -> Result<(), Failed> {
     let ((), _, postgres) = start(|_| ()).await?;
     serve_with(postgres, routes).await
 }
 
-/// Like [`serve`], for a `main` that has settings of its own.
+/// Like [`serve`], for a `main` that reads settings of its own and so has already created `postgres`.
 pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Result<(), Failed> {
     let db = postgres.pool().clone();
     let postgres = Arc::new(postgres);
@@ -40,11 +40,12 @@ pub async fn serve_with(postgres: Postgres, routes: OpenApiRouter<PgPool>) -> Re
     lambda_http::run(presented(routes, db)).await
 }
 
-/// Middleware that gets the database login. It runs before the check for locked tables, which on a cold start would otherwise
-/// connect without a login.
+/// Middleware that gives the pool its credentials, by reading the secret or signing an IAM token. It runs before the middleware
+/// that checks for locked tables, which on a cold start would otherwise connect without credentials.
 async fn log_in(State(postgres): State<Arc<Postgres>>, request: Request, next: Next) -> Response {
     match postgres.connectable().await {
-        // After a database error the login is known all the same, and `wait_until_ready` will wait out the outage.
+        // A database error comes only after the credentials were read, so the request can go on. The next middleware,
+        // `wait_until_ready`, retries during an outage.
         Ok(()) | Err(postgres::Error::Database(_)) => next.run(request).await,
         Err(error) => Problem::unavailable(&Chain(&error)).into_response(),
     }
@@ -59,12 +60,14 @@ async fn wait_until_ready(State(postgres): State<Arc<Postgres>>, request: Reques
     }
 }
 
-/// An operator function: handles people's requests to its URL, and the requests of tools that invoke it directly.
+/// Runs the Lambda function that carries out an operator's actions, such as redriving or cancelling jobs. It handles both HTTP
+/// requests to its URL and the JSON of tools that invoke it directly.
 ///
-/// With `TAILCAR_FUNCTION=api` it serves the pipeline's console instead, so that a stack needs no separate binary for that.
+/// With `TAILCAR_FUNCTION=api` it serves the pipeline's web console instead, so that a deployment needs no separate binary for
+/// that.
 pub async fn operator() -> Result<(), Failed> {
     if function::name().as_deref() == Some("api") {
-        // The pool needs two connections, because a search scans two parts of the table at once.
+        // The pool needs two connections, because the console's search for jobs scans two parts of the job table at once.
         let ((), _, postgres) = start_with(|()| 2, |_| ()).await?;
         return Box::pin(serve_with(postgres, routes().merge(home()))).await;
     }
@@ -87,8 +90,8 @@ pub async fn operator() -> Result<(), Failed> {
     events(&postgres, run).await
 }
 
-/// Marks the caller's name in `event` as unverified, for the audit log. In a stack without function URLs the caller writes the
-/// whole event, and so can give any name.
+/// Marks the caller's name in `event` as unverified, for the audit log. In a deployment without function URLs, AWS does not fill
+/// in that name: the caller writes the whole event, and so can give any name.
 fn mark_unverified(event: &mut Value) {
     for path in ["/who", "/requestContext/authorizer/iam/userArn"] {
         if let Some(Value::String(name)) = event.pointer_mut(path)

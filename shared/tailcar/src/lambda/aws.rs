@@ -38,7 +38,7 @@ pub fn defaults() -> ConfigLoader {
     aws_config::defaults(behavior).http_client(http::for_aws())
 }
 
-/// Loads the configuration for all clients from the environment. `AWS_ENDPOINT_URL` selects a local stack.
+/// Loads the configuration for all clients from the environment. `AWS_ENDPOINT_URL` points them at a local emulator of AWS.
 pub async fn load() -> SdkConfig {
     with_timeouts().load().await
 }
@@ -55,8 +55,8 @@ fn with_timeouts() -> ConfigLoader {
     defaults().timeout_config(timeouts()).retry_config(RetryConfig::standard().with_max_attempts(TRIES_MAX))
 }
 
-/// Removes all timeouts except the one for connecting. This is for a handler's own calls, which may take long, and which the SDK
-/// must not repeat just because they do.
+/// Removes all timeouts except the one for connecting. This is for the AWS calls that a user's job handler makes: they may take
+/// long, and the SDK must not abort and repeat them for that.
 pub(crate) fn without_call_timeouts(config: &SdkConfig) -> SdkConfig {
     config
         .to_builder()
@@ -64,7 +64,8 @@ pub(crate) fn without_call_timeouts(config: &SdkConfig) -> SdkConfig {
         .build()
 }
 
-/// Adds the timeouts that `config` does not set, for Tailcar's own calls within a handler.
+/// Adds Tailcar's default timeouts wherever `config` sets none. This is for the AWS calls that Tailcar itself makes during a
+/// handler.
 pub(crate) fn with_call_timeouts(config: &SdkConfig) -> SdkConfig {
     let set = config.timeout_config().map(TimeoutConfig::to_builder).unwrap_or_default();
     config.to_builder().timeout_config(set.take_unset_from(timeouts().into_builder()).build()).build()

@@ -1,4 +1,4 @@
-//! The bodies of a stack's Lambda functions, which both a `Pipeline` and the separate `main`s in `serve` run.
+//! The bodies of Tailcar's Lambda functions, which both a `Pipeline` and the separate `main`s in `serve` run.
 //!
 //! Each function first calls `start` or a variant of it, which reads the settings and creates the clients. It then handles
 //! invocations until its sandbox ends, in most cases through `events`.
@@ -33,8 +33,8 @@ use crate::repair::{janitor, reconciler};
 /// The function timeout that `events` assumes when it waits for the database, since it does not know the real timeout.
 const USUAL_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The first line of a `main`: starts logging, reads the database settings and whatever `read` adds, and
-/// creates the clients for AWS and PostgreSQL.
+/// Starts logging, reads the database settings and whatever `read` adds, and creates the clients for AWS and PostgreSQL. Call it
+/// as the first line of a Lambda function's `main`.
 pub async fn start<T>(read: impl FnOnce(&mut Reader) -> T) -> Result<(T, SdkConfig, Postgres), Failed> {
     start_with(|_| u32::MAX, read).await
 }
@@ -59,7 +59,7 @@ pub(super) async fn start_with<T>(
     Ok((settings, aws, postgres))
 }
 
-/// The last line of a `main`: runs `handle` on each event until the sandbox ends.
+/// Runs `handle` on each Lambda event, once the database is ready, until the sandbox ends. Call it as the last line of a `main`.
 pub async fn events<F>(postgres: &Postgres, handle: impl Fn(LambdaEvent<Value>) -> F) -> Result<(), Failed>
 where
     F: Future<Output = Result<Value, Failed>>,
@@ -91,7 +91,8 @@ pub(crate) async fn consumer<D: Dispatch>(
     Box::pin(consume(&postgres, &engine, settings.function_timeout)).await
 }
 
-/// Runs a consumer with an engine of your own: the last line of a `main`.
+/// Runs a consumer, the Lambda function that runs the jobs of one SQS queue, with an `Engine` that you have built yourself. Call
+/// it as the last line of a `main`, with the function's configured `timeout`.
 pub async fn consume<H: Dispatch, Q: Queue>(
     postgres: &Postgres,
     engine: &Engine<H, Q>,
@@ -114,8 +115,10 @@ pub async fn consume<H: Dispatch, Q: Queue>(
     lambda_runtime::run(service_fn(|event| Box::pin(consume(event)))).await
 }
 
-/// A dead-letter function: decides about messages in the dead-letter queues of the destinations of
-/// `job_types`, which must be those in `QUEUE_URLS`. Unfinished jobs get a new message.
+/// Runs the Lambda function that handles the messages in dead-letter queues: an unfinished job gets a new message, and the
+/// message of a finished job is deleted.
+///
+/// `QUEUE_URLS` must list the dead-letter queues of exactly the destinations of `job_types`.
 pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
     let read = |env: &mut Reader| env.queues("QUEUE_URLS", &destinations(job_types));
     let (queues, aws, postgres) = start_sequential(read).await?;
@@ -125,8 +128,10 @@ pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
     events(&postgres, decide).await
 }
 
-/// Runs a reconciler that calls `first` at the beginning of each invocation. If `first` fails, the invocation still reconciles,
-/// but then fails and publishes no heartbeat metric.
+/// Runs the reconciler, the scheduled Lambda function that has lost messages sent again. It calls `first` at the beginning of
+/// each invocation, for example to enqueue periodic jobs.
+///
+/// If `first` fails, the invocation still looks for lost messages, but then fails and publishes no heartbeat metric.
 pub(crate) async fn reconciler(
     first: impl AsyncFn(&PgPool) -> Result<(), crate::Error>,
 ) -> Result<(), Failed> {
@@ -141,7 +146,7 @@ pub(crate) async fn reconciler(
     scheduled(&postgres, "reconciler", timeout, run).await
 }
 
-/// A janitor: removes events and jobs whose retention is over.
+/// Runs the janitor, the scheduled Lambda function that removes old jobs and outbox events at the end of their retention.
 pub async fn janitor() -> Result<(), Failed> {
     let ((retention, timeout), _, postgres) =
         start_sequential(|env| (env.retention(), env.timeout())).await?;
@@ -149,7 +154,9 @@ pub async fn janitor() -> Result<(), Failed> {
     scheduled(&postgres, "janitor", timeout, run).await
 }
 
-/// A sweeper: deletes objects that nothing refers to, or audits the bucket when asked by `{"audit": {}}`.
+/// Runs the sweeper, the Lambda function that deletes the S3 objects which were uploaded for jobs but which nothing refers to.
+///
+/// For the event `{"audit": {}}` it audits the bucket instead.
 pub async fn sweeper() -> Result<(), Failed> {
     let read = |env: &mut Reader| {
         (env.text("ARTIFACT_BUCKET"), env.positive_seconds("SWEEP_GRACE_SECONDS"), env.timeout())
@@ -172,7 +179,8 @@ pub async fn sweeper() -> Result<(), Failed> {
     events(&postgres, run).await
 }
 
-/// A monitor that also publishes the pipeline's own gauges. It calls `own` in each invocation to read them.
+/// Runs the monitor, the Lambda function that publishes the metrics which the alarms watch. It calls `own` in each invocation,
+/// and publishes the metrics that this returns too.
 pub async fn monitor_with(
     job_types: &[JobType],
     own: impl AsyncFn(&PgPool) -> Result<Vec<Line>, crate::Error>,
@@ -200,8 +208,8 @@ async fn serve_monitor(
     events(&postgres, run).await
 }
 
-/// Serves a function that a schedule invokes. Each invocation calls `run`, and if that succeeds, publishes the heartbeat metric
-/// for `name` and returns the report.
+/// Serves a function that a schedule invokes. Each invocation calls `run`, and if that succeeds, returns its report and publishes
+/// the heartbeat metric for `name`, whose absence fires an alarm.
 async fn scheduled<R: Serialize, E: Error + 'static>(
     postgres: &Postgres,
     name: &'static str,

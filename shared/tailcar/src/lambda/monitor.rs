@@ -1,7 +1,8 @@
-//! The monitor publishes the gauges that the alarms watch. It does so once a minute, even for gauges that are zero.
+//! The monitor is the Lambda function that publishes the gauges which the alarms watch. It does so once a minute, even for gauges
+//! that are zero.
 //!
 //! The monitor only reads. If the depth of a dead-letter queue cannot be read, the other gauges are still published, but the run
-//! then fails and publishes no heartbeat. The caller may add gauges of its own.
+//! then fails and omits its heartbeat, the metric whose absence fires an alarm. The caller may add gauges of its own.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +26,9 @@ pub enum Error {
     Depth(String),
 }
 
-/// Reads all gauges, publishes them with a heartbeat, and returns the number of metric lines. `queues` has the dead-letter queue
-/// of each destination, and `own` has the caller's gauges.
+/// Reads the gauges that the alarms watch, publishes them with a heartbeat metric that shows the run has succeeded, and returns
+/// the number of metric lines. `queues` has the dead-letter queue of each destination, and `own` has further gauges from the
+/// caller.
 pub async fn run(db: &PgPool, queues: &BTreeMap<String, SqsQueue>, own: Vec<Line>) -> Result<usize, Error> {
     let (depths, unknown) = depths(queues).await;
     let gauges = Gauges::read(db, queues.keys().cloned().collect(), depths).await?;

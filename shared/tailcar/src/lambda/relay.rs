@@ -1,5 +1,7 @@
-//! Runs the relay as a Lambda function. A schedule invokes it, and with `Profile=on-demand` so do the messages in a queue of
-//! wake-ups.
+//! Runs the relay, which sends the outbox's events to SQS, as a Lambda function.
+//!
+//! A schedule invokes it. With the stack parameter `Profile=on-demand`, so do *wake-ups*: SQS messages that a process sends when
+//! it has written work for the relay.
 
 use std::collections::BTreeSet;
 
@@ -24,12 +26,13 @@ pub(crate) async fn serve(
     let read = |env: &mut Reader| {
         let timeout = env.timeout();
         let settings = adjust(Settings::read(env, &destinations(job_types), timeout));
-        // The on-demand mode only decides how long the relay stays. Without a linger time it exits as soon as nothing is due, so
-        // it does not need that mode.
+        // `linger` is how long an invocation keeps polling for events, and the on-demand mode only serves to end that polling
+        // when no work is expected. With a `linger` of zero the relay exits as soon as nothing is due, so it does not need that
+        // mode.
         let queue_url = env.optional(wake::VARIABLE).filter(|_| !settings.linger.is_zero());
         (timeout, settings, queue_url.map(|url| OnDemand::new(url, for_workers.iter().cloned().collect())))
     };
-    // The relay needs a connection for each lane, and one more to poll the outbox.
+    // The relay needs a connection for each queue that it sends to, and one more to poll the outbox.
     let connections =
         |(_, settings, _): &(_, Settings, _)| u32::try_from(settings.queues.len() + 1).unwrap_or(u32::MAX);
     let ((timeout, settings, on_demand), aws, postgres) = start_with(connections, read).await?;
@@ -38,7 +41,8 @@ pub(crate) async fn serve(
     let relay = Relay::new(postgres.pool().clone(), sqs, settings);
     let run = async |event: LambdaEvent<Value>| -> Result<Value, Failed> {
         let time_left = TimeLeft::of(&event.context, timeout);
-        // A database that is unavailable from the start has to count as the relay's error too.
+        // If the database is unavailable here, the relay's own code never runs. So the failure has to be added to the relay's
+        // error metric here.
         postgres.wait_until_ready(time_left).await.inspect_err(|_| relay::count_failure()).map_err(failed)?;
         let wake_ups = message_ids(&event.payload);
         let is_scheduled = on_demand.is_none() || wake_ups.is_empty();
@@ -48,8 +52,9 @@ pub(crate) async fn serve(
         };
         relay::count(&report);
         let report = serde_json::to_value(report.map_err(failed)?)?;
-        // Only a scheduled run publishes the heartbeat. The schedule makes up for lost wake-ups, so the alarm has to fire if it
-        // stops, even while wake-ups still invoke the relay.
+        // Only a scheduled run publishes the heartbeat metric, whose absence fires an alarm. The schedule is the fallback for a
+        // lost wake-up (the message that starts the relay on demand), so the alarm has to fire if the schedule stops, even while
+        // wake-ups still invoke the relay.
         if is_scheduled {
             metrics::heartbeat("relay");
         }
@@ -58,7 +63,8 @@ pub(crate) async fn serve(
     lambda_runtime::run(service_fn(|event| Box::pin(run(event)))).await
 }
 
-/// Returns the ids of the SQS messages in `event`. Their bodies are not read, so any message counts as a wake-up.
+/// Returns the ids of the SQS messages in `event`. Any message counts as a request to start the relay (a wake-up), so their
+/// bodies are not read.
 fn message_ids(event: &Value) -> Vec<String> {
     let records = event["Records"].as_array().into_iter().flatten();
     records.filter_map(|record| record["messageId"].as_str()).map(str::to_owned).collect()

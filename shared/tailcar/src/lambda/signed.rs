@@ -1,4 +1,4 @@
-//! An HTTP client that signs its requests with the caller's AWS credentials. It is used for the URLs of functions, and for AWS
+//! An HTTP client that signs its requests with the caller's AWS credentials. It is used for Lambda function URLs, and for AWS
 //! services that Tailcar calls too rarely to justify their SDK crates.
 
 use std::time::{Duration, SystemTime};
@@ -10,7 +10,7 @@ use aws_sigv4::http_request::{self, SignableBody, SignableRequest, SigningError,
 use aws_sigv4::sign::v4;
 use reqwest::Method;
 
-/// How long to wait for a response. No function of a stack may run longer than this.
+/// How long to wait for a response. No Lambda function may run longer than this.
 const ANSWER_WITHIN: Duration = Duration::from_mins(15);
 /// How long connecting may take. Without this limit, a missing network route would take minutes to cause an error.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ pub enum Error {
     Credentials(#[source] Option<CredentialsError>),
     #[error("the request cannot be signed")]
     Signing(#[from] SigningError),
-    /// The request may have been carried out nevertheless.
+    /// The HTTP request has failed or timed out. The server may have carried it out nevertheless.
     #[error("the address did not respond")]
     Http(#[from] reqwest::Error),
 }
@@ -29,7 +29,7 @@ pub enum Error {
 /// A request to one service.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
-    /// The service's name in signatures.
+    /// The name of the AWS service as Signature Version 4 needs it, such as `lambda`.
     pub service: &'a str,
     /// The path of the URL, including the leading `/`.
     pub path: &'a str,
@@ -47,8 +47,8 @@ pub struct Client {
 
 impl Client {
     pub fn new(config: &SdkConfig, endpoint: &str) -> Result<Self, Error> {
-        // Redirects are not followed, because a signature is valid for only one URL. If the request came from a browser, the
-        // browser follows the redirect itself.
+        // Redirects are not followed, because a signature is valid for only one URL. If this client forwards a browser's request,
+        // the browser gets the redirect and follows it itself.
         let http = super::http::client()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_WITHIN)

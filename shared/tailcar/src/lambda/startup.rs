@@ -1,4 +1,5 @@
-//! Reports that a consumer has failed to start, both as a metric for the alarm and in the database for the console.
+//! Reports that a consumer, the Lambda function that runs a queue's jobs, has failed to start. The report is both a metric for
+//! the alarm and a record in the database for the web console.
 //!
 //! A consumer that cannot start claims no job, so no attempt fails. Without this report, the only sign would be that its jobs
 //! grow old.
@@ -18,13 +19,15 @@ use crate::process::settings::{self, Reader};
 use crate::process::telemetry::{Chain, panic_message};
 use crate::process::{Failed, function};
 
-/// How long recording a failure in the database may take. It has to fit into the ten seconds that Lambda allows for its first try
-/// at starting a function.
+/// How long recording a failed start in the database may take. It has to fit into the ten seconds that Lambda allows for a
+/// function's first init phase.
 const REPORT_TIME: Duration = Duration::from_secs(5);
 
-/// Runs one step of a consumer's start, and reports if the step returns an error or panics.
+/// Runs one step of the start of a consumer function, such as creating its handlers. If the step returns an error or panics, that
+/// is published as a metric for the alarm and recorded in the database.
 ///
-/// It also reports a step that is still running shortly before `function_timeout`, when Lambda is about to end the process.
+/// A step that is still running shortly before `function_timeout`, when Lambda is about to end the process, is recorded in the
+/// database too.
 pub(super) async fn watch<T>(
     step: impl Future<Output = Result<T, Failed>>,
     function_timeout: Duration,
@@ -45,8 +48,8 @@ pub(super) async fn watch<T>(
     ended
 }
 
-/// Publishes the metric that fires the alarm at once. The metric goes to the log, so this works even if the database is
-/// unavailable.
+/// Publishes the metric `FailingDestinations`, so that a consumer function that cannot start fires the alarm at once. The metric
+/// goes to the log, so this works even if the database is unavailable.
 pub(super) fn count_failure() {
     Line::stack().count("FailingDestinations", 1).emit();
 }

@@ -1,8 +1,9 @@
-//! The janitor removes old rows: finished jobs with their events, sent integration events, copies of quarantined messages, and
-//! the rows of workers that are gone.
+//! The janitor removes old rows: finished jobs with their outbox events, sent integration events (messages for other services),
+//! the stored copies of unusable dead-letter messages, and the rows of worker processes that are gone.
 //!
-//! A job that is SUCCEEDED, DEAD(`STALE`) or dismissed is removed when it is so old that no message about it can still exist.
-//! Unfinished jobs, jobs with a NEW event, other dead jobs and artifacts stay.
+//! A job is removed when it is so old that no message about it can still exist, provided that it is SUCCEEDED, DEAD(`STALE`)
+//! because its input was replaced, or dismissed, which means that an operator has accepted it as dead. Unfinished jobs, jobs with
+//! an unsent event, other dead jobs and the rows of artifacts (objects in S3) stay.
 //!
 //! The event of a job that has succeeded is removed much sooner, once 10,000 newer jobs have succeeded, because the event would
 //! take more space than its job.
@@ -25,12 +26,13 @@ use crate::process::time_left::TimeLeft;
 /// How long to keep rows, and how many to remove at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// How long a job is kept after it has finished or was dismissed. This has to be longer than any message about the job can
-    /// live.
+    /// How long a job is kept after it has finished, or after an operator has dismissed it as dead. This has to be longer than
+    /// any message about the job can live, or a late message would find no job.
     pub age: Duration,
     /// The most rows that one statement removes.
     pub batch: i64,
-    /// The time that one round of statements may take. A run starts no further round when less time than this is left.
+    /// The time to allow for one round, which removes one batch of each kind of row. A run starts no further round when less time
+    /// than this is left.
     pub batch_time: Duration,
 }
 
@@ -39,7 +41,7 @@ pub struct Retention {
 pub struct JanitorReport {
     pub jobs: u64,
     pub events: u64,
-    /// Copies of quarantined messages.
+    /// The number of stored copies of dead-letter messages that matched no job.
     pub quarantined: u64,
     /// Whether the time ran out before all old rows were removed. The next run removes the rest.
     pub limit_reached: bool,
@@ -101,7 +103,8 @@ pub struct Removed {
     pub events: u64,
 }
 
-/// Removes at most `limit` jobs that finished or were dismissed longer than `age` ago, each with its events.
+/// Removes at most `limit` jobs, each with its outbox events, that finished longer than `age` ago. For a dead job that an
+/// operator has dismissed, the age counts from the dismissal.
 pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<Removed, Error> {
     let removed = sqlx::query!(
         r#"
@@ -117,8 +120,8 @@ pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> 
     Ok(Removed { jobs: unsigned(removed.jobs), events: unsigned(removed.events) })
 }
 
-/// Removes the sent events of the next `limit` jobs that have succeeded. The jobs themselves stay, so `jobs` in the result only
-/// says how many were examined.
+/// Saves space by removing the sent outbox events of the next `limit` jobs that have succeeded, continuing where the last call
+/// stopped. The jobs themselves stay, so `jobs` in the result only says how many were examined.
 async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Error> {
     let trimmed = sqlx::query!(
         r#"
@@ -133,11 +136,12 @@ async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Err
     Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
 }
 
-/// Removes the rows of workers that are gone, because the console's status reads every row of that table.
+/// Removes the rows of worker processes that are gone from `tailcar_worker`. That table has to stay small, because the web
+/// console reads all of it to show the status.
 ///
 /// A row is removed a week after its worker was last seen. Of the workers that have stopped or have been silent for an hour, only
 /// the latest 200 are kept even that long. The last worker of each destination always stays for the week, since the console's
-/// verdict names it.
+/// list of problems names it.
 async fn remove_workers(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -164,7 +168,8 @@ async fn remove_workers(db: impl PgExecutor<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Records when the janitor last caught up, so that the verdict can warn if it falls behind.
+/// If this run has removed all old rows (`has_caught_up`), records the current time, so that the console can warn when the
+/// cleanup has been behind for too long. The very first run records the time in any case.
 async fn note_run(db: impl PgExecutor<'_>, has_caught_up: bool) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -180,7 +185,8 @@ async fn note_run(db: impl PgExecutor<'_>, has_caught_up: bool) -> Result<(), Er
     Ok(())
 }
 
-/// Removes at most `limit` integration events that were sent longer than `age` ago.
+/// Removes at most `limit` integration events that were sent longer than `age` ago. These are outbox events without a job, whose
+/// messages are for other services.
 pub async fn remove_published(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<u64, Error> {
     let removed = sqlx::query!(
         r#"
@@ -206,7 +212,7 @@ pub async fn remove_published(db: impl PgExecutor<'_>, age: Duration, limit: i64
     Ok(removed.rows_affected())
 }
 
-/// Removes at most `limit` copies of messages that were last seen longer than `age` ago.
+/// Removes at most `limit` stored copies of unusable messages that were last seen in a dead-letter queue longer than `age` ago.
 pub async fn remove_quarantined(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<u64, Error> {
     let removed = sqlx::query!(
         r#"

@@ -1,12 +1,12 @@
-//! The reconciler finds unfinished jobs that no message will wake, and has their messages sent again.
+//! The reconciler finds unfinished jobs for which no SQS message will arrive any more, and has their messages sent again.
 //!
-//! A job is *lost* if it is not finished, its event of the current generation is PUBLISHED, and nothing has happened to it for a
-//! safe delay. Then its message was lost, purged or has expired, or a consumer has died. The reconciler *requeues* such a job: it
-//! makes the event NEW again, so that the relay sends it. The job's state does not change. If the first message still arrives,
-//! the rows of the job's transaction are nevertheless written only once.
+//! A job is *lost* if it is not finished, its current outbox event is PUBLISHED (marked as sent), and nothing has happened to it
+//! for `Pace::safe_delay` or longer. Then its message was lost, purged or has expired, or a consumer has died. The reconciler
+//! *requeues* such a job: it makes the event NEW again, so that the relay sends it. The job's state does not change. If the first
+//! message still arrives, the rows of the job's transaction are nevertheless written only once.
 //!
-//! The reconciler also writes an event again if somebody has deleted it, and restores a parked job's missing row in
-//! `tailcar_turn`.
+//! The reconciler also writes an event again if somebody has deleted it. And if a job that waits for a limit has lost its row in
+//! `tailcar_turn`, which holds its place in the line, the reconciler restores that row.
 //!
 //! A run goes through the unfinished jobs page by page until its time is up, and the next run in the same sandbox continues where
 //! it stopped. Several reconcilers may run at once.
@@ -26,25 +26,26 @@ use crate::fault::FaultPoint;
 use crate::job::message;
 use crate::process::time_left::TimeLeft;
 
-/// The time that one page may take. A run reads no further page when less time than this is left.
+/// The time to allow for examining one page of unfinished jobs. A run reads no further page when less time than this is left.
 const PAGE_TIME: Duration = Duration::from_secs(5);
-/// The number of full pages without a lost job after which `run_briefly` stops.
+/// `run_briefly` stops after it has read this many full pages of unfinished jobs in which no job had lost its message.
 const BRIEF_PAGES: usize = 3;
 
-/// What one run did.
+/// What one search for jobs with lost messages did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReconcilerReport {
-    /// The number of jobs whose event was made NEW again.
+    /// The number of jobs that were requeued: their outbox event was reset to NEW, so that their message is sent again.
     pub requeued: usize,
     pub by_destination: BTreeMap<String, usize>,
-    /// The most times that any of these jobs was requeued. It grows with the length of a consumer's outage.
+    /// The most times that any one of these jobs has had its message sent again. It grows as long as the jobs' consumer stays
+    /// down.
     pub requeue_count_max: i32,
     /// Whether the run stopped before it had read all unfinished jobs. The next run reads the rest.
     pub limit_reached: bool,
 }
 
-/// Requeues lost jobs for at most `time`, starting at the position in `from`. Afterwards `from` holds the position at which the
-/// next run should start.
+/// Searches the unfinished jobs for those whose message seems lost, and has their messages sent again. It works for at most
+/// `time`, starting at the position in `from`, and leaves there the position at which the next run should start.
 pub async fn run(
     db: &PgPool,
     pace: &Pace,
@@ -54,8 +55,8 @@ pub async fn run(
     run_for(usize::MAX, &BoundedPool::whole(db), pace, time, from).await
 }
 
-/// Like [`run`], but reads only a few pages unless it finds lost jobs. Workers and local runs use this, because they reconcile
-/// often.
+/// Like [`run`], but reads only a few pages of jobs unless it finds lost messages. Long-running workers and the single process
+/// for local development use this, because they run the search often.
 pub(crate) async fn run_briefly(
     db: &BoundedPool,
     pace: &Pace,
@@ -65,7 +66,8 @@ pub(crate) async fn run_briefly(
     run_for(BRIEF_PAGES, db, pace, time, from).await
 }
 
-/// Requeues lost jobs until all jobs are read, `time` runs out, or `pages` full pages have contained no lost job.
+/// Goes through the unfinished jobs page by page, and has lost messages sent again. It stops when all jobs are read, `time` runs
+/// out, or `pages` full pages have contained no job with a lost message.
 async fn run_for(
     mut pages: usize,
     db: &BoundedPool,
@@ -75,8 +77,9 @@ async fn run_for(
 ) -> Result<ReconcilerReport, crate::Error> {
     let mut report = ReconcilerReport::default();
     let saved = || from.lock().unwrap_or_else(PoisonError::into_inner);
-    // The position is saved after each page, so after an error the next run tries the same page again. But it is taken out
-    // here, so a run whose first page fails leaves the default. Otherwise a page that always fails would stop all repair.
+    // The position is saved after each page, so after an error the next run tries the same page again. But the saved position is
+    // cleared here, so if that page fails again, as the run's first, the run after it starts from the beginning. Otherwise a page
+    // that always fails would stop all repair.
     let mut next = Some(std::mem::take(&mut *saved()));
     while let Some(position) = &next {
         let reached = db.run(async |db| requeue(db, pace, position).await).await?;
@@ -118,16 +121,18 @@ impl ReconcilerReport {
     }
 }
 
-/// How long the reconciler waits before it requeues a job, and how many jobs it handles at once.
+/// How long the reconciler waits before it takes a job's message for lost and has it sent again (*requeues* the job), and how
+/// many jobs it handles at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// How long nothing must happen to a job before it is first requeued. The delay doubles with each requeue of the job.
+    /// How long nothing must happen to a job before its message is first taken for lost and sent again. The delay doubles with
+    /// each such requeue of the job.
     ///
     /// It has to be at least the queues' visibility timeout, or jobs that are being worked on would be requeued.
     pub safe_delay: Duration,
     /// The longest delay that the doubling of `safe_delay` can reach.
     pub longest_delay: Duration,
-    /// The size of a page: the most unfinished jobs that one statement reads, and the most that it requeues.
+    /// The size of a page: the most unfinished jobs that one statement reads, and the most whose messages it has sent again.
     ///
     /// The statement also reads any further jobs that were enqueued at the same time as the last one. With the default it takes
     /// less than a second, even if all jobs of the page are lost.
@@ -141,25 +146,26 @@ impl Default for Pace {
     }
 }
 
-/// A job whose event is NEW again.
+/// A job whose message was taken for lost, and whose outbox event has been reset to NEW so that the message is sent again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requeued {
     pub job_id: String,
     pub destination: String,
-    /// How often the job has been requeued in its current redrive generation, including this time.
+    /// How often the job has been requeued in this way since it was enqueued or last redriven, including this time.
     pub requeue_count: i32,
 }
 
-/// A position among the unfinished jobs, sorted by destination and age. The default is before the first one.
+/// How far the search for lost messages has come among the unfinished jobs, which are sorted by destination and age. The default
+/// is before the first job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     destination: String,
     enqueued_at: DateTime<Utc>,
     job_id: String,
-    /// The ids of jobs before this position that may be lost, but did not fit into their page.
+    /// The ids of jobs before this position whose messages may be lost, but for which their page had no room.
     ///
-    /// That happens when many jobs were enqueued at the same time. The next calls examine these jobs first, and `examined` counts
-    /// how many they have done.
+    /// That happens when many jobs were enqueued at the same time, since the index cannot resume among those. The next calls of
+    /// `requeue` examine these jobs first, and `examined` counts how many they have done.
     left_over: Arc<[String]>,
     examined: usize,
 }
@@ -171,7 +177,8 @@ pub struct Page {
     pub next: Option<Position>,
 }
 
-/// Reads one page of unfinished jobs after the position `after`, and requeues those that are lost.
+/// Reads one page of unfinished jobs after the position `after`, and requeues those whose message seems lost, because nothing has
+/// happened to them for too long. Requeuing resets a job's outbox event to NEW, so that its message is sent again.
 ///
 /// The statement skips locked rows, and checks its condition again on the rows that it locks. So reconcilers that run at the same
 /// time do not both requeue a job, and none of them waits or deadlocks.

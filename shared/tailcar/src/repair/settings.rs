@@ -1,4 +1,4 @@
-//! Settings of the reconciler and the janitor.
+//! Settings of the reconciler, which has lost messages sent again, and of the janitor, which removes old rows.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use super::reconciler::Pace;
 use crate::process::settings::Reader;
 
 impl Reader {
-    /// Reads `RECONCILER_DELAY_SECONDS`, which is how long nothing must happen to a job before the reconciler takes it for lost.
+    /// Reads `RECONCILER_DELAY_SECONDS`, which is how long nothing must happen to a job before its message is taken for lost and
+    /// sent again.
     pub fn pace(&mut self) -> Pace {
         let (_, safe_delay) = self.queue_times();
         let default = Pace::default();
@@ -15,7 +16,7 @@ impl Reader {
     }
 
     /// Reads `RETENTION_DAYS`, which is how long finished jobs are kept. That has to be longer than a message can live in its
-    /// queue and its dead-letter queue together.
+    /// queue and its dead-letter queue together, or a late message would find no job.
     pub fn retention(&mut self) -> Retention {
         let age = Duration::from_hours(24) * self.whole_or("RETENTION_DAYS", 35);
         let queue = self.positive_seconds("QUEUE_RETENTION_SECONDS");

@@ -1,5 +1,6 @@
-//! Makes the database schema a custom resource of CloudFormation. The migrator responds to every request, even after a failure,
-//! since CloudFormation would otherwise wait for an hour.
+//! Makes the database schema a custom resource of CloudFormation, so that a deploy invokes the migrator, the Lambda function that
+//! applies migrations. The migrator responds to every request, even after a failure, since CloudFormation would otherwise wait
+//! for an hour.
 //!
 //! The requests `Create` and `Update` both migrate. `Delete` does nothing, since the data outlives a stack. CloudFormation
 //! requests an update only when a property changes, so the template passes a property that changes with the code. When an update
@@ -20,7 +21,8 @@ use crate::process::time_left::TimeLeft;
 
 /// The resource's physical id. It is always the same, because CloudFormation would delete the old resource if the id changed.
 const PHYSICAL_ID: &str = "tailcar-schema";
-/// The most characters of the reason for a failure, since a whole response may have only 4,096 bytes.
+/// The most characters of a failure's reason that are sent to CloudFormation, which accepts only 4,096 bytes for the whole
+/// response.
 const REASON_MAX: usize = 1_000;
 /// How often to try sending the response.
 const TRIES: u32 = 3;
@@ -35,11 +37,11 @@ pub enum Error {
     /// The event has a `RequestType`, but lacks the fields that a response needs.
     #[error("the event is not a valid CloudFormation request")]
     Event(#[source] serde_json::Error),
-    /// The response would not go to CloudFormation. Without this check, whoever may invoke the migrator could make it send
-    /// requests inside the VPC.
+    /// The event's `ResponseURL` does not belong to CloudFormation. Without this check, whoever may invoke the migrator could
+    /// make it send requests to any address inside the VPC.
     #[error("the event's ResponseURL is not one of CloudFormation")]
     ForeignUrl,
-    /// Sending the response has failed. From a private subnet, it needs the gateway endpoint for S3.
+    /// Sending the response has failed. The response goes to a URL in S3, so a private subnet needs the gateway endpoint for S3.
     #[error("the response did not reach CloudFormation")]
     Answer(#[source] reqwest::Error),
 }
@@ -75,7 +77,7 @@ impl CloudFormationRequest {
         }
     }
 
-    /// Whether this deploy changes the database's name to one that `is_wrong`.
+    /// Whether the database name that this deploy sets fails the test `is_wrong`, while the previous name, if any, did not.
     ///
     /// A stack that already runs with such a name may keep it. That is why the check is made here: a rule in the template could
     /// not allow that exception.
@@ -93,7 +95,8 @@ impl CloudFormationRequest {
         } else if self.request_type == "Create" {
             Change::Create
         } else if old["Database"] != new["Database"] {
-            // The templates of releases that did not record their stack lack the property `ShareOutbox`.
+            // Releases that record their stack's id in the database also have the property `ShareOutbox` in their template, so
+            // its absence reveals an older release.
             let keeps_record = [old, new].iter().all(|properties| properties.get("ShareOutbox").is_some());
             if keeps_record { Change::Database } else { Change::DatabaseAndRelease }
         } else if old["ShareOutbox"] == "true" {
@@ -133,11 +136,12 @@ fn is_cloudformation(url: &str) -> bool {
             .any(|place| place.starts_with("cloudformation-custom-resource-response"))
 }
 
-/// Carries out the request, sends the result to CloudFormation and returns it.
+/// Runs the migrations that CloudFormation's `request` asks for, sends the success or failure to CloudFormation, and returns that
+/// response. A `Delete` succeeds without any work.
 ///
 /// # Errors
 ///
-/// [`Error::Answer`]: the invocation fails, and Lambda retries it.
+/// [`Error::Answer`] if the response could not be sent. The invocation then fails, and Lambda retries it.
 pub async fn answer(
     request: &CloudFormationRequest,
     migration: &Migration<'_>,
@@ -146,7 +150,10 @@ pub async fn answer(
     respond(request, carry_out(request, migration, time_left)).await
 }
 
-/// Like [`answer`], for a migrator that cannot migrate.
+/// Tells CloudFormation that `request` has failed for `reason`, without running any migration. This replaces [`answer`] when the
+/// function could not start, for example because a setting is wrong.
+///
+/// A `Delete` still succeeds, so that the stack can be removed.
 pub async fn refuse(request: &CloudFormationRequest, reason: &str) -> Result<Value, Error> {
     respond(request, async { Err(reason.to_owned()) }).await
 }
@@ -167,11 +174,13 @@ async fn carry_out(
     migration: &Migration<'_>,
     time_left: TimeLeft,
 ) -> Result<Value, String> {
-    // With an empty name, the migrator would use whichever database the secret names.
+    // With an empty `DatabaseName`, the migrations would run in whichever database the login's secret names, which may not be the
+    // one in which the user's service enqueues.
     if migration.plan.tables == Tables::OwnSchema && request.has_new_name(|name| name.trim().is_empty()) {
         return Err(NO_NAME.to_owned());
     }
-    // The stack's outputs show the database's name, so they would reveal the password in such a URL.
+    // Somebody has given a whole database URL as the name. The stack's outputs show that name, so they would reveal the URL's
+    // password.
     if request.has_new_name(|name| name.contains("://")) {
         return Err(URL_AS_NAME.to_owned());
     }

@@ -1,11 +1,12 @@
-//! Lets handlers use the service's tables, in a cluster that the stack has created.
+//! Lets job handlers use the tables of the user's service, if the CloudFormation stack has created the Aurora cluster itself.
 //!
 //! In such a cluster the functions always log in as their own database users, and nobody could have granted those users any
 //! permissions before the deploy.
 
 use sqlx::PgPool;
 
-/// Lets the consumer's role use all schemas, sequences and tables that the current user creates from now on.
+/// Lets the consumer's database role, with which job handlers run, use all schemas, sequences and tables that the current user
+/// creates from now on.
 ///
 /// The outbox's migrations revoke default privileges from their own tables, so the consumer gains no permissions on those.
 pub async fn grant_to_consumer(db: &PgPool) -> Result<(), crate::Error> {

@@ -1,4 +1,5 @@
-//! Tries the other functions' login, so that a deploy fails instead of leaving them unable to work.
+//! Lets the migrator test the database login that the stack's other Lambda functions will use. A wrong login then fails the
+//! deploy, instead of leaving those functions unable to work.
 
 use aws_config::SdkConfig;
 use sqlx::postgres::PgConnectOptions;
@@ -9,20 +10,21 @@ use crate::lambda::postgres::{Error, Postgres};
 pub struct FunctionLogin {
     /// The migrator's own database settings. Those of the other functions differ from them only by `secret` and `pooler`.
     pub settings: Database,
-    /// The ARN of the other functions' secret, or `None` if they log in by IAM.
+    /// The ARN of the secret that holds the other functions' database login, or `None` if they log in by IAM.
     pub secret: Option<String>,
     pub pooler: Option<String>,
     pub aws: SdkConfig,
 }
 
 impl FunctionLogin {
-    /// Logs in and checks the schema, as one of the other functions would. Nothing is cached between calls, since somebody may
-    /// correct the secret before the next deploy.
+    /// Logs in and checks the schema, as one of the stack's other Lambda functions would. Nothing is cached between calls, since
+    /// somebody may correct the secret before the next deploy.
     pub async fn check(&self, owner: &PgConnectOptions, role_prefix: &str) -> Result<(), Error> {
         let settings = Database { access: self.access(owner, role_prefix), ..self.settings.clone() };
         let function = Postgres::new(&settings, &self.aws)?;
-        // With a pooler, the login is only fetched and not tried. The pooler can allow connections from the stack's security
-        // group only after the first deploy has created that group.
+        // If the functions connect through a connection pooler, their credentials are only fetched and not tried. The pooler may
+        // still be unreachable: it can allow connections from the stack's security group only after the first deploy has created
+        // that group.
         let checked =
             if self.pooler.is_some() { function.connectable().await } else { function.ready().await };
         function.pool().close().await;
@@ -35,8 +37,8 @@ impl FunctionLogin {
                 Access::Secret { arn, host: self.pooler.clone().or(host), port, name }
             }
             (Some(_), access) => access,
-            // Only the monitor's login is tried. It stands for all logins, since they are created together, and it cannot write
-            // anything.
+            // With IAM the functions have several database users, but only that of the monitor function is tried. It stands for
+            // all of them, since they are created together, and it cannot write anything.
             (None, _) => Access::Iam {
                 user: format!("{role_prefix}monitor_login"),
                 host: owner.get_host().to_owned(),

@@ -1,4 +1,5 @@
-//! One run of the migrator function. A panic or a timeout is reported like any other error.
+//! One run of the migrator, the Lambda function that brings the database schema up to date. A panic or a timeout is reported like
+//! any other error.
 
 use std::cell::Cell;
 use std::panic::AssertUnwindSafe;
@@ -21,18 +22,20 @@ const TIME_TO_REPORT: Duration = Duration::from_secs(5);
 /// How long a deploy retries transient errors. A paused database takes time to wake up, and a new permission or security group
 /// rule takes time to have an effect.
 const RETRY_FOR: Duration = Duration::from_mins(2);
-/// Replaces `RETRY_FOR` if the stack has created the cluster. A new cluster can be reported as available before its writer is,
-/// and a failed deploy would delete the cluster.
+/// Replaces `RETRY_FOR` if the CloudFormation stack has created the Aurora cluster itself. A new cluster can be reported as
+/// available before its writer instance is, and the rollback of a failed deploy would delete the cluster.
 const RETRY_CLUSTER_FOR: Duration = Duration::from_mins(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The time that has to be left for another attempt. With less, the attempt would report a timeout instead of its real error.
+/// A failed migration is retried only if this much of the invocation is left. With less, the retry would report a timeout instead
+/// of its real error.
 const ATTEMPT: Duration = Duration::from_secs(30);
 const CREATED: &str = "did not exist, so the migrator created it";
 const ABORTS: &str = "a job that panics ends its whole batch: set panic = \"unwind\" in [profile.release]";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The other functions would not start with this configuration, or would take the jobs of another stack.
+    /// The deploy is refused, because the stack's other Lambda functions would not start with this configuration, or would take
+    /// the jobs of another stack that uses the same database.
     #[error("the configuration cannot be used")]
     Configuration { source: crate::Failed, is_temporary: bool },
     #[error("the template does not fit the code: {0}. Run `tailcar init`, then build and deploy again")]
@@ -53,7 +56,8 @@ pub enum Error {
     OtherPipeline,
     #[error("the migrator panicked")]
     Panicked,
-    /// Invoke the migrator again, with a longer timeout if necessary. An index that is being built keeps building meanwhile.
+    /// The invocation has run out of time. Invoke the migrator again, with a longer timeout if necessary. An index that is being
+    /// built keeps building meanwhile.
     #[error("the migrations take longer than this function may run")]
     OutOfTime,
 }
@@ -84,22 +88,23 @@ impl Error {
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Migrated {
-    /// Migrations that this run applied, oldest first.
+    /// Tailcar's migrations that this run applied, oldest first.
     pub applied: Vec<String>,
     /// The highest number of an applied migration. A newer release may have applied some that this one does not know.
     pub version: i64,
     /// Warnings that a person should read.
     pub warnings: Vec<String>,
-    /// The pipeline's own migrations that this run applied.
+    /// The migrations of the user's own tables that this run applied.
     pub own: Vec<String>,
-    /// What the names of the installation's roles begin with.
+    /// The prefix that the names of this outbox's database roles share.
     pub role_prefix: String,
-    /// The database's name and address, and whether the migrator had to create it. That is the only sign of a misspelt name.
+    /// The database's name and address, with a remark if the migrator had to create it. A misspelt name causes no error but a new
+    /// database, so that remark is the only sign of one.
     pub database: String,
 }
 
 impl Migrated {
-    /// Returns the response to a direct invocation of the migrator.
+    /// Returns the result as JSON, for a caller that has invoked the migrator function directly and not through CloudFormation.
     pub fn to_json(&self) -> Value {
         let hash = migrate::schema_hash();
         json!({
@@ -109,18 +114,21 @@ impl Migrated {
     }
 }
 
-/// Updates the schema, and creates the login users if `logins` is set.
+/// Brings the database schema up to date. If `logins` is set, it also creates the database users with which the other Lambda
+/// functions log in by IAM.
 pub struct Migration<'a> {
     pub database: Postgres,
     pub plan: Plan<'a>,
-    /// The template's JSON of [`Needs`](super::Needs).
+    /// The [`Needs`](super::Needs) from which the CloudFormation template was generated, as JSON. A deploy compares them with the
+    /// needs of the code.
     pub template: Option<String>,
     pub logins: bool,
-    /// The login to try in a deploy, if the other functions do not use the migrator's.
+    /// The database login of the other Lambda functions, which a deploy tests, or `None` if they use the same login as the
+    /// migrator.
     pub function_login: Option<FunctionLogin>,
     /// In a VPC, the database port that the stack's security groups open.
     pub open_port: Option<u16>,
-    /// Whether the stack has created the database's server.
+    /// Whether the CloudFormation stack has created the database's Aurora cluster, instead of using an existing server.
     pub is_stacks_cluster: bool,
     /// Whether an attempt at the current request has created the database. It is kept here, because a later attempt would only
     /// see that the database exists.
@@ -130,8 +138,9 @@ pub struct Migration<'a> {
 impl Migration<'_> {
     /// Migrates as part of a deploy.
     ///
-    /// Unlike `run`, it also checks the template, the configuration, that no other stack runs the outbox, and the functions'
-    /// login. It retries transient errors for some minutes.
+    /// Unlike `run`, it also checks that the template fits the code, that the configuration is usable, that no other
+    /// CloudFormation stack runs the jobs of this database, and that the other Lambda functions can log in. It retries transient
+    /// errors for some minutes.
     pub async fn run_in_deploy(&self, stack: Stack<'_>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.has_created.set(false);
         let begun = Instant::now();
@@ -170,7 +179,7 @@ impl Migration<'_> {
         Ok(migrated)
     }
 
-    /// Turns a connection timeout into `PortClosed` if the database's port is not the one that the stack opens.
+    /// Turns a connection timeout into `PortClosed` if the database's port is not the one that the stack's security groups open.
     ///
     /// The ports are not compared in advance, because somebody may have opened the database's port by hand.
     fn explain(&self, error: Error) -> Error {
@@ -189,7 +198,8 @@ impl Migration<'_> {
         self.attempt(None, time_left).await
     }
 
-    /// Returns a notice for a person if the last request has created the database.
+    /// Returns a notice for a person if the last call of `run` or `run_in_deploy` had to create the database, which may mean that
+    /// its name is misspelt.
     pub fn creation(&self) -> Option<String> {
         self.has_created.get().then(|| format!("the database {} {CREATED}", self.address()))
     }
@@ -210,7 +220,8 @@ impl Migration<'_> {
     async fn migrate(&self, stack: Option<Stack<'_>>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.database.connectable().await?;
         let db = self.database.pool();
-        // A cluster that the stack has just created has no database yet, so that is no sign of a misspelt name.
+        // Having to create the database suggests a misspelt name, so warn of it. The exception is a cluster that the stack has
+        // created itself, which begins without the database.
         if migrate::create_database(db).await? && !self.is_stacks_cluster {
             warn!("the database {} {CREATED}", self.address());
             self.has_created.set(true);

@@ -1,7 +1,9 @@
-//! The migrator function, which a deploy runs before it updates any other function.
+//! The migrator: the Lambda function that brings the database schema up to date. A deploy runs it before it updates any other
+//! function.
 //!
-//! The migrator fails the deploy, and gives the reason, if it cannot start, the template does not fit the code, another stack
-//! runs the outbox, the schema cannot be brought up to date, or the other functions could not log in.
+//! The migrator fails the deploy, and gives the reason, if it cannot start, the CloudFormation template does not fit the code,
+//! another stack already runs the jobs of this database, the schema cannot be brought up to date, or the other functions could
+//! not log in.
 //!
 //! `custom_resource` reads CloudFormation's request and sends the response, and `migration` does the work in between. It uses
 //! `needs` to check the template, `ownership` to check for another stack, and `function_login` to try the other functions' login.
@@ -33,32 +35,35 @@ use crate::process::settings::{Reader, environment};
 use crate::process::telemetry::{self, Chain, failed};
 use crate::process::time_left::TimeLeft;
 
-/// The error for a `PoolerHost` that is a URL. A deploy does not connect to the pooler, so no other check would find this
-/// mistake.
+/// The error for a URL in the stack parameter `PoolerHost`, which should be the host name of a connection pooler. A deploy does
+/// not connect to the pooler, so no other check would find this mistake.
 const URL_AS_POOLER: &str =
     "PoolerHost is a URL: give only the host, and change the password if the URL has one";
 
-/// What differs between the migrators of pipelines.
+/// What the migrator function has to install and check for one particular pipeline, that is, for one program of job handlers.
 pub struct Plan<'a> {
     pub tables: Tables,
-    /// The pipeline's own migrations.
+    /// The migrations of the user's own tables, which run after Tailcar's.
     pub own: Option<&'a Migrator>,
-    /// What the code needs, to be compared with the template's `TAILCAR_PIPELINE`.
+    /// The queues and other resources that the code needs. A deploy compares them with those that the CloudFormation template
+    /// provides, which it lists in the variable `TAILCAR_PIPELINE`.
     pub needs: Option<Needs>,
     /// The job types and limits that a `Pipeline` declares. The migrator adds those that the database lacks.
     pub declarations: Declarations,
-    /// A further check of the pipeline's own. It runs before the migrations, and its error fails the deploy.
+    /// A further check that the pipeline supplies. It runs before the migrations, and its error fails the deploy.
     pub check: Option<fn() -> Check>,
 }
 
 pub type Check = LocalBoxFuture<'static, Result<(), Error>>;
 
-/// Where the migrator creates the tables of a new outbox.
+/// Where the migrator creates the tables of a new outbox: in a schema of their own, or in the first schema of the search path,
+/// which they then share with the user's tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tables {
     OwnSchema,
     Shared,
-    /// Like `Shared`, but an existing outbox that lacks the market's tables is refused.
+    /// Like `Shared`, for the market-data pipeline that is bundled with Tailcar. An existing outbox that lacks that pipeline's
+    /// tables is refused.
     Market,
 }
 
@@ -68,8 +73,8 @@ impl Plan<'_> {
     }
 }
 
-/// Serves CloudFormation's requests. Any other event counts as a direct invocation, which migrates without the checks of a
-/// deploy.
+/// Runs the migrator function, which migrates the database whenever CloudFormation asks for it in a deploy. Any other event
+/// counts as a direct invocation, which migrates without a deploy's checks of the template, the configuration and the logins.
 pub async fn serve(plan: Plan<'_>) -> Result<(), Failed> {
     let (migration, timeout) = match Box::pin(start(plan)).await {
         Ok(started) => started,
@@ -87,7 +92,7 @@ pub async fn serve(plan: Plan<'_>) -> Result<(), Failed> {
     lambda_runtime::run(service_fn(|event| Box::pin(handle(event)))).await
 }
 
-/// Responds to each request with the reason why the migrator cannot start.
+/// Keeps the migrator function running after its start has failed with `cause`, and responds to each request with that error.
 ///
 /// If the migrator exited instead, a deploy would wait for its response until it timed out, and the rollback would delete the
 /// only log that has the cause.

@@ -1,5 +1,5 @@
-//! What a pipeline needs of its stack. `tailcar init` makes a template from these needs, and a deploy checks that the template
-//! still fits the code.
+//! The AWS resources, such as queues, that a pipeline's code needs in its CloudFormation stack. `tailcar init` makes a template
+//! from these needs, and a deploy checks that the template still fits the code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::JobType;
 
-/// The lowest and the highest `maxReceiveCount` of a queue. The lowest leaves room for deliveries that do not count as attempts,
-/// and the highest is the limit of SQS.
+/// The range within which a queue's `maxReceiveCount` is chosen. The minimum leaves room for deliveries that use up none of a
+/// job's attempts, and the maximum is the limit of SQS.
 const RECEIVES: (i32, i32) = (20, 1_000);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct Needs {
 pub struct Destination {
     /// The queue's `maxReceiveCount`.
     max_receives: i32,
-    /// Whether workers run the destination's jobs, so that it has no consumer function.
+    /// Whether long-running worker processes run the jobs of this queue, so that it needs no Lambda function as its consumer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub for_workers: bool,
 }

@@ -1,9 +1,10 @@
-//! Makes sure that only one stack runs an outbox. A second stack would run the jobs of the first, and give up on those that it
-//! does not know.
+//! Makes sure that only one CloudFormation stack runs the jobs of an outbox, which is Tailcar's tables in one database. A second
+//! stack would run the jobs of the first, and give up on those whose type it does not know.
 //!
 //! Each deploy records its stack in the database. That record alone cannot show whether another stack still runs the outbox,
-//! since deleting a stack does not update the record, and a restored copy of the database contains it too. So a stack that is new
-//! to an outbox waits until no relay has run for five minutes, and is refused if a relay runs meanwhile.
+//! since deleting a stack does not update the record, and a restored copy of the database contains it too. The sign of a live
+//! stack is its relay, the function that runs each minute to send the outbox's messages to SQS. So a stack that is new to an
+//! outbox waits until no relay has run for five minutes, and is refused if a relay runs meanwhile.
 
 use std::time::Duration;
 
@@ -15,28 +16,32 @@ use crate::database::runner::stacks::{self, Record, Replaced};
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// A stack whose relay has missed five scheduled runs is taken to be gone.
+/// How long no relay may have used the database before another stack is taken to be gone. A live stack runs its relay, the
+/// function that sends messages to SQS, every minute.
 const SILENCE: Duration = Duration::from_mins(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The time that has to be left of the invocation after the wait, for the migrations.
+/// The time that is reserved for the migrations. The migrator waits for another stack to fall silent only if this much of its
+/// invocation will be left afterwards.
 const TIME_TO_MIGRATE: Duration = Duration::from_secs(30);
-/// The most tries at recording a stack. A try fails only if another deploy has recorded its own stack meanwhile.
+/// The most tries at writing this stack's id to the database. A try fails only if another deploy has written its own stack's id
+/// meanwhile.
 const CONFLICTS_MAX: usize = 10;
 const CONTENDED: &str =
     "this stack could not be recorded in the outbox: deploy again when no other deploy uses this database";
-/// Stands in for the id of a stack whose migrator kept no record.
+/// Stands in for the id of a stack that uses the database, but whose release was too old to record its id there.
 const UNRECORDED: &str = "a stack of an earlier release";
 
-/// What a deploy does to its stack.
+/// What a deploy does to its CloudFormation stack. This decides whether the deploy has to check that no other stack uses the same
+/// database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Create,
     /// An update of the stack's database parameters, or the rollback of such an update. The new parameters may still lead to the
     /// same database.
     Database,
-    /// Like `Database`, but together with an upgrade from a release that did not record its stack.
+    /// Like `Database`, but together with an upgrade from a release that did not yet record its stack's id in the database.
     DatabaseAndRelease,
-    /// Any deploy with `ShareOutbox: true`.
+    /// Any deploy with `ShareOutbox: true`, the template's setting that lets several stacks use one outbox on purpose.
     Share,
     /// The update that turns `ShareOutbox` off, and so says that the other stacks are gone.
     StopSharing,
@@ -51,8 +56,8 @@ pub struct Stack<'a> {
     pub change: Change,
 }
 
-/// A stack's permission to use the outbox. It is valid as long as the recorded stack ids are still `old`, and `record` replaces
-/// them with `new`.
+/// The result of a passed check that no other stack uses the outbox. `old` has the stack ids that the database listed at the
+/// check, and `record` replaces them with `new`, provided that they have not changed since.
 #[derive(Debug)]
 pub struct Admission<'a> {
     stack: Stack<'a>,
@@ -61,8 +66,10 @@ pub struct Admission<'a> {
 }
 
 impl<'a> Stack<'a> {
-    /// Checks that this stack may use the outbox, which can take five minutes, and fails if another stack runs it. The check
-    /// writes nothing, and holds no lock while it waits.
+    /// Checks that no other CloudFormation stack runs the jobs of this database, and fails if one does. The check can take five
+    /// minutes, since it may have to watch for that stack's activity.
+    ///
+    /// It writes nothing, and holds no lock while it waits.
     pub async fn admit(self, db: &PgPool, time_left: TimeLeft) -> Result<Admission<'a>, Error> {
         let mut record = stacks::read(db).await?;
         let is_recorded = record.stacks.iter().any(|id| id == self.id);
@@ -72,7 +79,8 @@ impl<'a> Stack<'a> {
             }
             Change::Share | Change::Other => record.stacks.clone(),
             Change::Database | Change::DatabaseAndRelease if is_recorded => record.stacks.clone(),
-            // The earlier release did not record this stack, so a running relay may be its own, and is no reason to refuse it.
+            // This stack's earlier release did not record its id. So any activity in the database may come from this very stack,
+            // and is no reason to refuse it.
             Change::DatabaseAndRelease if record.stacks.is_empty() => Vec::new(),
             Change::StopSharing => Vec::new(),
             Change::Create | Change::Database | Change::DatabaseAndRelease => {
@@ -88,16 +96,19 @@ impl<'a> Stack<'a> {
         Ok(Admission { stack: self, old: record.stacks, new })
     }
 
-    /// Whether there are recorded stacks, and all have this stack's name, account and region. CloudFormation reuses a name there
-    /// only after a deletion, so such stacks are certainly gone.
+    /// Whether `ids` is not empty, and all of them have this stack's name, account and region. Within an account and region,
+    /// CloudFormation reuses a name only after a deletion, so such stacks are certainly gone.
     fn has_name_of_all(self, ids: &[String]) -> bool {
         !ids.is_empty() && ids.iter().all(|id| describe(id) == describe(self.id))
     }
 }
 
 impl Admission<'_> {
-    /// Records the stack in the database, which has to have this release's schema by now. If two stacks were admitted at the same
-    /// time, the second finds that the record has changed, and is checked again.
+    /// Writes the stack's id to the database's list of the stacks that use it. The database has to have this release's schema by
+    /// now.
+    ///
+    /// If two new stacks have passed the check for other stacks at the same time, the second finds that the list has changed, and
+    /// is checked again.
     pub async fn record(mut self, db: &PgPool, time_left: TimeLeft) -> Result<(), Error> {
         for _ in 0..CONFLICTS_MAX {
             match stacks::replace(db, &self.old, &self.new).await? {
@@ -109,8 +120,11 @@ impl Admission<'_> {
     }
 }
 
-/// Waits until no relay has run for five minutes, and returns the record as it was at the end of the wait. Fails if a relay runs
-/// meanwhile, or if the invocation has too little time left for the wait.
+/// Waits until no relay has used the database for five minutes, which shows that no other stack is alive: a stack runs its relay,
+/// the function that sends messages to SQS, every minute.
+///
+/// Returns the record as it was at the end of the wait. Fails if a relay runs meanwhile, or if the invocation has too little time
+/// left for the wait.
 async fn wait_for_silence(db: &PgPool, mut record: Record, time_left: TimeLeft) -> Result<Record, Error> {
     let can_wait = |time: Duration| !time.is_zero() && time_left.allows(time + TIME_TO_MIGRATE);
     let last_relay = record.relayed_at;
@@ -126,8 +140,8 @@ async fn wait_for_silence(db: &PgPool, mut record: Record, time_left: TimeLeft) 
                 format!("has just run the outbox in this database; if it is gone, try again in {seconds} s");
             return Err(refusal(&record, &finding));
         }
-        // A stack that has just been recorded is still being created, and has no relay yet. So if there is time, the wait also
-        // lasts until the record has been unchanged for five minutes.
+        // Another stack that has only just recorded its id is still being created, and its relay cannot have run yet. So if there
+        // is time, the wait also lasts until the list of stack ids has been unchanged for five minutes.
         if wait.is_zero() && !can_wait(until_silent(record.since_change)) {
             return Ok(record);
         }
@@ -146,7 +160,8 @@ fn until_silent(since: Option<Duration>) -> Duration {
 }
 
 fn refusal(record: &Record, finding: &str) -> Error {
-    // The newest three, so that the advice still fits into CloudFormation's event.
+    // Name only the newest three stacks, since the reason is cut short for CloudFormation and the advice at its end must still
+    // fit.
     let names: Vec<String> = record.stacks.iter().rev().take(3).map(|id| describe(id)).collect();
     let other = if names.is_empty() { UNRECORDED.to_owned() } else { names.join(" or ") };
     let reason = format!(

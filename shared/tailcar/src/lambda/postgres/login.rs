@@ -1,4 +1,5 @@
-//! Makes a database login from the settings, which give a URL, a secret, or a user for whom IAM tokens are signed.
+//! Makes a database login from the settings, which give a database URL, a secret in Secrets Manager, or a database user for whom
+//! IAM tokens are signed.
 
 use std::time::Duration;
 
@@ -37,8 +38,8 @@ impl Login {
         Ok(Self { access, aws: aws.clone(), options, signer: Signer::new(aws) })
     }
 
-    /// Reads the login of a process that is not one of a stack's functions. The login sets no session limits, since its
-    /// connections may belong to the user's service or go through a pooler.
+    /// Reads the database login from the environment, for a process other than Tailcar's Lambda functions. The login sets no
+    /// session limits such as `statement_timeout`, since its connections may belong to the user's service or go through a pooler.
     pub fn from_environment(aws: &SdkConfig) -> Result<Self, Failed> {
         let settings = settings::read(|env| {
             env.set_default("DATABASE_CONNECTIONS_MAX", "1");

@@ -1,5 +1,5 @@
-//! A function's connection to PostgreSQL: how it logs in, how it verifies the server, and whether the schema
-//! is new enough.
+//! A Lambda function's connection to PostgreSQL: how it logs in, how it verifies the server, and whether the schema is new
+//! enough.
 //!
 //! Nothing connects while a sandbox starts, so an unreachable database or secret fails an invocation instead of crashing Lambda's
 //! init phase. Before each event, [`Postgres::ready`] renews the login. It signs a new IAM token each time, which needs no
@@ -38,31 +38,33 @@ use crate::job::error::is_turned_away;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// How long reading a secret again may take. The old password is probably still right, so an event should not wait out an outage
-/// of Secrets Manager.
+/// How long the periodic re-read of the login's secret may take. The old password is probably still right, so an invocation
+/// should not wait out an outage of Secrets Manager.
 const SECRET_REFRESH_MAX: Duration = Duration::from_secs(2);
-/// How often to check whether a connection that is being returned to the pool has arrived.
+/// How often to check whether a connection is back in its pool. sqlx returns a dropped connection in the background.
 const RETURN_POLL: Duration = Duration::from_millis(5);
 const DISCONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// Why the function cannot work on an event. The invocation fails; the next one tries again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// `DATABASE_URL`, a secret's URL or the file of `DATABASE_TLS_ROOT` is wrong. A person has to correct it.
+    /// A setting is wrong, and a person has to correct it: `DATABASE_URL`, the database URL that is stored in the login's secret,
+    /// or the certificate file that `DATABASE_TLS_ROOT` names.
     #[error("the database settings cannot be used")]
     Settings(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// Secrets Manager is unreachable or refuses this function.
+    /// The secret with the database login could not be used: Secrets Manager is unreachable or refuses this function, or the
+    /// secret's content is not a usable login.
     #[error("the database's secret could not be read")]
     Secret(#[from] SecretError),
     /// No token for a login through IAM could be signed.
     #[error("the token for the database could not be signed")]
     Token(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// PostgreSQL is unreachable or refuses, or its schema is too old.
+    /// PostgreSQL is unreachable, refuses the connection, or has a schema that is too old for this release.
     #[error("the database is not ready")]
     Database(#[from] crate::Error),
 }
 
-/// A pool, and what is needed to open its connections at any time.
+/// A Lambda function's connection pool, together with the means to renew its password or IAM token.
 #[derive(Debug)]
 pub struct Postgres {
     pub(crate) pools: Pools,
@@ -79,7 +81,7 @@ impl Postgres {
     ///
     /// # Errors
     ///
-    /// [`Error::Settings`]: the function must not start.
+    /// [`Error::Settings`] if the database URL or the certificate file is unusable. The function must not start then.
     pub fn new(settings: &Database, aws: &SdkConfig) -> Result<Self, Error> {
         let login = Arc::new(Login::new(settings, aws)?);
         let pool = match settings.pooler {
@@ -105,8 +107,8 @@ impl Postgres {
         Ok(Self { is_cut_down, ..Self::new(&settings, aws)? })
     }
 
-    /// Returns the pool. Until [`Postgres::ready`] has been called, the pool may lack its login, so its connections may be
-    /// refused.
+    /// Returns the pool. Until [`Postgres::ready`] has been called, the pool may lack its password or IAM token, so its
+    /// connections may be refused.
     pub fn pool(&self) -> &PgPool {
         &self.pools.main
     }
@@ -126,7 +128,8 @@ impl Postgres {
         Ok(())
     }
 
-    /// Makes sure that connections can be opened, whatever the schema.
+    /// Gives the pool current credentials, by signing an IAM token or reading the secret if necessary. Unlike `ready`, it does
+    /// not check the schema.
     pub async fn connectable(&self) -> Result<(), Error> {
         match &self.login.access {
             Access::Url(_) => {}
@@ -136,7 +139,8 @@ impl Postgres {
         Ok(())
     }
 
-    /// Like [`Self::ready`], but retries during an outage or while a pooler is full, for up to a third of `time_left`.
+    /// Like [`Self::ready`], but retries during a database outage or while a connection pooler has no room for another client,
+    /// for up to a third of `time_left`.
     pub(crate) async fn wait_until_ready(&self, time_left: TimeLeft) -> Result<(), Error> {
         self.wait_until_free().await;
         let mut retries = Retries::before_work(time_left);
@@ -191,7 +195,8 @@ impl Postgres {
         }
         match self.pool().acquire().await {
             Err(error) if is_refused(&error) => self.read_secret().await,
-            // The password is right. The next statement reports any other error, such as a missing database.
+            // PostgreSQL has not refused the password, so the secret need not be read again. The next statement reports any other
+            // error, such as a missing database.
             Err(sqlx::Error::Database(_)) | Ok(_) => Ok(()),
             Err(error) => Err(Error::Database(error.into())),
         }

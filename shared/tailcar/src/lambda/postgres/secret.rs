@@ -13,15 +13,15 @@ use crate::fault::FaultPoint;
 /// Why the secret could not be used. The error quotes nothing of the secret's content.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    /// The secret is missing or forbidden, or the service cannot be reached.
+    /// The secret does not exist, this function may not read it, or Secrets Manager cannot be reached.
     #[error("Secrets Manager did not return {0}")]
     Refused(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The secret is neither a URL nor in the format of RDS.
+    /// The secret's content is neither a database URL nor JSON in the format that RDS uses for its secrets.
     #[error(
         "{0} is neither a postgres:// URL nor JSON with the strings username and password, or its port is not a number from 1 to 65535"
     )]
     Shape(String),
-    /// The secret has only a login, and `DATABASE_HOST` is not set.
+    /// The secret has a user and a password but no host, and `DATABASE_HOST` is not set either.
     #[error("neither {0} nor DATABASE_HOST says where the database is")]
     NoHost(String),
 }
@@ -41,8 +41,10 @@ pub(super) struct Secret {
     pub sslrootcert: Option<String>,
 }
 
-/// Reads the secret that `access` names, and adds its values to `options`. A host, port or database name from the environment
-/// overrides the secret's, except that a URL which names another database is an error.
+/// Reads the secret that `access` names from Secrets Manager, and adds the login in it to `options`.
+///
+/// A host, port or database name in `access` overrides the secret's. But if the secret holds a database URL, a different database
+/// name in that URL is an error.
 pub(super) async fn read(
     aws: &SdkConfig,
     access: &Access,

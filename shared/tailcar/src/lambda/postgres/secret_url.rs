@@ -8,8 +8,8 @@ use url::Url;
 
 use super::secret::Secret;
 
-/// The query parameters that are refused. Other unknown parameters are ignored, but ignoring one of these would lead to another
-/// server, login or schema than the user's service gets from the same URL.
+/// The query parameters that a database URL in a secret must not have. Tailcar ignores other parameters that it does not support.
+/// But if it ignored one of these, it would use another server, login or schema than the user's service gets from the same URL.
 const UNSUPPORTED: [&str; 9] =
     ["host", "hostaddr", "port", "dbname", "user", "password", "options", "sslcert", "sslkey"];
 const MALFORMED: &str = "is not of the form postgres://user:password@host:port/database; \

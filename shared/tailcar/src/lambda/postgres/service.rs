@@ -1,4 +1,4 @@
-//! A connection pool for the user's own service, which logs in as a stack's functions do.
+//! A connection pool for the user's own service, which logs in as Tailcar's Lambda functions do.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::process::Failed;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Connects a pool whose login stays valid: it signs IAM tokens, and follows a secret's rotation.
+/// Connects a pool whose login stays valid: it signs new IAM tokens, and picks up the new password after a secret in Secrets
+/// Manager is rotated.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), tailcar::Failed> {
@@ -24,9 +25,9 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 ///
-/// The login comes from the same environment variables that a stack's functions read: `DATABASE_URL`, or else
-/// `DATABASE_SECRET_ARN`, or `DATABASE_IAM_USER` with `DATABASE_HOST` and `DATABASE_NAME`. The pool changes no session
-/// settings, so it suits your own statements and a [`Worker`](crate::Worker) alike.
+/// The login comes from the same environment variables that Tailcar's Lambda functions read: `DATABASE_URL`, or else
+/// `DATABASE_SECRET_ARN`, or `DATABASE_IAM_USER` with `DATABASE_HOST` and `DATABASE_NAME`. The pool changes no session settings,
+/// so it suits your own statements and a [`Worker`](crate::Worker) alike.
 ///
 /// A background task renews the login and keeps one connection ready, until you [close](PgPool::close) the pool.
 ///
@@ -49,8 +50,10 @@ pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
     Ok(db)
 }
 
-/// Opens a connection whenever the pool has no idle connection and is not full. The service's own statements do not report a
-/// failed login to the keeper, but `pool::acquire` does, and the keeper then renews the login.
+/// Opens a connection whenever the pool has no idle connection and is not full, so that an outdated password is noticed.
+///
+/// The `Keeper`, which renews the login, has to be told that a login has failed. `pool::acquire` tells it, whereas the service's
+/// own statements use the pool directly and do not.
 async fn notice_failures(db: &PgPool) -> Infallible {
     loop {
         sleep(WATCH_INTERVAL).await;

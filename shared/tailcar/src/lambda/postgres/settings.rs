@@ -12,11 +12,11 @@ const PORT: u16 = 5432;
 pub struct Database {
     /// Where the database is, and how to log in.
     pub access: Access,
-    /// `DATABASE_CONNECTIONS_MAX`; at least 1.
+    /// The most connections of the pool, from `DATABASE_CONNECTIONS_MAX`; at least 1.
     pub connections_max: u32,
-    /// `DATABASE_TLS`.
+    /// How the connection is encrypted, from `DATABASE_TLS`.
     pub tls: Tls,
-    /// `DATABASE_POOLER`.
+    /// Which kind of connection pooler is in front of the database, from `DATABASE_POOLER`.
     pub pooler: Pooler,
 }
 
@@ -25,8 +25,8 @@ pub struct Database {
 pub enum Access {
     /// `DATABASE_URL`. It contains a password, so it is never shown.
     Url(String),
-    /// `DATABASE_SECRET_ARN` names a secret that holds a URL, or JSON in the format of RDS. The fields here override the
-    /// secret's.
+    /// `DATABASE_SECRET_ARN` names a secret in Secrets Manager that holds a database URL, or JSON in the format of RDS. The host,
+    /// port and name here override those in the secret.
     Secret {
         /// `DATABASE_SECRET_ARN`.
         arn: String,
@@ -37,11 +37,11 @@ pub enum Access {
         /// `DATABASE_NAME`.
         name: Option<String>,
     },
-    /// `DATABASE_IAM_USER`: the function's role logs in as this user, without a password.
+    /// `DATABASE_IAM_USER`: the function logs in as this database user, with a token from its IAM role in place of a password.
     Iam {
         /// `DATABASE_IAM_USER`.
         user: String,
-        /// `DATABASE_HOST`. It must match the certificate and the token.
+        /// `DATABASE_HOST`. It must be the name in the server's certificate, and the IAM token is signed for it too.
         host: String,
         /// `DATABASE_PORT`, by default 5432.
         port: u16,
@@ -65,19 +65,19 @@ pub enum Tls {
     },
 }
 
-/// What is between the function and PostgreSQL.
+/// Which kind of connection pooler, if any, is between the function and PostgreSQL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pooler {
     /// No pooler, or one that keeps session settings.
     #[default]
     None,
-    /// A pooler that assigns a connection for each transaction, so no session settings are made.
+    /// A pooler that assigns a server connection for each transaction. Session settings would not last, so Tailcar makes none.
     Transaction,
 }
 
 impl Database {
-    /// Whether a connection sends its session limits as startup options. A transaction pooler refuses such options, and so may
-    /// the proxies and gateways of AWS that take IAM tokens.
+    /// Whether a connection sends its session limits, such as `statement_timeout`, as startup options. A transaction pooler
+    /// refuses such options, and so may the proxies and gateways of AWS that take IAM tokens.
     pub(crate) fn sends_startup_options(&self) -> bool {
         self.pooler == Pooler::None && !matches!(self.access, Access::Iam { .. })
     }

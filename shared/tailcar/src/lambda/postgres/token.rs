@@ -50,8 +50,10 @@ impl Signer {
         sign(self.credentials().await?, region.as_ref(), options)
     }
 
-    /// Fails if the AWS credentials have expired, to explain why RDS has refused a token. It asks STS, since RDS gives
-    /// no reason, and temporary credentials from the environment have no known expiry.
+    /// Fails if the AWS credentials have expired. It is called after RDS has refused an IAM token, to give a better error, since
+    /// RDS gives no reason.
+    ///
+    /// It has to ask STS, because temporary credentials from environment variables do not say when they expire.
     pub async fn require_unexpired(&self) -> Result<(), Failed> {
         let credentials = self.credentials().await?;
         if credentials.session_token().is_none() {

@@ -1,9 +1,10 @@
 //! The clients for SQS, one for each use.
 //!
-//! - `sender` sends the relay's messages.
-//! - `queue` hides messages for a consumer or the dead-letter function, and counts messages for the monitor.
-//! - `receiver` receives and deletes messages for a worker.
-//! - `waker` sends wake-ups to a relay that runs on demand.
+//! - `sender` sends the outbox's events, for the relay.
+//! - `queue` changes the visibility timeout of messages, for a consumer or the dead-letter function, and counts messages for the
+//!   monitor's gauges.
+//! - `receiver` receives and deletes messages for a worker, which runs jobs in a long-running process.
+//! - `waker` sends wake-ups, the messages that start a relay which runs only on demand.
 
 mod queue;
 pub(crate) mod receiver;
@@ -17,8 +18,8 @@ use url::Url;
 
 pub use self::queue::SqsQueue;
 
-/// Returns the configuration for a client of the queue at `url`, in that queue's region. A process outside the stack may be
-/// configured for another region.
+/// Returns the configuration for a client of the queue at `url`, in that queue's region. The calling process, such as the user's
+/// service, may be configured for another region.
 fn config_for(aws: &SdkConfig, url: &str) -> Result<aws_sdk_sqs::config::Builder, String> {
     let parsed = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let parsed = parsed

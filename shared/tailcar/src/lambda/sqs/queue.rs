@@ -8,8 +8,8 @@ use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry as Entry, Queu
 use crate::consumer::{Queue, VisibilityChange};
 use crate::fault::FaultPoint;
 
-/// The attributes whose sum is the number of all messages in a queue. The visible messages alone would not do, because the
-/// dead-letter function hides messages for hours.
+/// The attributes whose sum is the number of all messages in a queue. The visible messages alone would not do, because Tailcar
+/// keeps unusable messages in a dead-letter queue invisible for hours at a time.
 const DEPTHS: [QueueAttributeName; 3] = [
     QueueAttributeName::ApproximateNumberOfMessages,
     QueueAttributeName::ApproximateNumberOfMessagesNotVisible,
@@ -29,7 +29,7 @@ impl SqsQueue {
         Self { client, queue_url: queue_url.to_owned() }
     }
 
-    /// Creates a queue for each URL in `urls`, under the same destination name.
+    /// Creates an `SqsQueue` for each entry of `urls`, which maps destination names to queue URLs. The result has the same keys.
     pub fn of_each(client: &aws_sdk_sqs::Client, urls: BTreeMap<String, String>) -> BTreeMap<String, Self> {
         urls.into_iter().map(|(name, url)| (name, Self::new(client.clone(), &url))).collect()
     }
@@ -71,8 +71,8 @@ fn entry(position: usize, change: &VisibilityChange) -> Result<Entry, aws_sdk_sq
         .build()
 }
 
-/// Whether SQS has refused a change of visibility only because that delivery of the message has ended, which is harmless. SQS has
-/// three ways to say so: two error codes and a text.
+/// Whether SQS has refused a change of visibility only because the receiver no longer holds the message, for example after its
+/// visibility timeout, which is harmless. SQS has three ways to say so: two error codes and a text.
 fn is_over(code: &str, message: Option<&str>) -> bool {
     code.ends_with("MessageNotInflight")
         || code.ends_with("ReceiptHandleIsInvalid")

@@ -1,4 +1,5 @@
-//! Receives and deletes SQS messages for a worker, as Lambda's poller does for a consumer function.
+//! Receives and deletes SQS messages for a worker, which runs jobs in a long-running process. In Lambda, the event source mapping
+//! does this instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,7 +67,7 @@ impl Receiver {
         Ok(received.messages.into_iter().flatten().map(delivery).collect())
     }
 
-    /// Deletes or hides messages by their receipt handles.
+    /// Deletes each message, or changes its visibility timeout, as its action says. The keys of `actions` are receipt handles.
     pub async fn settle(&self, actions: &BTreeMap<String, MessageAction>) -> Result<(), Failed> {
         let (mut deleted, mut changes) = (Vec::new(), Vec::new());
         for (receipt, action) in actions {

@@ -1,8 +1,8 @@
-//! Sends the relay's messages to SQS, with one `SendMessageBatch` request for each batch.
+//! Sends messages to SQS for the relay, which reads them from the outbox. Each batch takes one `SendMessageBatch` request.
 //!
 //! The SDK's own retries are off, because they would delay the invocation, and no report would show why. Instead the relay backs
-//! off for the destination's lane, and that backoff outlasts the invocation. Timeouts are short, so that a queue without a
-//! network route costs seconds and not the whole invocation.
+//! off from the failing queue, and stores that backoff in the database, so that it outlasts the invocation. Timeouts are short,
+//! so that a queue without a network route costs seconds and not the whole invocation.
 
 use std::error::Error;
 use std::time::Duration;
@@ -44,8 +44,9 @@ impl SqsSender {
     /// Keeps the SDK from passing the invocation's X-Ray trace on to the messages that it sends.
     ///
     /// The trace counts the invocations that have triggered each other, and Lambda stops a long chain as a recursive loop. A
-    /// relay that was woken has the trace of the one writer that woke it, but sends the jobs of all writers. Lambda would count
-    /// all those jobs as part of that writer's chain, and in the end drop them.
+    /// relay that runs on demand is invoked by a message from one process that has enqueued a job, and inherits that process's
+    /// trace. But it then sends the jobs of all processes. Lambda would count all those jobs as part of the one chain, and in the
+    /// end drop them.
     pub(crate) fn without_invocations_trace(self) -> Self {
         Self(Client::from_conf(self.0.config().to_builder().interceptor(RemoveTrace).build()))
     }

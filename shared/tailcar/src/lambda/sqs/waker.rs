@@ -1,8 +1,9 @@
-//! Sends the wake-ups with which a process starts a relay that runs on demand.
+//! Sends *wake-ups*: the SQS messages that start the relay, which sends the outbox's events, if it runs only on demand.
 //!
-//! A writer waits for its wake-up inside its transaction, so a wake-up must cost it little time, and must never make it fail. The
-//! writers of a process therefore share a recent wake-up, and they share a budget for waiting on slow calls, called their
-//! *patience*. When that is used up, wake-ups are still sent, but writers do not wait for them.
+//! A *writer*, which is any code that enqueues a job, waits inside its transaction until its wake-up is sent. So a wake-up must
+//! cost it little time, and must never make it fail. The writers of a process therefore share a recent wake-up, and they share a
+//! budget for waiting on slow calls, called their *patience*. When that is used up, wake-ups are still sent, but writers do not
+//! wait for them.
 //!
 //! The calls to SQS run on a thread of their own, so that they go on even if the writer stops waiting or its async runtime is
 //! dropped.
@@ -27,15 +28,15 @@ use crate::lambda::aws;
 use crate::process::telemetry::Chain;
 use crate::process::{Failed, function};
 
-/// How long writers wait for all slow calls together. `wake` promises to take at most a second, and the rest of that second is a
-/// margin for a busy machine.
+/// The total time for which the callers of `wake` in one process wait for slow calls to SQS. `wake` promises to take at most a
+/// second, and the rest of that second is a margin for a busy machine.
 const PATIENCE: Duration = Duration::from_millis(900);
-/// A call that takes at least this long is slow, and its time is subtracted from the writers' patience.
+/// A call to SQS that takes at least this long is slow, and its time is subtracted from the budget for waiting, `PATIENCE`.
 const SLOW: Duration = Duration::from_millis(200);
-/// After this long without a slow call, writers have their full patience again.
+/// After this long without a slow call to SQS, the budget for waiting is reset to the full `PATIENCE`.
 const RECOVERY: Duration = Duration::from_secs(30);
-/// The SDK's backoff before its first retry. It is short, so that the writer is still waiting when a retry on a fresh connection
-/// succeeds.
+/// The SDK's backoff before its first retry. It is short, so that a retry on a fresh connection can succeed while the caller of
+/// `wake` is still waiting.
 const FIRST_BACKOFF: Duration = Duration::from_millis(50);
 const LOG_SPACING: Duration = Duration::from_mins(1);
 const LATE: &str = "no answer in time; if that goes on, check the route to SQS and the credentials";
@@ -44,7 +45,8 @@ const LATE: &str = "no answer in time; if that goes on, check the route to SQS a
 const FEATURES: &str = "A profile with credential_process, SSO or `aws login` needs the crate aws-config with the feature \
                         credentials-process, sso or credentials-login";
 
-/// A future that ends when its wake-up has arrived, has failed or has taken too long. Several writers can wait for it.
+/// A future that ends when SQS has accepted a wake-up message for the relay, or the call has failed or has taken too long.
+/// Several callers of `wake` can wait for it.
 type Sending = Shared<BoxFuture<'static, ()>>;
 
 pub(crate) struct Waker {
@@ -54,13 +56,13 @@ pub(crate) struct Waker {
     state: Mutex<State>,
 }
 
-/// What the writers of a process share. Its times are from the wall clock, since the monotonic clock may stand still while a
-/// machine is suspended.
+/// What all callers of `wake` in a process share. Its times are from the wall clock, since the monotonic clock may stand still
+/// while a machine is suspended.
 #[derive(Default)]
 struct State {
-    /// The latest wake-up, and the time at which it began.
+    /// The latest call that sends a wake-up message to the relay, and the time at which it began.
     last: Option<(SystemTime, Sending)>,
-    /// The time of the last slow call, and how much patience was left after it.
+    /// The time of the last slow call to SQS, and how much of the budget for waiting, `PATIENCE`, was left after it.
     strain: Option<(SystemTime, Duration)>,
     logged_at: Option<SystemTime>,
     /// Whether the last log entry said only that a call was late.
@@ -77,8 +79,9 @@ impl Waker {
         Some(Self { url: url.to_owned(), thread, client: OnceCell::new(), state: Mutex::default() })
     }
 
-    /// Begins a wake-up unless a recent one can be shared, and returns the future that the writer has to wait for. If the
-    /// patience is used up, that future is ready at once.
+    /// Begins to send the SQS message that starts the relay, unless this process has just sent one, and returns a future that
+    /// waits for that message to be sent. If slow calls have used up the budget for waiting, `PATIENCE`, the future is ready at
+    /// once.
     pub fn wake(&'static self) -> OptionFuture<Sending> {
         let mut state = self.state();
         let patience = state.patience();
@@ -123,8 +126,8 @@ impl Waker {
         let mut state = self.state();
         let is_cause = error != LATE;
         if !state.logged_at.is_some_and(|at| is_within(at, LOG_SPACING)) {
-            // Forget the failed wake-up, so that the next writer sends another at once. This happens only once in each
-            // `LOG_SPACING`, or a queue that has been deleted would get a call for each job.
+            // Forget the failed call, so that the next caller of `wake` sends a new message at once instead of relying on this
+            // one. This happens only once in each `LOG_SPACING`, or a queue that has been deleted would get a call for each job.
             (state.last, state.logged_at) = (None, Some(SystemTime::now()));
         } else if !(state.lacks_cause && is_cause) {
             return;
@@ -147,7 +150,7 @@ impl Waker {
 }
 
 impl State {
-    /// Returns how long writers may still wait for slow calls, or `None` if their patience is used up.
+    /// Returns how long callers of `wake` may still wait for slow calls to SQS, or `None` if that budget is used up.
     ///
     /// The budget covers all calls together, because a limit for each call could cost a transaction a second for each job that it
     /// enqueues.
@@ -158,7 +161,7 @@ impl State {
 }
 
 /// Logs a warning, and writes it to stderr if the process has no `tracing` subscriber. A service without a subscriber would
-/// otherwise notice only that its jobs start late.
+/// otherwise never learn that it fails to start the relay, and would notice only that its jobs start late.
 fn report(message: &str, error: &str) {
     warn!(error, "{message}");
     if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {

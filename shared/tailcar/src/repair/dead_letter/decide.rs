@@ -3,11 +3,11 @@
 //! Such a message does not mean that anything is wrong with its job. Usually throttling, a database outage or a broken consumer
 //! has brought it there. So the job's row is not changed, and the job is *returned* to the outbox instead:
 //!
-//! - The job's event becomes NEW again, and the old message may be deleted.
+//! - The job's event, the outbox row from which its message is sent, becomes NEW (unsent) again. The old message may be deleted.
 //! - A job that is only waiting for its time or for the end of a pause gets its next message when it is due. For any other job,
 //!   each return doubles the wait, so a consumer that is broken for days costs next to nothing.
-//! - The statement compares the message's generation with the job's, so a redrive that commits after the message was received is
-//!   safe.
+//! - The statement compares the message's generation with the job's. That counter rises with each redrive, so a redrive that
+//!   commits after the message was received is safe: the message is then recognised as outdated.
 
 use std::time::Duration;
 
@@ -19,11 +19,13 @@ use crate::fault::FaultPoint;
 use crate::job::Backoff;
 use crate::job::words::words;
 
-/// How long a job waits for its next message: 5 min after the first return, doubling, at most 6 h.
+/// How long a job waits for a new message after its last one has reached the dead-letter queue: 5 min the first time, then twice
+/// as long each time, and at most 6 h.
 pub const SPACING: Backoff = Backoff { base: Duration::from_mins(5), cap: Duration::from_hours(6) };
 
 words! {
-    /// Why a readable message matches no job. It is neither run nor deleted.
+    /// Why a well-formed message in a dead-letter queue matches no job in the database. Such a message is neither run nor
+    /// deleted, but kept for a person to examine.
     #[derive(thiserror::Error)]
     Mismatch {
         /// The job was never enqueued, or has been removed at the end of its retention.
@@ -32,21 +34,24 @@ words! {
         /// The message was in the dead-letter queue of another destination than its job's.
         #[error("the job belongs to another destination")]
         WrongDestination = "WRONG_DESTINATION",
-        /// The message has a higher redrive generation than its job.
+        /// The message's generation, a counter that rises with each redrive of the job, is higher than the one in the job's row.
         #[error("the job was never redriven that often")]
         FutureGeneration = "FUTURE_GENERATION",
-        /// The job's event is missing, so nothing would wake the job again if the message were deleted.
+        /// The outbox row from which the job's message is sent is missing. So no new message could be sent if this one were
+        /// deleted.
         #[error("the job has no event of its generation")]
         NoEvent = "NO_EVENT",
     }
 }
 
-/// What has to happen to one message. If several variants apply, the order of the checks in `decide.sql` chooses between them.
+/// What has to happen to one message in a dead-letter queue. If several variants apply, the order of the checks in `decide.sql`
+/// chooses between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// The message matches no job. Leave it in its queue, and keep a copy as evidence.
     Unmatched(Mismatch),
-    /// The job has a newer generation by now, which has its own message. Delete this message.
+    /// The job has been redriven or rescheduled since this message was sent, and has got a newer message for that. Delete this
+    /// message.
     Superseded,
     /// The job is finished, or an operator has deleted it. Delete the message.
     Finished,
@@ -55,15 +60,16 @@ pub enum Decision {
         /// The time until the job's lease ends, or `None` if only a row lock was in the way.
         wait: Option<Duration>,
     },
-    /// The event is NEW, so the job gets another message. Delete this one.
+    /// The job is unfinished, and its outbox event has been reset to NEW, so the job gets another message. Delete this one.
     Returned,
 }
 
-/// Decides about each message in `asked`, and makes the events of the jobs that need another message NEW again. All messages have
-/// to come from the dead-letter queue of `destination`.
+/// Decides for each message in `asked` whether it can be deleted from the dead-letter queue of `destination`, from which all of
+/// them have to come. If a job needs another message, its outbox event is reset to NEW, so that it is sent again.
 ///
 /// Returns the decisions in the order of `asked`. The statement never waits for a lock: a message whose job or event is locked
-/// gets [`Decision::Held`]. Several messages of one job count as one return. `spacing` is [`SPACING`], except in tests.
+/// gets [`Decision::Held`]. Several messages of one job reset its event only once. `spacing` is the backoff before the new
+/// message, and is [`SPACING`] except in tests.
 ///
 /// # Errors
 ///

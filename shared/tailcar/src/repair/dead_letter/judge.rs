@@ -1,4 +1,5 @@
-//! Finds for each message from one dead-letter queue either a decision about its job, or the reason to quarantine the message.
+//! Finds out what has to happen to each message from one dead-letter queue. The result is either a decision based on the state of
+//! its job, or the reason to *quarantine* the message: to keep it for a person, because it matches no job.
 
 use sqlx::PgPool;
 
@@ -8,7 +9,7 @@ use crate::consumer::delivery::Delivery;
 use crate::job::message::MessageError;
 use crate::process::telemetry::Chain;
 
-/// Why a message can be neither run nor deleted.
+/// Why a message in a dead-letter queue matches no job, so that it can be neither run nor deleted and is kept for a person.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuarantineReason {
     /// A code in capitals, such as `UNKNOWN_JOB`.
@@ -17,11 +18,12 @@ pub(crate) struct QuarantineReason {
     pub detail: String,
 }
 
-/// Decides about `records`, which all come from the dead-letter queue of `destination`, and returns the results in the same
-/// order.
+/// Decides for each of `records`, the messages from the dead-letter queue of `destination`, whether to delete it, to replace it
+/// with a new message, or to look again later. The results are in the same order.
 ///
-/// One statement decides about all readable messages. If `destination` is `None`, the queue is unknown, and all its messages have
-/// to be quarantined.
+/// One SQL statement handles all messages whose body could be parsed, and resets the outbox events of the jobs that need a new
+/// message. A message that cannot be parsed or matches no job gets an `Err`, and has to be quarantined: kept for a person to
+/// examine. So do all messages if `destination` is `None`, which means that the queue is unknown.
 pub(super) async fn judge(
     db: &PgPool,
     destination: Option<&str>,
@@ -39,7 +41,8 @@ pub(super) async fn judge(
         verdicts = decide(db, destination, &asked, SPACING).await?.into_iter();
     }
     let judged = records.map(|record| match &record.asked {
-        // `decide` returns a decision for each readable message. Should one be missing, its message stays in the queue.
+        // `decide` returns a decision for each message that could be parsed. Should one be missing, its message stays in the
+        // queue.
         Ok(asked) => match verdicts.next().unwrap_or(Decision::Held { wait: None }) {
             Decision::Unmatched(mismatch) => Err(QuarantineReason {
                 reason: mismatch.as_str(),

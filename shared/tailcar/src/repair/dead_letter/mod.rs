@@ -4,8 +4,8 @@
 //! simply deleted. A message that belongs to no known job is *quarantined*: it is copied to the database and stays in the queue,
 //! hidden for hours at a time. This function never deletes such a message.
 //!
-//! `judge` sorts out the unreadable messages and passes the others to `decide`, which makes the events of their jobs NEW again.
-//! `quarantine` stores the copies.
+//! `judge` sorts out the messages that cannot be parsed, and passes the others to `decide`. That resets the outbox events of
+//! unfinished jobs to NEW, so that they are sent again. `quarantine` stores the copies.
 
 pub mod decide;
 pub(crate) mod judge;
@@ -27,10 +27,12 @@ use crate::consumer::{EventError, Queue};
 use crate::lambda::sqs;
 use crate::process::telemetry::Chain;
 
-/// How long a message stays hidden if its job was locked, or if the message could not be copied.
+/// How long a message stays invisible in the dead-letter queue before it is looked at again, if its job's row was locked, or if
+/// its copy for a person could not be stored in the database.
 const SOON: Duration = Duration::from_secs(30);
 
-/// How long a quarantined message stays hidden while it waits for a person. This is the longest time that SQS allows.
+/// How long a message that matches no job stays invisible in the dead-letter queue while it waits for a person. This is the
+/// longest time that SQS allows.
 const LONGEST: Duration = Duration::from_hours(12);
 
 /// Why a whole invocation failed. SQS then delivers all its messages again.
@@ -72,8 +74,8 @@ impl<Q: Queue> DeadLetter<Q> {
     ///
     /// # Errors
     ///
-    /// After any [`Error`], SQS delivers all the messages again. The events of some jobs may already be NEW, which the next
-    /// delivery finds out.
+    /// After any [`Error`], SQS delivers all the messages again. Some of their jobs may already have been set up for a new
+    /// message, which the next delivery finds out.
     pub async fn handle(&self, event: &Value) -> Result<Value, Error> {
         let records = delivery::parse(event)?;
         let raws = event["Records"].as_array().into_iter().flatten();
@@ -122,8 +124,8 @@ impl<Q: Queue> DeadLetter<Q> {
                 counts.quarantined += first_seen;
                 LONGEST
             }
-            // The invocation fails only if all messages of this queue had to be copied. Otherwise the decisions about the other
-            // messages stand.
+            // Storing the copies has failed. The invocation fails only if every message from this queue needed such a copy.
+            // Otherwise the decisions about the other messages stand, and only these are tried again.
             Err(error) if unmatched.len() == count => return Err(error.into()),
             Err(error) => {
                 error!(error = %Chain(&error), "messages could not be copied; trying again soon");
@@ -138,8 +140,8 @@ impl<Q: Queue> DeadLetter<Q> {
         Ok(kept.into_iter().map(|(record, _)| record).collect())
     }
 
-    /// Stores copies of quarantined messages in the database, because SQS deletes the messages at the end of the queue's
-    /// retention. Returns how many of them were seen for the first time.
+    /// Stores copies of the messages that match no job in the database, so that a person can still examine them after SQS has
+    /// deleted them at the end of the queue's retention. Returns how many of them were seen for the first time.
     async fn keep(&self, copies: &[QuarantinedMessage]) -> Result<u64, crate::Error> {
         if copies.is_empty() {
             return Ok(0);

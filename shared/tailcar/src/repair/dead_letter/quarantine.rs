@@ -1,4 +1,4 @@
-//! Stores copies of the messages that can be neither run nor deleted, so that a person can examine them.
+//! Stores copies of the messages in a dead-letter queue that cannot be parsed or match no job, so that a person can examine them.
 //!
 //! A message is copied when it is first seen; afterwards only `last_seen_at` changes. The copy outlives the
 //! queue's retention. The message itself stays in its queue.
@@ -10,7 +10,7 @@ use super::judge::QuarantineReason;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// What a message contained, and why it cannot be used.
+/// A copy of a message from a dead-letter queue that cannot be parsed or matches no job, with the reason why it cannot be used.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuarantinedMessage {
     /// The id that SQS gave the message. It is never empty.
@@ -54,7 +54,7 @@ impl QuarantinedMessage {
     }
 }
 
-/// Stores a copy of each message, and returns the ids of the messages that were seen for the first time.
+/// Stores a copy of each message in the table `quarantined_message`, and returns the ids of the messages that were not there yet.
 ///
 /// # Errors
 ///

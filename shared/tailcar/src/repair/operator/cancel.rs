@@ -22,7 +22,7 @@ impl JobOutcome for Cancellation {
     }
 }
 
-/// Cancels the jobs of `order`.
+/// Cancels the jobs that `order` selects, and records that in the audit log.
 pub async fn cancel(db: &PgPool, order: &Order) -> Result<OrderReport<Cancellation>, Error> {
     let change = async |tx: &mut PgConnection, job_ids: &[String]| each(tx, job_ids, order.dry_run).await;
     carry_out(db, Action::Cancel, order, change).await

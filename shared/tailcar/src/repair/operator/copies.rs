@@ -1,4 +1,5 @@
-//! Finds jobs that do the same work because one was copied from another, so that nobody repeats that work without knowing.
+//! An operator can copy a job, which enqueues its work again as a new job. This module finds the jobs that do the same work
+//! because of that, so that nobody repeats the work without knowing.
 //!
 //! Copying does not change the original, so the audit log is the only link between the two jobs. Among the jobs that are linked
 //! in this way, directly or through others, the *duplicates* of a job are:
@@ -6,7 +7,8 @@
 //! - all newer jobs, and
 //! - the older jobs that are unfinished, or that have succeeded since the job was created.
 //!
-//! A redrive takes a job that has a duplicate only if the operator names that job, and the preview then names the duplicate.
+//! A redrive runs a dead job that has a duplicate only if the operator names that job instead of selecting it by a filter. The
+//! redrive's preview (its dry run) then warns of the duplicate.
 
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgExecutor, PgPool};
@@ -16,13 +18,14 @@ use super::wire::{Outcome, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The key of an advisory lock, which a redrive takes in shared mode and a copy in exclusive mode.
+/// The key of an advisory lock, which redriving a dead job takes in shared mode, and copying a job takes in exclusive mode.
 ///
-/// Without it, a copy and a redrive of the same job could both commit without seeing each other. A lock on the job's row would
-/// not do, since a copy must not wait for a handler that has locked that row.
+/// Without it, a copy and a redrive of the same job could both commit without seeing each other, and the work would be done twice
+/// without a warning. A lock on the job's row would not do, since a copy must not wait for a handler that has locked that row.
 pub(super) const LOCK: i64 = i64::from_be_bytes(*b"tailcopy");
 
-/// The most duplicates that a report names, each in a sentence. That many fill about one screen of a terminal.
+/// The most duplicates (jobs that do the same work because of copying) that a report warns of, each in a sentence. That many fill
+/// about one screen of a terminal.
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug)]
@@ -46,8 +49,8 @@ pub struct ReportWithNotes {
     pub notes: Vec<String>,
 }
 
-/// Returns the duplicates of the jobs `job_ids`, newest first. For `None` it returns the duplicates of all dead jobs that are not
-/// dismissed.
+/// Returns the duplicates of the jobs `job_ids`, newest first: the jobs that do the same work, because an operator has copied one
+/// from the other. For `None` it returns the duplicates of all dead jobs that no operator has dismissed.
 pub(super) async fn duplicates(
     db: impl PgExecutor<'_>,
     job_ids: Option<&[String]>,
@@ -88,7 +91,8 @@ pub(super) async fn duplicates(
     Ok(duplicates.fetch_all(db).fault_point("copies::duplicates").await?)
 }
 
-/// Returns the ids of the dead jobs that have a duplicate. A redrive by filter skips these jobs.
+/// Returns the ids of the dead jobs whose work another job does too, because an operator has copied one from the other. A redrive
+/// by filter skips these jobs, so that the work is not done twice.
 pub(super) async fn dead_with_duplicates(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
     Ok(duplicates(db, None).await?.into_iter().map(|duplicate| duplicate.job_id).collect())
 }
@@ -100,8 +104,9 @@ pub(super) async fn lock(tx: &mut PgConnection) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the notes for a redrive. They name the duplicates of the jobs that it has skipped, or that it takes anyway because the
-/// operator has named them.
+/// Returns the warnings for the operator who has ordered a redrive. They name the duplicates (jobs that do the same work because
+/// of copying) of the jobs that the redrive has skipped for that reason, or that it runs anyway because the operator has named
+/// them.
 pub(super) async fn notes_on_redrive(
     db: &PgPool,
     order: &Order,
@@ -121,7 +126,8 @@ pub(super) async fn notes_on_redrive(
     notes(db, &job_ids, advice).await
 }
 
-/// Returns a sentence for each duplicate of these jobs, followed by `advice`. If there are no duplicates, it returns nothing.
+/// Returns a sentence for each job that does the same work as one of `job_ids` because of copying, followed by `advice`. If there
+/// is no such job, it returns nothing.
 pub(super) async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
     let found = duplicates(db, Some(job_ids)).await?;
     let named = found.iter().take(NAMED_MAX).map(|Duplicate { job_id, duplicate_id, is_its_copy, state }| {

@@ -1,4 +1,4 @@
-//! Lets an operator accept DEAD jobs as dead.
+//! Lets an operator *dismiss* DEAD jobs: accept that they have failed for good and need no more attention.
 //!
 //! A dismissed job fires no alarm, matches no filter, and may be removed at the end of its retention. It stays DEAD, and can
 //! still be redriven by its id.
@@ -11,7 +11,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobStatus;
 
-/// What happened to one job.
+/// What happened to one job when an operator asked to dismiss it, that is, to accept it as dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dismissal {
     /// The job is dismissed now, or would be if this were no dry run.
@@ -41,7 +41,7 @@ impl JobOutcome for Dismissal {
     }
 }
 
-/// Dismisses the jobs of `order`.
+/// Marks the DEAD jobs that `order` selects as dismissed: an operator has accepted them as dead, so they no longer fire an alarm.
 ///
 /// # Errors
 ///

@@ -20,13 +20,16 @@ pub struct Filter {
     pub cause: Option<String>,
     pub dead_at_least: Option<Duration>,
     pub dead_at_most: Option<Duration>,
-    /// The state of an unfinished job, which filters for dead jobs ignore. `None` matches all unfinished jobs that are not
-    /// scheduled.
+    /// The state that an unfinished job has to be in; a search for dead jobs ignores it. `None` matches all unfinished jobs
+    /// except those that are scheduled for later.
     pub state: Option<JobState>,
-    /// The id of an earlier action. Dead jobs that died after that action do not match, and neither do unfinished jobs that were
-    /// enqueued after it. `run_now` also leaves out the jobs that were woken after it.
+    /// The id of an earlier operator action in the audit log, whose time serves as a cut-off. Dead jobs that died after it do not
+    /// match, and neither do unfinished jobs that were enqueued after it.
     ///
-    /// A large selection takes a series of actions, and this field makes sure that the series ends and selects no job twice.
+    /// `run_now` also leaves out the jobs that it, or the repair of lost messages, has had sent again since.
+    ///
+    /// One action changes a limited number of jobs, so a large selection takes a series of actions. This field makes sure that
+    /// the series ends and selects no job twice.
     pub as_of: Option<i64>,
 }
 
@@ -45,7 +48,8 @@ impl Filter {
         })
     }
 
-    /// Returns the ids of the matching DEAD jobs that are neither dismissed nor STALE, longest dead first.
+    /// Returns the ids of the matching DEAD jobs that still need an operator, longest dead first. That leaves out jobs that an
+    /// operator has dismissed, and STALE jobs, whose input has been replaced.
     ///
     /// If `among` is given, only jobs with these ids are considered. Jobs whose id is in `except` are left out.
     pub(super) async fn dead_jobs(
@@ -96,7 +100,8 @@ impl Filter {
     /// Returns the ids of the matching unfinished jobs, by destination and then oldest first.
     ///
     /// With `only_delayed`, it returns only the jobs that `run_now` can speed up: those that are not due yet, and those whose
-    /// event is not due yet. A parked job that is due is left out, because it only waits for its turn.
+    /// outbox event is not due to be sent yet. A job that is due but *parked*, which means held back by a concurrency, order or
+    /// rate limit, is left out, because `run_now` does not override limits.
     pub(super) async fn waiting_jobs(
         &self,
         db: &mut PgConnection,

@@ -1,6 +1,7 @@
 //! Shows an operator all that the database knows about a job, and formats the job's payload for display.
 //!
-//! Inspecting changes nothing. It returns a job's whole payload, but only the beginning of an integration event's body.
+//! Inspecting changes nothing. It returns a job's whole payload, but only the beginning of the body of an integration event,
+//! which is a message for another service.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,14 +15,16 @@ use crate::job::JobId;
 /// The deepest level of JSON that is indented. Deeper levels stay on one line, or the indentation could grow with the square of a
 /// payload's length.
 const INDENT_MAX: usize = 32;
-/// The most of a payload that a page or a table shows. Even if every character has to be escaped, a page stays far below the 6 MB
-/// that a Lambda response may have.
+/// The most bytes of a job's payload that a page of the console or a table shows. Even if every character has to be escaped, a
+/// page stays far below the 6 MB that a Lambda response may have.
 const SHOWN_BYTES_MAX: usize = 128 * 1024;
 
 /// Returns all that is stored about a job, or `None` if the job is unknown.
 ///
-/// The result has the rows of the job and of its window, and the job's failed attempts, events, copies and failure jobs, each in
-/// order. It also has the newest 20 operator actions on the job.
+/// The result has the job's row, and the newest 20 operator actions on the job. It lists, each in order, the job's failed
+/// attempts, its outbox events, the copies that operators have made of it, and its failure jobs, which were enqueued because it
+/// died. `turn` says which limit holds the job back, if any. `window` is only for a job of the bundled market-data pipeline, and
+/// is the row of the minute of data that it works on.
 ///
 /// The fields of a row are named like its columns. Besides `started_at`, `lease_ended` and `snoozed`, the result has these
 /// fields:
@@ -105,7 +108,8 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
     Ok(found)
 }
 
-/// Parses the JSON of [`job`], but turns the payload into a string that holds its JSON text, so that parsing cannot alter it.
+/// Parses the JSON of [`job`], but turns the payload into a string that holds its JSON text, so that parsing cannot alter it, for
+/// example by rounding a number.
 pub fn with_payload_as_text(json: &str) -> serde_json::Result<Value> {
     #[derive(Deserialize)]
     struct Seen<'a> {

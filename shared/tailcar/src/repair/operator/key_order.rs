@@ -1,5 +1,5 @@
-//! Keeps a redrive from breaking the order of a FIFO queue: an event is redriven together with the earlier DEAD events of its
-//! ordering key.
+//! Keeps a redrive from breaking the order of a FIFO queue. A DEAD event, which is a message that could not be sent, is sent
+//! again together with the earlier DEAD events of its ordering key (its message group in SQS).
 //!
 //! Receivers ignore an event that arrives after a later one of its key, so redriving only the later event would lose the earlier
 //! ones. Earlier events that an operator has dismissed are not wanted, and stay DEAD.
@@ -11,7 +11,10 @@ use sqlx::PgConnection;
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// Adds to `job_ids` the earlier DEAD events of each ordering key among them.
+/// Extends a redrive so that it keeps the order of FIFO queues. For each event in `job_ids` that goes to such a queue, it adds
+/// the earlier DEAD (unsent) events with the same ordering key.
+///
+/// A DEAD event is redriven through a job that has the same id, which is why `job_ids` can name events.
 ///
 /// `job_ids` has at most `limit` ids, both before and after the call. If the events do not all fit, the newest are left out, even
 /// if the caller had selected them. Returns the selected ids that were left out in this way.

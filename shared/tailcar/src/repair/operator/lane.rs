@@ -1,7 +1,8 @@
-//! Lets an operator pause and resume a destination. Each action is one statement, which also writes the audit log.
+//! Lets an operator pause and resume a destination, which is one queue with its jobs. Each action is one statement, which also
+//! writes the audit log.
 //!
-//! An operator's pause is stored in the destination's lane, just like the pause that a handler can ask for. So consumers of every
-//! release obey it, and it always has an end.
+//! An operator's pause is stored in the destination's row of the table `lane`, just like the pause that a handler can ask for. So
+//! consumers of every release obey it, and it always has an end.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use super::wire::{Action, Outcomes, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The most jobs that get a new message when a pause is ended. The reconciler finds the others.
+/// The most jobs that get a new message at once when a pause is ended. The others get theirs later from the reconciler, the
+/// regular search for jobs whose message is lost.
 const WOKEN_MAX: i64 = 10_000;
 
 /// Who wants a destination paused or resumed, and why.
@@ -23,8 +25,8 @@ pub struct LaneOrder {
     pub why: String,
 }
 
-/// Pauses the destination for `duration` from now, in place of any earlier pause. The outcome is `paused`, or `missing` if the
-/// destination has no lane because no relay knows it.
+/// Keeps the destination's jobs from starting for `duration` from now, in place of any earlier pause. The outcome is `paused`, or
+/// `missing` if the destination is unknown: it has no row in the table `lane`, because no relay sends to it.
 pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duration) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"
@@ -61,8 +63,9 @@ pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duratio
 /// Ends the destination's pause, whoever began it. The outcome is `resumed`, `not_paused`, or `missing` for an unknown
 /// destination.
 ///
-/// During a pause, jobs normally wait in the outbox. But a consumer of an older release hides their messages in SQS until the
-/// time at which the pause was to end. So a job whose message has been sent gets a new one.
+/// During a pause, jobs normally wait in the outbox, where they are free as soon as it ends. But a consumer of an older release
+/// keeps their messages invisible in SQS until the time at which the pause was to end. So that such a job need not wait that
+/// long, a job whose message has already been sent gets a new one.
 pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"

@@ -1,7 +1,8 @@
-//! The operator's tool: inspect, redrive, dismiss, cancel, hasten, delete or copy jobs, and pause or resume a destination.
+//! The actions of an operator, the person who looks after the jobs. They can inspect jobs, redrive dead jobs (run them again) or
+//! dismiss them (accept them as dead), cancel, hasten, delete or copy jobs, and pause or resume a destination.
 //!
-//! It takes one JSON request and returns one JSON response. An invalid request changes nothing, and its error says why. Each
-//! change commits in one transaction with its row in the audit log, which says who made the change and why.
+//! The module takes one JSON request and returns one JSON response. An invalid request changes nothing, and its error says why.
+//! Each change commits in one transaction with its row in the audit log, which says who made the change and why.
 //!
 //! `wire` has the types of requests and reports, and `request` validates a request. An action on jobs then becomes an `Order`:
 //! `order` opens the transaction, `select` finds and locks the jobs, and the action's own module, such as `redrive`, changes
@@ -48,8 +49,8 @@ pub enum Error {
     Database(#[from] crate::Error),
 }
 
-/// Carries out `request` and returns its result. The variants of [`Error`] say whether something may have
-/// been done.
+/// Carries out an operator's JSON `request`, such as one to inspect, redrive or cancel jobs, and returns the JSON response. After
+/// a failure, the variant of [`Error`] says whether something may have been done.
 pub async fn answer(db: &PgPool, request: &Value) -> Result<Value, Error> {
     if let Ok(request) = SmokeRequest::deserialize(request) {
         return Ok(smoke::answer(db, request).await?);
@@ -64,7 +65,8 @@ pub async fn answer(db: &PgPool, request: &Value) -> Result<Value, Error> {
     }
 }
 
-/// Carries out a request that changes something, or previews it.
+/// Carries out an operator's request to change jobs, or to pause or resume a destination. For a dry run it only reports what
+/// would change.
 pub async fn act(db: &PgPool, request: Request) -> Result<Report, Error> {
     Ok(act_with_notes(db, request).await?.report)
 }
@@ -93,8 +95,9 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
         OperatorRequest::Redrive { order, .. } => copies::notes_on_redrive(db, order, &report).await,
         _ => Ok(vec![]),
     };
-    // If the notes cannot be read, a preview fails, since it must not lack its warnings. A real action succeeds without them: its
-    // jobs have been changed, and an error would suggest that they have not.
+    // The notes warn that a redrive may repeat the work of a copied job. If they cannot be read, a dry run fails, since it must
+    // not lack its warnings. A real action succeeds without them: its jobs have been changed, and an error would suggest that
+    // they have not.
     let notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
     Ok(ReportWithNotes { report, notes })
 }

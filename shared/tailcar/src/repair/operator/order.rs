@@ -1,7 +1,8 @@
-//! What all actions on jobs share: the operator's order, the transaction that carries it out, and its report.
+//! What all of an operator's actions on jobs share: the *order*, which says which jobs to change and why, the transaction that
+//! carries it out, and its report.
 //!
-//! An [`Order`] selects jobs by id, by filter or by an earlier preview. The transaction that carries it out also records it in
-//! the audit log, even in a dry run, so that no job is changed by hand without a name and a reason.
+//! An [`Order`] selects jobs by id, by filter or by an earlier preview, which is a dry run. The transaction that carries it out
+//! also records it in the audit log, even in a dry run, so that no job is changed by hand without a name and a reason.
 
 use serde_json::{Value, json};
 use sqlx::{PgConnection, PgPool};
@@ -14,10 +15,12 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
-/// The most jobs that one order may affect. This limits the size of its transaction and of its row in the audit log.
+/// The most jobs that one request of an operator may affect. This limits the size of its transaction and of its row in the audit
+/// log.
 pub const JOBS_MAX: usize = 1_000;
 
-/// What an operator wants to do with jobs.
+/// An operator's instruction to apply an action, such as a redrive or a cancellation, to some jobs: which jobs, who asks, and
+/// why.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Order {
     pub selection: Selection,
@@ -29,7 +32,10 @@ pub struct Order {
     pub why: String,
 }
 
-/// Which jobs an order is about. A redrive adds the earlier DEAD events of each FIFO key among them.
+/// Which jobs an operator's action applies to.
+///
+/// If a redrive selects messages for a FIFO queue, it adds the earlier DEAD (unsent) messages of the same ordering keys, so that
+/// their order is kept.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Selection {
     /// The jobs with these ids, of which there may be at most [`JOBS_MAX`]. The report lists each of them.
@@ -40,7 +46,8 @@ pub enum Selection {
         /// The most jobs to select, oldest first; 1 to [`JOBS_MAX`].
         limit: i64,
     },
-    /// The jobs that the dry run with this action id has listed, without those that have changed since.
+    /// The jobs that an earlier dry run has listed, except those that have changed since. The number is that dry run's id in the
+    /// audit log.
     Preview(i64),
 }
 
@@ -55,7 +62,7 @@ impl Selection {
     }
 }
 
-/// What happened to one job of an order.
+/// What an operator's action did to one job. Each action has its own type for this.
 pub trait JobOutcome {
     /// The outcomes that a report of this action always lists, even if no job has them.
     const GROUPS: &'static [Outcome];
@@ -64,7 +71,7 @@ pub trait JobOutcome {
     fn entry(&self, job_id: &str) -> (Outcome, Entry);
 }
 
-/// What happened to the jobs of an order.
+/// What an operator's action did to the jobs that it selected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderReport<O> {
     /// The id of the order's row in the audit log, `operator_action`.
@@ -73,9 +80,10 @@ pub struct OrderReport<O> {
     pub dry_run: bool,
     /// The id and the outcome of each selected job.
     pub outcomes: Vec<(String, O)>,
-    /// Jobs that were left alone, since they changed after the preview.
+    /// Jobs that were left alone, because they have changed since the dry run that this action confirms.
     pub changed: Vec<String>,
-    /// FIFO events that a redrive named by id but left DEAD, because earlier events filled the order up to its limit.
+    /// Messages for a FIFO queue that a redrive named by id but left DEAD. Earlier messages of the same ordering keys have to be
+    /// redriven first, and with those the action had reached its limit of jobs.
     pub over_limit: Vec<String>,
 }
 

@@ -1,8 +1,9 @@
 //! Runs DEAD jobs again when an operator asks for it.
 //!
-//! A redrive raises the job's `redrive_generation`, so messages of earlier generations are ignored wherever they still are. It
-//! writes a new event from the job's row, never from an old message. The jobs, their events and the row in the audit log commit
-//! in one transaction. A stale job is refused, because it could only become STALE again.
+//! A redrive raises the job's counter `redrive_generation`. Each message carries that counter, so the job's older messages are
+//! ignored wherever they still are. The redrive writes a new outbox event from the job's row, never from an old message. The
+//! jobs, their events and the row in the audit log commit in one transaction. A *stale* job, whose input has been replaced since
+//! it was enqueued, is refused, because it could only die as STALE again.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -12,12 +13,12 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::{JobStatus, message};
 
-/// What happened to one job.
+/// What happened to one job when an operator asked to redrive it, that is, to run it again after it has died.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Redriven {
     /// The job is PENDING again, or would be if this were no dry run.
     Pending {
-        /// The id of the job's new event.
+        /// The id of the outbox event from which the job's new message will be sent.
         event_id: String,
     },
     /// The job was refused, because the data that it was enqueued for has changed. It is DEAD(`STALE`) now, if it was not before.
@@ -47,9 +48,10 @@ impl JobOutcome for Redriven {
     }
 }
 
-/// Redrives the jobs of `order`. Their events become due at `rate` per second, or all at once if `rate` is `None`.
+/// Makes the DEAD jobs that `order` selects run again. Their new messages are sent at `rate` per second, or all at once if `rate`
+/// is `None`.
 ///
-/// All jobs are PENDING at once; `rate` only spreads the times at which their events are due.
+/// All jobs are PENDING at once; `rate` only spreads the times at which their outbox events are due to be sent.
 ///
 /// # Errors
 ///
@@ -63,7 +65,8 @@ pub async fn redrive(db: &PgPool, order: &Order, rate: Option<f64>) -> Result<Or
     carry_out(db, Action::Redrive, order, change).await
 }
 
-/// Runs `redrive.sql`. That statement builds the bodies of the new messages itself, with the same bytes as `crate::job::Message`.
+/// Runs `redrive.sql`, which makes the DEAD jobs PENDING and gives each an outbox event to send, `spacing_seconds` apart. That
+/// statement builds the bodies of the new messages itself, with the same bytes as `crate::job::Message`.
 async fn move_jobs(
     tx: &mut PgConnection,
     job_ids: &[String],

@@ -20,7 +20,7 @@ const PAUSE_MAX: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OperatorRequest {
-    /// Show jobs with their windows and events.
+    /// Show all that is stored about these jobs, such as their rows, failed attempts and outbox events.
     Inspect { job_ids: Vec<JobId> },
     /// Run DEAD jobs again.
     Redrive {
@@ -28,13 +28,13 @@ pub enum OperatorRequest {
         /// The most messages to send per second. `None` sends all at once.
         rate: Option<f64>,
     },
-    /// Accept DEAD jobs as dead.
+    /// Accept that these DEAD jobs have failed for good, so that they no longer fire an alarm.
     Dismiss { order: Order },
     /// Keep unfinished jobs from running.
     Cancel { order: Order },
-    /// End the wait of unfinished jobs.
+    /// Make jobs that wait for a later time due at once.
     RunNow { order: Order },
-    /// Stop a destination for a time.
+    /// Keep the jobs of a destination from starting for `duration`.
     Pause { order: LaneOrder, duration: Duration },
     /// End a destination's pause.
     Resume { order: LaneOrder },

@@ -10,7 +10,7 @@ use super::wire::{Action, Entry, Outcome};
 use crate::fault::FaultPoint;
 use crate::{Error, JobState};
 
-/// What happened to one job.
+/// What happened to one job when an operator asked to run it now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waking {
     /// The job is due now, or would be if this were no dry run. It still has to wait if its destination is paused.
@@ -36,7 +36,7 @@ impl JobOutcome for Waking {
     }
 }
 
-/// Makes the jobs of `order` due.
+/// Makes the waiting jobs that `order` selects due at once, and has a new message sent for each.
 pub async fn run_now(db: &PgPool, order: &Order) -> Result<OrderReport<Waking>, Error> {
     let change = async |tx: &mut PgConnection, job_ids: &[String]| wake(tx, job_ids, order.dry_run).await;
     carry_out(db, Action::RunNow, order, change).await

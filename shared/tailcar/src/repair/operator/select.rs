@@ -1,4 +1,5 @@
-//! Finds the jobs of an order, and locks them. A preview takes no locks, because it must not hold up any consumer or writer.
+//! Finds the jobs that an operator's action applies to, and locks them. A preview (a dry run) takes no locks, because it must not
+//! hold up anybody who runs or enqueues jobs.
 
 use std::collections::BTreeSet;
 
@@ -20,13 +21,15 @@ pub(super) struct Selected {
     pub job_ids: Vec<String>,
     pub changed: Vec<String>,
     pub over_limit: Vec<String>,
-    /// The `dismissed_at` of each job that a preview saw as dismissed or cancelled, by job id.
+    /// For a dry run: the `dismissed_at` of each selected job that was already dismissed (accepted as dead) or cancelled, by job
+    /// id.
     ///
-    /// The audit log stores it with the preview, so that the confirmation can tell whether a job has been dismissed or cancelled
-    /// since. Comparing with the preview's time would miss a cancellation that was made before the preview and committed after
-    /// it.
+    /// The audit log stores it with the dry run, so that the action which later confirms that run can tell whether a job has been
+    /// dismissed or cancelled since. Comparing `dismissed_at` with the dry run's time would miss a cancellation that was made
+    /// before the dry run and committed after it.
     pub dismissed: Option<Value>,
-    /// The ids of the duplicates that the preview of a redrive saw. The audit log stores them for the same reason as `dismissed`.
+    /// For the dry run of a redrive: the ids of the jobs that do the same work as a selected job, because of copying. The audit
+    /// log stores them, so that the confirmation can tell whether another such job has appeared since.
     pub duplicate_ids: Vec<String>,
 }
 
@@ -91,8 +94,9 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
 
 /// Locks the jobs until the transaction ends, and returns their ids.
 ///
-/// It leaves out those that no longer qualify: with `must_await_operator`, jobs that are not DEAD, or are STALE or dismissed; and
-/// with `preview`, jobs that were redriven, dismissed or cancelled after that preview.
+/// It leaves out those that no longer qualify. With `must_await_operator`, these are the jobs that need no operator's decision:
+/// those that are not DEAD, are STALE (their input was replaced) or were dismissed. With `preview`, they are the jobs that were
+/// redriven, dismissed or cancelled after that dry run.
 ///
 /// A separate statement changes the jobs. If one statement did both, PostgreSQL would check the constraints against the version
 /// of the row from before the lock, and fail if another transaction had changed the job meanwhile.
@@ -125,7 +129,8 @@ async fn lock(
     Ok(locked)
 }
 
-/// Removes from `job_ids` each job that has a [duplicate](copies) which the operator has not seen in the preview.
+/// Removes from `job_ids` each job that has a [duplicate](copies), which is a job that does the same work because of copying,
+/// unless the dry run `preview` has shown that duplicate to the operator. This keeps a redrive from repeating work unnoticed.
 async fn remove_with_unseen_duplicate(
     tx: &mut PgConnection,
     job_ids: &mut Vec<String>,
@@ -156,8 +161,10 @@ async fn dismissed(tx: &mut PgConnection, job_ids: &[String]) -> Result<Option<V
     Ok(times)
 }
 
-/// Returns the jobs that the dry run `action_id` would have changed, or `None` if that id is not a dry run of `action`. For a
-/// redrive they include the stale jobs, because a redrive marks those as STALE.
+/// Returns the jobs that the dry run `action_id` would have changed, or `None` if that id is not a dry run of `action`.
+///
+/// For a redrive they include the stale jobs, whose input has been replaced. A redrive does not run those, but it does change
+/// them, by setting their `dead_reason` to STALE.
 pub(super) async fn previewed(
     db: impl PgExecutor<'_>,
     action: Action,

@@ -1,4 +1,5 @@
-//! The requests of the smoke test (`make smoke`), which checks a deployed stack with jobs that have no effect.
+//! The requests that the smoke test (`make smoke`) sends to the operator's Lambda function. The test checks a deployment in AWS
+//! with jobs that have no effect.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -11,8 +12,11 @@ use crate::fault::FaultPoint;
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
 #[expect(clippy::enum_variant_names, reason = "they are the names of the actions")]
 pub(super) enum SmokeRequest {
-    /// Enqueues test jobs for these destinations. It also records the object `artifacts/RUN` as abandoned, so that the sweeper
-    /// deletes it.
+    /// Enqueues test jobs for these destinations. `run` is a unique name for this run of the test.
+    ///
+    /// It also prepares the test of the sweeper, the function that deletes unused S3 objects. `make smoke` uploads an object
+    /// with the key `artifacts/` followed by `run`. This request records that key as abandoned, so the sweeper should delete the
+    /// object.
     StartSmoke {
         run: String,
         destinations: Vec<String>,
@@ -20,9 +24,11 @@ pub(super) enum SmokeRequest {
         late: Option<String>,
         late_seconds: i32,
     },
-    /// Sends a wake-up to the relay, and returns how many wake-ups the relay had received before.
+    /// Sends a wake-up, the SQS message that starts a relay which runs on demand. Returns how many wake-ups the relay had
+    /// received before, so that the test can see whether the number rises.
     WakeSmoke,
-    /// Removes the test's finished jobs and the row of its object, and returns how many of the jobs are left.
+    /// Cleans up after the test: removes its finished jobs and the database row of its S3 object. Returns how many of the jobs
+    /// are left.
     EndSmoke { run: String, job_ids: Vec<String> },
 }
 

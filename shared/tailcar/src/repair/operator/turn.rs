@@ -1,13 +1,15 @@
-//! Explains why a parked job has not had its turn yet.
+//! Explains why a *parked* job has not started. Such a job is held back by a limit on concurrency, order or rate until it gets
+//! its *turn*, the limit's permission to start.
 
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
-/// What a parked job waits for, as the SQL function `tailcar_turn_of` reports it.
+/// What a job waits for while a limit of its group or destination holds it back, as the SQL function `tailcar_turn_of` reports
+/// it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Turn {
     waits_for: String,
-    /// The id of the job that blocks the group.
+    /// The id of the job that keeps this job's group from going on, such as an earlier job of a group that runs in order.
     pub holder: Option<String>,
     holder_state: Option<String>,
     pub until: Option<DateTime<Utc>>,
@@ -20,7 +22,8 @@ impl Turn {
         self.holder_state.as_deref() == Some("dead")
     }
 
-    /// The rule of `tailcar_look` that holds the job back, such as `order` or `group_rate`.
+    /// The name of the limit that holds the job back, such as `order` or `group_rate`, as the SQL function `tailcar_look` reports
+    /// it.
     #[cfg(feature = "_pages")]
     pub(crate) fn rule(&self) -> &str {
         &self.waits_for

@@ -1,7 +1,7 @@
 //! The JSON types of an operator's requests and reports. The command, the console and the `OpenAPI` description share these
 //! types.
 //!
-//! A field that is `None` is not serialized, since a stack of an earlier release refuses a field that it does not know.
+//! A field that is `None` is not serialized, since a deployment of an earlier release refuses a field that it does not know.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,19 @@ use crate::job::JobId;
 #[cfg_attr(feature = "_pages", derive(utoipa::ToSchema), schema(as = OperatorAction))]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Shows jobs. Only for those who invoke the function directly.
+    /// Shows all that is stored about jobs, and changes nothing.
     Inspect,
-    /// Dead jobs run again.
+    /// Runs dead jobs again.
     Redrive,
-    /// Dead jobs are accepted as dead.
+    /// Accepts that dead jobs have failed for good, so that they no longer fire an alarm.
     Dismiss,
-    /// Jobs never run, even if they are dead and somebody redrives their cause.
+    /// Keeps unfinished or dead jobs from running. A later redrive by filter, such as by cause of death, skips them too.
     Cancel,
-    /// Unfinished jobs wait no longer.
+    /// Makes jobs that wait for a later time due at once.
     RunNow,
-    /// No job of a destination starts for a time.
+    /// Keeps the jobs of a destination from starting for a time.
     Pause,
-    /// The pause of a destination ends.
+    /// Ends the pause of a destination.
     Resume,
 }
 
@@ -65,7 +65,8 @@ impl Action {
     }
 }
 
-/// An action on jobs names one of `job_ids`, `filter` and `preview`. A pause or resumption names a `destination`.
+/// An operator's request. An action on jobs selects them with exactly one of `job_ids`, `filter` and `preview`, whereas `pause`
+/// and `resume` name a `destination`.
 // Unknown fields are refused: a filter without its misspelt field would select more jobs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "_pages", derive(utoipa::ToSchema), schema(as = OperatorRequest))]
@@ -80,10 +81,10 @@ pub struct Request {
     /// The most jobs that the filter selects: by default 100, at most 1,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// The `action_id` of a preview, to carry out exactly that.
+    /// The `action_id` of an earlier preview (a dry run). The action then applies to the jobs that this preview has listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preview: Option<i64>,
-    /// Only for a redrive.
+    /// Only for a redrive: how many of the jobs are sent to their queue per second. By default all are sent at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_per_second: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,10 +95,12 @@ pub struct Request {
     /// The reason, for the audit log. A preview needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    /// Leave it out over HTTP, where the signature says who.
+    /// Who asks for the action, for the audit log. Leave it out over HTTP, where the name comes from the request's
+    /// authentication.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub who: Option<String>,
-    /// Leave it out over HTTP, where a request without `preview` is one.
+    /// Whether to only report what would happen. Leave it out over HTTP, where an action on jobs is a dry run unless it gives
+    /// `preview`.
     #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,
 }
@@ -136,7 +139,7 @@ pub struct RequestFilter {
     pub job_type: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// For waiting jobs: `scheduled`, `queued` or `retrying`.
+    /// Only for `cancel` and `run_now`: the state of the waiting jobs, which is `scheduled`, `queued` or `retrying`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -147,7 +150,8 @@ pub struct RequestFilter {
     pub dead_at_least_seconds: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_at_most_seconds: Option<u32>,
-    /// An `action_id`: only jobs that already matched then.
+    /// The `action_id` of an earlier action. Jobs that have died, or for `cancel` and `run_now` were enqueued, after that action
+    /// are left out, and `run_now` also leaves out those that were sent again since.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<i64>,
 }
@@ -157,18 +161,18 @@ pub struct RequestFilter {
 #[cfg_attr(feature = "_pages", derive(utoipa::ToSchema), schema(as = OperatorReport))]
 pub struct Report {
     pub action: Action,
-    /// Its row in the audit log.
+    /// The id of the action's row in the audit log.
     pub action_id: i64,
-    /// It is a preview, and nothing was changed.
+    /// Whether the action was only a preview, so that no job was changed.
     pub dry_run: bool,
     #[cfg_attr(feature = "_pages", schema(value_type = BTreeMap<Outcome, Vec<Entry>>))]
     pub result: Outcomes,
-    /// A preview describes the first of the jobs that would change.
+    /// Descriptions of the first few jobs that would change. Only the report of a preview has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<Value>>,
 }
 
-/// The jobs, or the destination, by what happened to them.
+/// The jobs, or the destination, that an action was applied to, grouped by what happened to them.
 pub type Outcomes = BTreeMap<Outcome, Vec<Entry>>;
 
 impl Report {
@@ -205,11 +209,12 @@ pub enum Outcome {
     NotWaiting,
     NotPaused,
     Missing,
-    /// Left alone, since it changed after the preview.
+    /// The job was left alone, because it has changed since the preview that this action confirms.
     Changed,
-    /// Stays dead, since earlier events of its key filled the action.
+    /// The message for a FIFO queue stays dead. Earlier messages of its ordering key have to be redriven first, and with those
+    /// the action had reached its limit of jobs.
     OverLimit,
-    /// One of a later release.
+    /// An outcome that this release does not know, because the report comes from a later release of Tailcar.
     #[serde(other)]
     Other,
 }
@@ -225,7 +230,7 @@ impl std::fmt::Display for Outcome {
 #[cfg_attr(feature = "_pages", derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub enum Entry {
-    /// A job's id, or a destination.
+    /// A job's id, or a destination's name.
     Name(String),
     Redriven {
         job_id: String,
@@ -246,7 +251,7 @@ pub enum Entry {
 }
 
 impl Entry {
-    /// The job's id, or the destination.
+    /// Returns the job's id, or the destination's name.
     pub fn name(&self) -> &str {
         match self {
             Self::Name(name) | Self::Pause { destination: name, .. } => name,

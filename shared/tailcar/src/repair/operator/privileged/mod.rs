@@ -1,8 +1,8 @@
 //! Deleting and copying jobs: the actions that need a [`Permission`], since they erase data or run work with a new payload.
 //!
-//! Each action has two steps, a preview and its confirmation. A step is one call of an SQL function, which also writes the audit
-//! log. These actions have their own request and report types, because adding variants or fields to the released types in
-//! [`wire`](super::wire) would be a breaking change.
+//! Each action has two steps: a preview, which changes no job, and its confirmation. A step is one call of an SQL function, which
+//! also writes the audit log. These actions have their own request and report types, because adding variants or fields to the
+//! released types in [`wire`](super::wire) would be a breaking change.
 
 mod notes;
 mod permission;
@@ -19,14 +19,15 @@ use crate::fault::FaultPoint;
 use crate::job::JobId;
 
 /// The row that `tailcar_delete_jobs` and `tailcar_copy_job` return. `result` has the job ids by outcome, and `facts` has the
-/// details from which `notes` writes its sentences.
+/// details from which the module `notes` explains the consequences to the operator.
 struct Recorded {
     action_id: i64,
     result: Value,
     facts: Value,
 }
 
-/// Previews `request`, or carries out the preview that it names.
+/// Performs one step of deleting or copying jobs. A request with job ids only reports what would happen, and a request that names
+/// such an earlier preview carries it out.
 pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) -> Result<Report, Error> {
     permission.require(db).await?;
     request.check()?;
@@ -40,7 +41,8 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) 
     };
     let Recorded { action_id, result, facts } = recorded.map_err(refusal)?;
     if !dry_run {
-        // The relay has work now: a copy is a new job, and a deletion may have unblocked an ordered group.
+        // Start the relay, which sends jobs' messages, in case it runs only on demand. A copy is a new job, and deleting a dead
+        // job may have freed the later jobs of a group that runs in order.
         crate::wake().await;
     }
     info!(action.id = action_id, dry_run, who, "{} ordered", action.as_str());

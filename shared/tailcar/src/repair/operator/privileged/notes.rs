@@ -1,4 +1,5 @@
-//! Explains the consequences of a deletion or a copy to the operator, in the same words for the console and the command.
+//! Explains the consequences of deleting or copying jobs to the operator, in the same words for the web console and the command
+//! line.
 
 use serde_json::Value;
 
@@ -16,8 +17,8 @@ const ADVICE: [(&str, &str); 5] = [
     ("stale", "The job's window has been corrected, so a copy would never run."),
 ];
 
-/// Returns the notes for `report`. `facts` are the details that the action's SQL function has returned, and `has_payload` says
-/// whether the request gives a copy a new payload.
+/// Returns the sentences that tell the operator the consequences of the deletion or copy in `report`. `facts` are the details
+/// that the action's SQL function has returned, and `has_payload` says whether the request gives a copy a new payload.
 pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<String> {
     let mut notes = match (report.action, facts["copy_id"].as_str(), facts["key"].as_str()) {
         (_, Some(id), Some(key)) => vec![format!("The copy is job {id:.12}, with the key {key}.")],

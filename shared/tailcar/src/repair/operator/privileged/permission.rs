@@ -1,5 +1,5 @@
-//! Decides who may delete and copy jobs. Unless `TAILCAR_DELETE_AND_COPY` is `enabled`, only the outbox's owner may, and only at
-//! the command line.
+//! Decides who may delete and copy jobs. Unless `TAILCAR_DELETE_AND_COPY` is `enabled`, only the database user who owns Tailcar's
+//! tables may, and only at the command line.
 
 use sqlx::PgPool;
 
@@ -7,21 +7,23 @@ use crate::fault::FaultPoint;
 use crate::process::settings::environment;
 use crate::repair::operator::{BadRequest, Error};
 
-/// Whether a caller may delete and copy jobs. As an extension of an HTTP request, it overrides the host's setting.
+/// Whether a caller may delete and copy jobs. If an HTTP request carries this value in its extensions, it overrides the process's
+/// setting `TAILCAR_DELETE_AND_COPY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Permission {
     Granted,
-    /// Granted only if the database user owns the outbox, and so could do the same in SQL.
+    /// Granted only if the database user owns Tailcar's tables, and so could do the same in SQL.
     IfOwner,
     Denied,
 }
 
 impl Permission {
-    /// Returns the permission for the callers of a function or a worker, which depends only on `TAILCAR_DELETE_AND_COPY`.
+    /// Returns the permission for people who send their requests to a Lambda function or a worker process. It depends only on
+    /// that process's `TAILCAR_DELETE_AND_COPY`.
     ///
-    /// Owning the outbox does not count here. A worker often logs in as the owner, and that says nothing about the people who can
-    /// reach its console.
+    /// Owning Tailcar's tables does not count here. A worker often logs in to the database as their owner, and that says nothing
+    /// about the people who can reach its web console.
     pub(crate) fn of_host() -> Self {
         let is_enabled = environment("TAILCAR_DELETE_AND_COPY").as_deref() == Some("enabled");
         if is_enabled { Self::Granted } else { Self::Denied }

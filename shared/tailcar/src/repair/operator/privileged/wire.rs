@@ -39,15 +39,15 @@ impl Action {
     }
 }
 
-/// A request to delete or copy jobs. With `job_ids` it asks for a preview, and with `preview` it carries out that earlier
-/// preview.
+/// A request to delete or copy jobs, which takes two steps. With `job_ids` it asks for a preview, which changes no job, and with
+/// `preview` it carries out that earlier preview.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Request {
     pub action: Action,
     pub job_ids: Option<Vec<JobId>>,
-    /// The `action_id` of a preview.
+    /// The `action_id` from the report of the preview that is to be carried out.
     pub preview: Option<i64>,
     /// A new payload for a copy, as JSON text so that no number is rounded. Both the preview and its confirmation have to give
     /// it, since the audit log keeps only its hash.
@@ -110,7 +110,7 @@ pub struct Report {
     pub result: BTreeMap<String, Vec<String>>,
     /// The consequences, in sentences for a person.
     pub notes: Vec<String>,
-    /// Descriptions of the first few jobs, which only a preview has.
+    /// Descriptions of the first few jobs that would be deleted or copied. Only the report of a preview has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<Value>,
 }
