@@ -1,7 +1,8 @@
-//! The audit, which compares all artifacts in the bucket with their rows in the database. It runs only on request.
+//! The audit, which compares the S3 objects that were stored for jobs with their rows in the database. It runs only on request.
 //!
 //! Use it after restoring a database from a backup, or when in doubt. It changes nothing unless [`AuditRequest::reclaim`] is set.
-//! In that case it inserts a row for each object that has none, and the sweeper deletes those objects after its grace period.
+//! In that case it inserts a row for each object that has none, and the sweeper, which cleans up objects that nothing refers to,
+//! deletes those objects after its grace period.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, bucket: tailcar::artifact::objects::Artifacts, time: tailcar::lambda::time_left::TimeLeft) -> Result<(), tailcar::Failed> {
@@ -25,20 +26,22 @@ use crate::process::time_left::TimeLeft;
 /// The time that one page of the bucket's listing may take. With less time left, the audit starts no further page.
 const PAGE_TIME: Duration = Duration::from_secs(25);
 
-/// Where an audit begins, and whether it may change anything.
+/// The options of an audit, which compares the objects in the S3 bucket with their rows in the table `artifact`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuditRequest {
-    /// Whether the sweeper should delete objects without a row.
+    /// Whether to have the S3 objects that have no row in the database deleted. The audit inserts a row for each, by which the
+    /// regular cleanup finds and deletes it later.
     pub reclaim: bool,
-    /// The key after which the audit starts. Leave it empty to start at the beginning, or pass [`AuditReport::next`] to continue.
+    /// The S3 key after which the audit starts. Leave it empty to start at the beginning, or pass [`AuditReport::next`] to
+    /// continue.
     pub after: String,
 }
 
-/// What an audit has found so far.
+/// What an audit has found so far in comparing the objects in the S3 bucket with their rows in the table `artifact`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditReport {
-    /// How many objects of the bucket were compared with the rows.
+    /// How many objects of the bucket were compared with the rows in the database.
     pub objects: usize,
     /// For each [kind of difference](Difference::kind), how many were found, and the keys of the first hundred.
     pub differences: BTreeMap<String, (i64, Vec<String>)>,
@@ -47,7 +50,8 @@ pub struct AuditReport {
     pub next: Option<String>,
 }
 
-/// Compares the bucket with the rows, one page of its listing at a time, until the listing ends or time runs out.
+/// Compares the objects in the S3 bucket with their rows in the table `artifact`, one page of the bucket's listing at a time,
+/// until the listing ends or time runs out.
 pub async fn run(
     db: &PgPool,
     artifacts: &Artifacts,

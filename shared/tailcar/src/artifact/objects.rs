@@ -22,7 +22,7 @@ use crate::fault::FaultPoint;
 use crate::job::Part;
 use crate::job::identity::sha256_hex;
 
-/// The prefix of every artifact's key.
+/// The prefix of the S3 key of every object that Tailcar stores for jobs.
 pub const PREFIX: &str = "artifacts/";
 /// The most keys that S3 deletes in one call.
 pub const DELETE_MAX: usize = 1_000;
@@ -30,19 +30,20 @@ pub const DELETE_MAX: usize = 1_000;
 /// An error that S3 has returned, or that has kept a request from reaching S3.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The bucket that holds a stack's artifacts.
+/// The S3 bucket that holds a pipeline's *artifacts*: objects that jobs refer to, such as data that is too large for a payload.
 #[derive(Clone, Debug)]
 pub struct Artifacts {
     s3: aws_sdk_s3::Client,
     bucket: String,
 }
 
-/// Why an artifact could not be written. Try again later.
+/// Why an *artifact*, an S3 object for a job to refer to, could not be written. Try again later.
 ///
-/// The object may or may not exist. You need not clean up, because the sweeper deletes an object that nothing refers to.
+/// The object may or may not exist. You need not clean up, because Tailcar's regular cleanup, the sweeper, deletes an object that
+/// nothing refers to.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// The artifact's row could not be written, so the upload was not started.
+    /// The database row that has to record the object before its upload could not be written, so the upload was not started.
     #[error("the artifact's row was not written")]
     Row(#[from] crate::Error),
     /// S3 has not confirmed the upload.
@@ -50,7 +51,7 @@ pub enum WriteError {
     Object(#[source] BoxError),
 }
 
-/// Why an artifact could not be read.
+/// Why an *artifact*, an S3 object that a job refers to, could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum GetError {
     /// The object is gone for good. Retrying does not help, because an object is always written before any row refers to it.
@@ -86,8 +87,8 @@ pub trait ObjectWriter: Sync {
     fn put(&self, key: &str, body: Vec<u8>) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-/// Uploads `body` as an artifact, and returns its key. `owner` says what the artifact belongs to, and both `owner` and `name`
-/// become part of the key, to make it readable.
+/// Uploads `body` to S3 as an *artifact*, an object for a job to refer to, and returns its key. `owner` says what the artifact
+/// belongs to, and both `owner` and `name` become part of the key, to make it readable.
 ///
 /// The object is kept only if a transaction [refers](rows::refer) to it and commits.
 pub async fn write(
@@ -124,7 +125,7 @@ impl Artifacts {
         Self { s3, bucket: bucket.to_owned() }
     }
 
-    /// Reads part of an object.
+    /// Reads the range of bytes that `part` names from its S3 object.
     ///
     /// A missing bucket or permission is reported as [`GetError::Unavailable`], because it does not show that the object is gone.
     pub async fn get(&self, part: &Part) -> Result<Vec<u8>, GetError> {

@@ -1,8 +1,9 @@
 //! The database rows of artifacts. Every object in the bucket has a row, which is committed before the object is written.
 //!
 //! A row starts as PENDING, and becomes REFERENCED when a transaction [refers](refer) to its key. If that does not happen within
-//! the sweeper's grace period, the row becomes RECLAIMED and its object is deleted. A row leaves PENDING only once, and a job can
-//! refer only to a REFERENCED key. So the objects that are needed stay, and all others are deleted.
+//! the grace period of the sweeper, which cleans up unused objects, the row becomes RECLAIMED and its object is deleted. A row
+//! leaves PENDING only once, and a job can refer only to a REFERENCED key. So the objects that are needed stay, and all others
+//! are deleted.
 //!
 //! ```
 //! # async fn example(db: sqlx::PgPool, key: &str) -> Result<(), tailcar::Failed> {
@@ -21,7 +22,7 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 
-/// Describes an object that is about to be written.
+/// Describes an object that is about to be uploaded to S3, for the row that records it in the database beforehand.
 #[derive(Clone, Copy, Debug)]
 pub struct NewArtifact<'a> {
     /// The object's key, which must never have been used before.
@@ -34,10 +35,11 @@ pub struct NewArtifact<'a> {
     pub size_bytes: i64,
 }
 
-/// Inserts the row of a new object, and returns the key under which to write the object. Commit the row before you write it.
+/// Inserts the row that records a new S3 object, and returns the key under which to upload it. Commit the row before the upload,
+/// so that the object can be found and deleted if nothing ever refers to it.
 ///
-/// If an earlier try has left a PENDING row with the same owner and content, that row's key is returned instead of the new one.
-/// So a writer that keeps failing leaves one object behind, and not one for each try.
+/// If an earlier try has left a row with the same owner and content that nothing refers to yet (PENDING), that row's key is
+/// returned instead of the new one. So a writer that keeps failing leaves one object behind, and not one for each try.
 pub async fn announce(db: impl PgExecutor<'_>, new: &NewArtifact<'_>) -> Result<String, Error> {
     let key = sqlx::query_scalar!(
         r#"
@@ -62,8 +64,8 @@ pub async fn announce(db: impl PgExecutor<'_>, new: &NewArtifact<'_>) -> Result<
     Ok(key)
 }
 
-/// Marks an object as REFERENCED, so that the sweeper keeps it. Call this before you insert a row that holds the object's key, in
-/// the same transaction.
+/// Marks an S3 object as REFERENCED, so that the sweeper, which deletes unused objects, keeps it. Call this before you insert a
+/// row that holds the object's key, in the same transaction.
 ///
 /// # Errors
 ///
@@ -83,8 +85,8 @@ pub async fn refer(tx: impl PgExecutor<'_>, key: &str) -> Result<(), Error> {
     if referred.rows_affected() == 1 { Ok(()) } else { Err(Error::ArtifactReclaimed) }
 }
 
-/// Marks up to `limit` rows as RECLAIMED that have been PENDING for longer than `grace`, oldest first. Returns how many it has
-/// marked.
+/// Marks S3 objects for deletion (RECLAIMED) that no transaction has referred to within `grace`, and whose rows are therefore
+/// still PENDING. Marks up to `limit`, oldest first, and returns how many.
 pub async fn reclaim(db: impl PgExecutor<'_>, grace: Duration, limit: i64) -> Result<u64, Error> {
     let reclaimed = sqlx::query!(
         r#"
@@ -111,7 +113,7 @@ pub async fn reclaim(db: impl PgExecutor<'_>, grace: Duration, limit: i64) -> Re
     Ok(reclaimed.rows_affected())
 }
 
-/// Returns the keys of up to `limit` reclaimed objects that are due for deletion.
+/// Returns the keys of up to `limit` S3 objects that were marked for deletion (RECLAIMED), and whose deletion is due.
 pub async fn read_deletable(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<String>, Error> {
     let keys = sqlx::query_scalar!(
         r#"
@@ -128,8 +130,8 @@ pub async fn read_deletable(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<S
 
 /// Records that S3 has deleted these objects.
 ///
-/// Each object is deleted a second time a day later, in case its upload arrived late, and only then is its row removed. If this
-/// call fails, the objects stay due and are simply deleted again.
+/// Each object is deleted a second time a day later, in case a delayed upload has created it after the first deletion, and only
+/// then is its row removed. If this call fails, the objects stay due and are simply deleted again.
 pub async fn mark_deleted(db: impl PgExecutor<'_>, keys: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -165,11 +167,11 @@ pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Resu
     Ok(())
 }
 
-/// Differences of one kind between the bucket and the rows.
+/// Differences of one kind between the objects in the S3 bucket and their rows in the table `artifact`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a REFERENCED row that is over an
-    /// hour old and whose object is missing, or `OTHER_SIZE` if the two disagree about the size.
+    /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a row that is in use
+    /// (REFERENCED) and over an hour old but whose object is missing, or `OTHER_SIZE` if the two disagree about the size.
     pub kind: String,
     /// How many differences of this kind there are, including those that `keys` does not list.
     pub count: i64,
@@ -177,8 +179,9 @@ pub struct Difference {
     pub keys: Vec<String>,
 }
 
-/// Compares one page of S3's listing, given as `keys` and their `sizes`, with the rows whose keys come after `after` and up to
-/// the page's last key. An empty page marks the end of the listing, and is compared with all remaining rows.
+/// Compares one page of S3's listing, given as `keys` and their `sizes`, with the rows of the table `artifact` whose keys come
+/// after `after` and up to the page's last key. An empty page marks the end of the listing, and is compared with all remaining
+/// rows.
 pub async fn compare(
     db: impl PgExecutor<'_>,
     after: &str,
@@ -223,8 +226,10 @@ pub async fn compare(
     Ok(differences)
 }
 
-/// Inserts a PENDING row for each of `keys` that has no row. Unless a transaction refers to such an object within the grace
-/// period, the sweeper then deletes it.
+/// Inserts a PENDING row for each of the S3 objects `keys` that has no row.
+///
+/// The sweeper, which deletes unused objects, finds them only by their rows. It then deletes these too, unless a transaction
+/// refers to them within its grace period.
 pub async fn adopt(db: impl PgExecutor<'_>, keys: &[String]) -> Result<(), Error> {
     sqlx::query!(
         r#"

@@ -1,4 +1,5 @@
-//! The sweeper, which deletes objects that nothing refers to, because their writers died or rolled back before they committed.
+//! The sweeper, which deletes S3 objects that nothing refers to. They are left over when a process uploads an object, and then
+//! dies or rolls back before it commits the reference.
 //!
 //! It finds those objects by their rows, and never lists the bucket. Several sweepers may run at the same time, since deleting an
 //! object twice does no harm.
@@ -20,25 +21,27 @@ use super::objects::{Artifacts, DELETE_MAX, S3Error};
 use super::rows::{mark_deleted, postpone_deletion, read_deletable, reclaim};
 use crate::process::time_left::TimeLeft;
 
-/// The time that one batch may take, with its four statements and a call to S3 including retries. With less time left, the
-/// sweeper starts no further batch.
+/// The time that deleting one batch of objects may take, with its four SQL statements and a call to S3 including retries. With
+/// less time left, the sweeper starts no further batch.
 const BATCH_TIME: Duration = Duration::from_secs(25);
 
-/// What one run of the sweeper has done.
+/// What one run of the sweeper, which deletes the S3 objects that nothing refers to, has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SweeperReport {
     /// How many objects were marked for deletion, because no transaction had referred to them within the grace period.
     pub reclaimed: u64,
-    /// How many deletions S3 has carried out. Each object is deleted twice, a day apart, and is counted both times.
+    /// How many deletions S3 has carried out. Each object is deleted again after a day, in case a delayed upload has created it
+    /// meanwhile, and is counted both times.
     pub deleted: usize,
     /// How many objects S3 has refused to delete. They are tried again after an hour.
     pub refused: usize,
 }
 
-/// Why a run of the sweeper or of an audit has stopped early. The sweeper's next run continues the work.
+/// Why the deletion of unused S3 objects, or an audit of the bucket, has stopped early. The next run of the deletion continues
+/// where this one has stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The rows could not be read or changed.
+    /// The objects' rows in the database could not be read or changed.
     #[error(transparent)]
     Database(#[from] crate::Error),
     /// A request to S3 has failed.
@@ -46,7 +49,8 @@ pub enum Error {
     Bucket(#[from] S3Error),
 }
 
-/// Deletes, in batches, the objects that nothing has referred to within `grace`, until none is left or time runs out.
+/// Deletes, in batches, the S3 objects that no transaction has referred to within `grace` of their creation, until none is left
+/// or time runs out.
 ///
 /// `grace` must be longer than any upload takes together with the transaction that refers to the object.
 pub async fn run(

@@ -42,8 +42,11 @@ impl Backend {
         Ok(backends)
     }
 
-    /// Whether the backend has left the transaction that began at `start`, or is running SQL of a handler that contains a
+    /// Whether this PostgreSQL backend is no longer in the transaction that began at `start`, or is running SQL that contains a
     /// `commit`.
+    ///
+    /// This shows, from another connection, whether a handler has itself ended its job's transaction, which only Tailcar should
+    /// do.
     pub async fn has_left(self, connection: &mut PgConnection, start: DateTime<Utc>) -> sqlx::Result<bool> {
         sqlx::query_scalar!(
             r#"

@@ -1,6 +1,7 @@
 //! Runs Tailcar's own statements on a pool that may belong to the service, and limits how many of its connections they use.
 //!
-//! A statement keeps its permit for as long as the server runs it, so the bound also holds for the backends on the server.
+//! Each statement takes a permit from a semaphore, and keeps it for as long as the server runs the statement. So the bound also
+//! holds for the number of busy processes on the server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use crate::job::error::is_read_only;
 #[derive(Clone, Debug)]
 pub(crate) struct BoundedPool {
     pub watchdog: Watchdog,
-    /// One semaphore for each nested call of `part`. The narrowest bound comes last, and its permit is acquired first.
+    /// The semaphores that limit the connections in use, one for each call of `part` that led to this value. The narrowest comes
+    /// last, and its permit is acquired first.
     bounds: Vec<Arc<Semaphore>>,
 }
 
@@ -31,7 +33,7 @@ impl BoundedPool {
         Self { watchdog, bounds: Vec::new() }
     }
 
-    /// Returns a part of this pool that uses at most `connections`. They also count towards this pool's own bound.
+    /// Returns a handle to the same pool that uses at most `connections` at a time. They also count towards any bound of `self`.
     pub fn part(&self, connections: usize) -> Self {
         let mut part = self.clone();
         part.bounds.push(Arc::new(Semaphore::new(connections)));
@@ -44,8 +46,8 @@ impl BoundedPool {
 
     /// Runs `statements` on one connection, without a time limit.
     ///
-    /// Do not drop the future because it is slow. That would free its permit while the server still runs the statement, and so
-    /// exceed the bound.
+    /// Do not drop the future because it is slow. That would free its semaphore permit while the server still runs the statement,
+    /// so more statements could run at a time than this pool allows.
     pub async fn run<T>(
         &self,
         statements: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Error>,

@@ -15,8 +15,10 @@ pub struct Declarations {
 }
 
 impl Declarations {
-    /// Adds the job types and limits that the database lacks. This is for a release that is about to start and may still fail to,
-    /// so it changes no existing job type, and no destination that already has limits.
+    /// Adds the job types and limits that the database lacks. It changes no existing job type, and no destination that already
+    /// has limits.
+    ///
+    /// This is for a release that is being deployed. The deploy may still fail, and leave the old release running.
     pub async fn add_missing(&self, db: &PgPool) -> Result<(), Error> {
         self.add_missing_on(&mut *db.acquire().await?).await
     }
@@ -32,8 +34,10 @@ impl Declarations {
         self.write(&mut *db.acquire().await?, lasting, true).await
     }
 
-    /// Like `keep`, but `may_return` says whether to restore declarations that a newer release has replaced and no longer renews,
-    /// as after a rollback.
+    /// Writes the job types and limits of the running release, and protects them for `lasting` against older releases.
+    ///
+    /// A newer release may have replaced them. They are then written back only if `may_return` is set and that release's own
+    /// protection has expired, as it does after a rollback.
     pub(crate) async fn write(
         &self,
         db: &mut PgConnection,
@@ -44,7 +48,8 @@ impl Declarations {
         limits::write(db, &self.limits, lasting, Code::Runs { may_return }).await
     }
 
-    /// Returns the job types that some other running pipeline or release declares, and this one does not.
+    /// Returns the job types that another running pipeline or release has stored in the database, and that this one does not
+    /// have.
     pub(crate) async fn foreign_types(&self, db: &mut PgConnection) -> Result<Vec<String>, Error> {
         let running = job_types::all(db)
             .await?

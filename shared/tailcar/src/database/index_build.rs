@@ -7,7 +7,8 @@
 use sqlx::migrate::Migration;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-/// The invalid indexes that earlier attempts at one build have left behind. PostgreSQL has already quoted their names.
+/// The invalid indexes that interrupted attempts at one migration's `create index concurrently` have left behind. Their names are
+/// already quoted for use in SQL.
 pub(super) struct IndexBuild {
     /// The index, if it exists and is invalid.
     invalid: Option<String>,
@@ -16,8 +17,8 @@ pub(super) struct IndexBuild {
 }
 
 impl IndexBuild {
-    /// Looks up what earlier attempts at `migration` have left. Returns `None` if the migration does not build an index
-    /// concurrently.
+    /// Looks up the invalid indexes that interrupted attempts at `migration` have left. Returns `None` if the migration does not
+    /// build an index concurrently.
     pub async fn of(connection: &mut PgConnection, migration: &Migration) -> sqlx::Result<Option<Self>> {
         if !migration.no_tx {
             return Ok(None);
@@ -58,8 +59,9 @@ impl IndexBuild {
         Ok(())
     }
 
-    /// Rebuilds the invalid index of a migration that is recorded as applied. It uses `reindex`, because a crash between a drop
-    /// and a new build would lose the index for good.
+    /// Rebuilds the invalid index of a migration that is already recorded as applied, and so will not run again.
+    ///
+    /// It uses `reindex`, because after a crash between a drop and a new build, nothing would ever create the index again.
     pub async fn repair(&self, connection: &mut PgConnection) -> sqlx::Result<()> {
         let Some(index) = &self.invalid else { return Ok(()) };
         for copy in &self.copies {

@@ -1,8 +1,8 @@
 //! Stores the running release's job types in the database, where services in other languages look them up when they enqueue.
 //!
 //! During a deploy, two releases may declare a type differently. So each row has a digest of its declaration, and remembers the
-//! digests that it has replaced. A replaced declaration can come back only after the newer one is no longer renewed, as after a
-//! rollback.
+//! digests that it has replaced. A replaced declaration can come back only after the newer release has stopped renewing its own,
+//! as after a rollback.
 //!
 //! No type is ever removed, because another release or another service may still handle it.
 
@@ -16,7 +16,8 @@ use crate::fault::FaultPoint;
 use crate::job::values::{interval, interval_text};
 use crate::{Error, JobType, sha256_hex};
 
-/// A job type with its schedules and its failure job.
+/// What a release stores in the database about a job type: its queue, its retry settings, its cron schedules, and the type of job
+/// to enqueue when one of its jobs dies.
 #[derive(Clone, Debug, Serialize)]
 pub struct Declaration {
     pub(super) job_type: &'static str,
@@ -26,7 +27,8 @@ pub struct Declaration {
     backoff_base: String,
     backoff_cap: String,
     schedules: Vec<String>,
-    /// This field is not serialised when it is `None`, so that the digest stays the same as in releases without failure jobs.
+    /// This field is not serialised when it is `None`, because `digest` is a hash of the serialised fields. An unchanged job type
+    /// thus has the same digest as in releases that lack this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure_job_type: Option<String>,
     digest: String,
@@ -66,8 +68,8 @@ pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) 
     write(db, declarations, None, false).await
 }
 
-/// Writes the job types of the release that is running, which has to call this again within `lasting`. For as long as it does, no
-/// release that it has replaced changes the types back.
+/// Writes the job types of the release that is running, which has to call this again within `lasting`. For as long as it does, an
+/// older release that is still running cannot change the types back.
 pub async fn keep(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
@@ -84,11 +86,13 @@ pub(crate) struct Known {
     pub max_age_seconds: Option<i64>,
     pub backoff_cap_seconds: i64,
     pub schedules: Vec<String>,
-    /// Whether a release that declares the type is running, which means that its last call of [`keep`] has not expired.
+    /// Whether a release that has this job type is running. Such a release calls [`keep`] regularly, and this is true until the
+    /// time that its last call has asked for is over.
     pub is_running: bool,
-    /// The time up to which the ticks of the type's schedules have been enqueued.
+    /// The time up to which the jobs of the type's cron schedules have been enqueued.
     pub enqueued_until: Option<DateTime<Utc>>,
-    /// A tick that got no job, because it was already too old when it was noticed at `skipped_at`.
+    /// A time at which one of the type's cron schedules was due but got no job, because it was too long ago when Tailcar noticed
+    /// it at `skipped_at`.
     pub skipped_tick: Option<DateTime<Utc>>,
     pub skipped_at: Option<DateTime<Utc>>,
 }

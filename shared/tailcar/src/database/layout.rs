@@ -15,14 +15,16 @@ pub(super) static MIGRATOR: Migrator = sqlx::migrate!("../../migrations");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// The tables are in the schema `tailcar_outbox`, and the market's tables are not installed.
+    /// Tailcar's tables are in a schema of their own, `tailcar_outbox`. The tables of the stock market pipeline
+    /// (`shared/intraday`) are not installed.
     Own,
-    /// The tables are in the named schema, beside those of the market and of the service. The name is already quoted.
+    /// Tailcar's tables share the named schema with those of the service and of the stock market pipeline (`shared/intraday`).
+    /// The name is already quoted for use in SQL.
     Shared(String),
 }
 
 impl Layout {
-    /// Returns the layout of the database's outbox, regardless of the search path, or `None` if the database has no outbox.
+    /// Finds the schema that holds Tailcar's tables, regardless of the search path. Returns `None` if they are not installed.
     pub async fn find(connection: &mut PgConnection) -> sqlx::Result<Option<Self>> {
         let schemas = sqlx::query_scalar!(
             r#"
@@ -47,8 +49,7 @@ impl Layout {
         }
     }
 
-    /// Returns the layout that results from creating tables without a schema name, which puts them in the search path's first
-    /// schema.
+    /// Returns where Tailcar's tables would be if they were created now without a schema name: in the search path's first schema.
     pub(super) async fn of_search_path(connection: &mut PgConnection) -> sqlx::Result<Self> {
         let schema = sqlx::query_scalar!("-- layout::of_search_path\nselect quote_ident(current_schema())");
         let no_schema =

@@ -1,7 +1,8 @@
-//! Stores the limits of the running release's destinations in the database. Relays and workers admit jobs by those stored limits.
+//! Stores each destination's limits on concurrency, order and rate in the database, as the running release declares them. Relays
+//! and workers go by those stored limits when they decide which waiting jobs may start.
 //!
-//! A destination without limits is declared too, and that is how limits are removed. So a pipeline cannot remove the limits of a
-//! destination that it does not have.
+//! A release also writes a row for each of its destinations that has no limits, and that is how limits are removed. So a pipeline
+//! cannot remove the limits of a destination that it does not have.
 
 use std::time::Duration;
 
@@ -13,11 +14,11 @@ use crate::job::limit::{Limits, Turns};
 use crate::job::values::{interval, interval_text};
 use crate::{Error, sha256_hex};
 
-/// How long a new release has to start and renew the limits that were added for it. If it does not, the old release removes them
-/// again.
+/// How long the limits that were written ahead of a deploy are protected against the old release. If the new release has not
+/// started and renewed them by then, the old release removes them again.
 const DEPLOY_TIME: Duration = Duration::from_mins(10);
 
-/// The limits of a destination.
+/// A destination's limits on concurrency, order and rate, in the form in which they are stored in `tailcar_limit`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Declaration {
     destination: String,
@@ -85,8 +86,8 @@ pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) 
     write(db, declarations, DEPLOY_TIME, Code::Starts).await
 }
 
-/// Writes the limits of the release that is running, which has to call this again within `lasting`. For as long as it does, no
-/// release that it has replaced changes the limits back.
+/// Writes the limits of the release that is running, which has to call this again within `lasting`. For as long as it does, an
+/// older release that is still running cannot change the limits back.
 pub async fn keep(
     db: impl PgExecutor<'_>,
     declarations: &[Declaration],
@@ -98,8 +99,8 @@ pub async fn keep(
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Code {
     Starts,
-    /// The release is running. If `may_return` is set, its limits also replace those of a newer release that no longer renews
-    /// them, as after a rollback.
+    /// The release that writes the limits is already running, and renews them regularly. If a newer release has replaced them,
+    /// they are written back only if `may_return` is set and that release has stopped renewing its own, as after a rollback.
     Runs {
         may_return: bool,
     },

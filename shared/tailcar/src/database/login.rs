@@ -1,5 +1,5 @@
-//! Keeps the database login current in a process that runs for days, during which tokens expire, passwords change, and a
-//! failover may move the server.
+//! Keeps the database *login*, which is the server's address with the credentials, current in a process that runs for days. In
+//! that time, tokens expire, passwords change, and a failover may move the server.
 //!
 //! sqlx has no hook that runs before it connects. So a [`Keeper`] gives the pools a new login when the old login's lifetime
 //! is over, and when a connection has failed. The keeper leaves open connections alone, and opens none of its own while all
@@ -26,19 +26,20 @@ use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
 const TICK: Duration = Duration::from_secs(1);
-/// How long a check waits for a connection. A server that has vanished never answers.
+/// How long a test of the database login waits for the server. A server that has vanished never answers.
 const CHECK_TIME: Duration = Duration::from_secs(5);
-/// The pauses between checks during an outage. They grow, since fetching a login may take seconds of CPU, as when the source
-/// has to import Django.
+/// The pauses between attempts to log in during an outage. They grow, since fetching the credentials anew may take seconds of
+/// CPU, as when Django has to be imported to read them from its settings.
 const PAUSES: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
-/// The pause after a check that found nothing wrong. A pool that is merely busy reports failures all the time, and would
-/// otherwise cause a check every second.
+/// The pause after a test of the database login that found nothing wrong. Each failure to get a connection asks for such a test,
+/// so a pool that is merely busy would otherwise cause one every second.
 const QUIET_TIME: Duration = Duration::from_secs(4);
 
 static FAILURES: AtomicU64 = AtomicU64::new(0);
 static TROUBLE: Mutex<Option<String>> = Mutex::new(None);
 
-/// Asks the keeper to check the login, because a connection could not be opened or has reached a read-only server.
+/// Reports that a connection could not be opened, or has reached a read-only server. The process's `Keeper` then tests the
+/// database's address and credentials, and fetches new ones if they do not work.
 pub fn report_failure() {
     FAILURES.fetch_add(1, Ordering::Relaxed);
 }
@@ -55,7 +56,8 @@ pub fn is_refused(error: &sqlx::Error) -> bool {
     code.is_some_and(|code| code == "28P01" || code == "28000")
 }
 
-/// Where a login comes from.
+/// Where a *login* comes from, which is the database's address with the credentials. An example is a secret in AWS Secrets
+/// Manager.
 pub trait Source: Send + Sync {
     /// Returns the parts of the login that are known before the first call of `current_login`.
     fn initial(&self) -> PgConnectOptions;
@@ -73,18 +75,20 @@ pub trait Source: Send + Sync {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The source has no login that works, and says why.
+    /// The place that the credentials come from, such as Secrets Manager, could not provide any that work. The error says why.
     #[error(transparent)]
     Source(Failed),
     #[error(transparent)]
     Connect(#[from] sqlx::Error),
 }
 
-/// Gives pools the current login of a [`Source`].
+/// Keeps connection pools able to connect when the database's address or credentials change, by giving them the current ones from
+/// a [`Source`].
 pub struct Keeper {
     pools: Pools,
     source: Arc<dyn Source>,
-    /// Whether each session asks for [Tailcar's limits](pool::with_limits) when it starts.
+    /// Whether each new connection sends [Tailcar's timeouts](pool::with_limits) for statements, locks and idle transactions as
+    /// startup options.
     asks_for_limits: bool,
     has_fetched: OnceLock<()>,
 }
@@ -98,7 +102,8 @@ impl Keeper {
         Self { pools, source, asks_for_limits: false, has_fetched: OnceLock::new() }
     }
 
-    /// Creates a keeper for pools that were made with a different login, and gives them the login of `source` at once.
+    /// Creates a keeper for pools that were made with other connection options, and replaces those at once with the initial
+    /// options of `source`.
     pub(crate) fn taking_over(pools: Pools, source: Arc<dyn Source>, asks_for_limits: bool) -> Self {
         let keeper = Self { asks_for_limits, ..Self::of(pools, source) };
         keeper.adopt(keeper.source.initial());
@@ -114,8 +119,9 @@ impl Keeper {
         self.pools.add(pool);
     }
 
-    /// Opens a connection, if necessary with a new login. It bypasses the pool, which would report only a timeout and hide
-    /// why connecting has failed.
+    /// Opens a connection. If that fails, it fetches the address and credentials anew, and tries again if they have changed.
+    ///
+    /// It bypasses the pool, which would report only a timeout and hide why connecting has failed.
     pub async fn connect(&self, limit: Duration) -> Result<PgConnection, Error> {
         if self.has_fetched.get().is_none() {
             self.renew(None).await.map_err(Error::Source)?;
@@ -127,13 +133,14 @@ impl Keeper {
         match self.renew(Some(&failure)).await {
             Ok(true) => Ok(self.open(limit).await?),
             Err(cause) if is_refused(&failure) => Err(Error::Source(cause)),
-            // During an outage the source may fail too. Its error would not explain the outage, so return the connection's
-            // error.
+            // The server has not refused the credentials, or there are no new ones. If fetching them has failed too, that may be
+            // just another effect of an outage, so return the connection's error.
             Ok(false) | Err(_) => Err(failure.into()),
         }
     }
 
-    /// Tries the login, replaces it if it does not reach a writable server, and records the result for the health check.
+    /// Tries to connect, and fetches the database's address and credentials anew if they do not lead to a writable server.
+    /// Records any fault in them for the process's health check.
     pub async fn check(&self) -> Result<(), Error> {
         let checked = self.reach_writer().await;
         let trouble = match &checked {
@@ -144,7 +151,7 @@ impl Keeper {
         checked
     }
 
-    /// Keeps the login current for as long as this future is polled.
+    /// Keeps the pools' database address and credentials current for as long as this future is polled.
     pub async fn run(&self) -> Infallible {
         tokio::select! {
             never = self.renew_when_due() => never,
@@ -192,15 +199,16 @@ impl Keeper {
         };
         if !timeout(CHECK_TIME, ask).await.map_err(timed_out)?? {
             let reader = sqlx::Error::from(std::io::Error::other("the server is read-only"));
-            // Fetch a new login, which may name the new writable server. Ignore the source's error, since the source may fail
-            // too while no server is writable.
+            // Fetch the connection options anew, since they may name the new writable server. Ignore an error in that, since
+            // fetching them may fail too while no server is writable.
             drop(self.renew(Some(&reader)).await);
             return Err(reader.into());
         }
         Ok(())
     }
 
-    /// Fetches the login from the source and gives it to the pools. Returns false if the source reports no change.
+    /// Fetches the database's current address and credentials, and gives them to the pools. Returns false if `source` reports no
+    /// change.
     async fn renew(&self, failure: Option<&sqlx::Error>) -> Result<bool, Failed> {
         let fetched = self.source.current_login(failure).await?;
         self.has_fetched.get_or_init(|| ());

@@ -2,7 +2,7 @@
 //!
 //! A migration that was edited after it was applied is refused, because databases would otherwise differ from each other.
 //! Migrations that this release does not know are ignored: after a deploy is rolled back, older code runs on the newer schema,
-//! and every migration must allow that. No migrator changes the [`Layout`] of an existing outbox.
+//! and every migration must allow that. Migrating never changes the [`Layout`], which says in which schema Tailcar's tables are.
 
 use sqlx::migrate::{Migrate, MigrateError, Migration, Migrator};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
@@ -32,8 +32,8 @@ const ALWAYS_THERE: &str = "postgres";
 pub struct Migrated {
     /// The migrations that this run has applied, oldest first, each in the form `number description`.
     pub applied: Vec<String>,
-    /// The role whose members may enqueue jobs and publish events. It is `None` if the role is missing because the outbox's owner
-    /// may not create roles.
+    /// The role whose members may enqueue jobs and publish events. It is `None` if the role is missing because the database user
+    /// who owns Tailcar's tables may not create roles.
     pub writer_role: Option<String>,
     /// Problems that did not stop the migration, but that somebody should look at. Each is also logged.
     pub warnings: Vec<String>,
@@ -60,8 +60,8 @@ pub async fn install(db: &PgPool) -> Result<Migrated, Error> {
 /// Returns the work of [`migrate`](crate::migrate) as one SQL statement, for a tool such as Flyway, Alembic, Prisma or Django.
 ///
 /// The statement applies whichever migrations the database lacks, so the same text both installs and upgrades the outbox. It runs
-/// as one transaction, so an upgrade blocks writers while it builds an index. It refuses an outbox whose tables are outside the
-/// schema `tailcar_outbox`.
+/// as one transaction, so an upgrade cannot build an index concurrently, and blocks writes to the table meanwhile. It refuses an
+/// outbox whose tables are outside the schema `tailcar_outbox`.
 pub fn migration_sql() -> String {
     Script::new(&Layout::Own).apply(&Layout::Own.migrations()).renew().sql()
 }
@@ -72,7 +72,9 @@ pub fn migration_sql_without_roles() -> String {
     Script::new(&Layout::Own).apply(&Layout::Own.migrations()).sql()
 }
 
-/// Installs or upgrades the outbox. A new outbox gets the layout `if_new` or, if that is `None`, the layout of the search path.
+/// Installs Tailcar's tables, or upgrades them in the schema where they are.
+///
+/// `if_new` says in which schema a first installation puts them. If it is `None`, they go into the search path's first schema.
 pub(super) async fn run(db: &PgPool, if_new: Option<Layout>) -> Result<Migrated, Error> {
     create_database(db).await?;
     let mut session = Session::begin(db).await?;
@@ -103,8 +105,8 @@ async fn bring_up_to_date(session: &mut Session, if_new: Option<Layout>) -> Resu
     Ok(Migrated { applied: pending.into_iter().map(name).collect(), writer_role, warnings })
 }
 
-/// Replaces a "permission denied" error with advice. PostgreSQL's own message is misleading, since it names `_sqlx_migrations`,
-/// and many services have a table of that name too.
+/// Replaces a "permission denied" error with advice. PostgreSQL's own message names only the table `_sqlx_migrations`, which the
+/// user would take for the service's own table of that name instead of Tailcar's.
 fn explain_denial(error: MigrateError) -> MigrateError {
     match error {
         MigrateError::Execute(error) if is_denied(&error) => MigrateError::Source(
@@ -114,8 +116,8 @@ fn explain_denial(error: MigrateError) -> MigrateError {
     }
 }
 
-/// Replaces an encoding error with advice. PostgreSQL's own message names only the bytes of a character in one of our SQL
-/// comments.
+/// Adds advice to the error that arises if the database's encoding lacks a character in a comment of Tailcar's migrations.
+/// PostgreSQL's own message names only the bytes of that character.
 fn explain_encoding(error: MigrateError) -> MigrateError {
     match &error {
         MigrateError::Execute(sqlx::Error::Database(refusal))
@@ -183,8 +185,8 @@ pub(crate) async fn create_database(db: &PgPool) -> Result<bool, Error> {
 
 /// Applies those of a pipeline's `own` migrations that the database lacks, and returns their names.
 ///
-/// Call this after [`install`], so that the migrations may refer to the protocol's tables. They may have any numbers, because
-/// they are recorded apart from Tailcar's. But a database holds only one pipeline, and so only one such set of migrations.
+/// Call this after [`install`], so that the migrations may refer to Tailcar's tables. They may have any numbers, because they are
+/// recorded apart from Tailcar's. But a database holds only one pipeline, and so only one such set of migrations.
 pub async fn migrate_own(db: &PgPool, own: &Migrator) -> Result<Vec<String>, Error> {
     let mut session = Session::begin(db).await?;
     let applied = apply_own(&mut session, own).await;
@@ -207,7 +209,8 @@ async fn apply_own(session: &mut Session, own: &Migrator) -> Result<Vec<String>,
         session.apply(migration, record).await?;
     }
     if let Some(layout) = &shared {
-        // The migrations may have granted permissions on the outbox's tables, and the views of those tables need the same.
+        // Tailcar's tables are outside the schema `tailcar_outbox` here, and are reached through views in that schema. The
+        // migrations may have granted permissions on the tables, so give the views the same.
         session.run(Script::new(layout).renew()).await?;
     }
     Ok(pending.into_iter().map(name).collect())

@@ -5,7 +5,7 @@
 //! - Schema: `migrate` applies the migrations, mostly as a `script` that runs in a locked `session`. `version` checks that the
 //!   schema is new enough, and `roles` creates the users that log in.
 //! - Running code: `job_types` and `limits` store what a pipeline declares, and `runner` records whether the outbox belongs to
-//!   production or to a local run.
+//!   production or to a developer's machine.
 
 pub(crate) mod backend;
 pub(crate) mod bounded_pool;

@@ -5,7 +5,8 @@ use sqlx::PgConnection;
 use super::layout::Layout;
 use super::shared_layout::USERS_FROM;
 
-/// Returns the role whose members may enqueue, or `None` if the outbox's owner could not create that role.
+/// Returns the role whose members may enqueue, or `None` if it is missing because the database user who installed Tailcar could
+/// not create it.
 pub(super) async fn writer_role(connection: &mut PgConnection) -> sqlx::Result<Option<String>> {
     sqlx::query_scalar!(
         "-- permissions::writer_role\nselect to_regrole(tailcar_outbox.tailcar_role('writer'))::text"
@@ -14,8 +15,8 @@ pub(super) async fn writer_role(connection: &mut PgConnection) -> sqlx::Result<O
     .await
 }
 
-/// Returns a warning for each role that has access to the outbox through default privileges. Those privileges are not revoked,
-/// because a service may depend on them.
+/// Returns a warning for each role that has got access to Tailcar's tables, sequences or functions through
+/// `alter default privileges`. Those privileges are not revoked, because a service may depend on them.
 pub(super) async fn default_grants(
     connection: &mut PgConnection,
     layout: &Layout,

@@ -4,8 +4,8 @@
 //! sandbox. The timeouts for statements, locks and idle transactions are enforced by the server, so they also apply while the
 //! sandbox is frozen.
 //!
-//! Code that stops waiting for a statement must close its connection, which would be broken for its next user. A connection that
-//! has turned out to be read-only, or has stopped responding, is never used again.
+//! Code that stops waiting for a statement must close its connection, because the unfinished statement would leave it broken for
+//! its next user. A connection that has turned out to be read-only, or has stopped responding, is never used again.
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,9 +25,11 @@ use crate::job::error::is_turned_away;
 /// How long a statement waits for a connection, including the time to open one.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Below the 350 s after which network paths silently drop an idle flow.
+/// How long a connection may stay idle in the pool. This is below the 350 s after which network devices, such as an AWS NAT
+/// gateway, drop an idle connection without notice.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(4);
-/// If an idle connection takes longer than this to respond to its check, the network is assumed to have dropped it.
+/// If an idle connection takes longer than this to respond to the query that tests it before its next use, the network is assumed
+/// to have dropped it.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections are replaced regularly, so that a new address or password is noticed.
 const MAX_LIFETIME: Duration = Duration::from_mins(9);
@@ -35,7 +37,7 @@ const MAX_LIFETIME: Duration = Duration::from_mins(9);
 pub(crate) const SESSION: [(&str, &str); 4] = [
     ("statement_timeout", "30s"),
     ("lock_timeout", "5s"),
-    // A frozen sandbox must not keep its row locks.
+    // Lambda may freeze a process in the middle of a transaction, which must not keep its row locks then.
     ("idle_in_transaction_session_timeout", "30s"),
     // JIT compilation takes ten times as long as running one of the monitor's statements.
     ("jit", "off"),
@@ -61,10 +63,11 @@ pub fn parse(url: &str) -> sqlx::Result<PgConnectOptions> {
     with_default(NoSubscriber::new(), || url.parse())
 }
 
-/// Adds the limits that the server enforces for each session.
+/// Adds the settings of `SESSION` as startup options. They turn JIT off, and have the server enforce timeouts for statements,
+/// locks and idle transactions.
 ///
-/// Do not use this behind a pooler in transaction mode, which keeps no settings for a session. In that case the limits are set on
-/// the login user instead ([`crate::database::roles`]).
+/// Do not use this behind a pooler in transaction mode, which keeps no settings for a session. In that case they are set on the
+/// database user instead ([`crate::database::roles`]).
 pub fn with_limits(options: PgConnectOptions) -> PgConnectOptions {
     options.options(SESSION)
 }
@@ -74,8 +77,10 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections).connect_lazy_with(named(options))
 }
 
-/// Like [`lazy`], but sets the session's limits with `set` statements on each new connection. Startup options would not always
-/// work: an IAM login sends none, and Supabase's pooler silently drops them.
+/// Like [`lazy`], but applies the timeouts and other settings of `SESSION` with `set` statements on each new connection.
+///
+/// Startup options would not always work: Tailcar sends none when it logs in with an IAM token, and Supabase's pooler silently
+/// drops them.
 #[cfg(feature = "lambda")]
 pub(crate) fn lazy_with_limits(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections)
@@ -186,7 +191,8 @@ impl Pools {
         others.iter().chain([&self.main]).cloned().collect()
     }
 
-    /// Copies the main pool's login to the other pools, for their new connections, and returns that login.
+    /// Copies the main pool's connection options, with the address and credentials, to the other pools for their new connections.
+    /// Returns those options.
     pub fn share_login(&self) -> PgConnectOptions {
         let options = (*self.main.connect_options()).clone();
         for other in self.others.lock().unwrap_or_else(PoisonError::into_inner).iter() {
@@ -202,8 +208,8 @@ impl Pools {
     }
 }
 
-/// Gives `pool` a new login, but keeps its `application_name`. The database recognises a local run and a development worker by
-/// that name.
+/// Gives `pool` new connection options, but keeps its `application_name`. Tailcar's SQL recognises a developer's process by that
+/// name, and would otherwise treat it as production.
 fn replace_login(pool: &PgPool, login: PgConnectOptions) {
     pool.set_connect_options(match pool.connect_options().get_application_name() {
         Some(name) => login.application_name(name),
@@ -211,7 +217,7 @@ fn replace_login(pool: &PgPool, login: PgConnectOptions) {
     });
 }
 
-/// The check of an idle connection before its next use.
+/// Tests an idle connection before the pool hands it out again: its server has to respond in time, and to accept writes.
 #[derive(Default)]
 struct Check {
     /// When a check last timed out. Connections that were already idle then have probably been dropped too, so they are discarded
@@ -223,7 +229,7 @@ impl Check {
     /// Whether an idle connection still works and is writable.
     ///
     /// A connection that does not respond is reported as an error instead of `false`. On `false`, sqlx would try to close it
-    /// gracefully, which involves the server.
+    /// gracefully, which could hang on a server that is gone.
     async fn is_usable(&self, connection: &mut PgConnection, idle_for: Duration) -> sqlx::Result<bool> {
         let silent_at = || self.silent_at.lock().unwrap_or_else(PoisonError::into_inner);
         let dropped =

@@ -20,8 +20,8 @@ impl Retries {
         Self { began: Instant::now(), time, tries: 0 }
     }
 
-    /// Allows retries for a third of the time that is left. This is for the steps before the handlers run, which have to leave
-    /// most of the invocation to the handlers.
+    /// Allows retries for a third of the time that is left. This is for the first steps of a Lambda invocation, such as
+    /// connecting and claiming jobs, which have to leave most of its time to the real work.
     pub(crate) fn before_work(time_left: TimeLeft) -> Self {
         Self::lasting(time_left.remaining() / 3)
     }

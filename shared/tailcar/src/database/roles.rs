@@ -1,8 +1,8 @@
 //! Database roles and their login users. The migrator creates a role for each component, such as the relay.
 //!
-//! Roles belong to the whole server, while permissions belong to one database. Each login user is a member of one role, and adds
-//! only the session's limits, which thus apply behind a pooler too. An existing user is never changed, because somebody may have
-//! created it by hand, with a password.
+//! Roles belong to the whole server, while permissions belong to one database. Each login user is a member of one role, and has
+//! no permissions of its own. It only carries the timeouts for its sessions, which thus apply behind a pooler too. An existing
+//! user is never changed, because somebody may have created it by hand, with a password.
 
 use sqlx::PgPool;
 
@@ -15,15 +15,18 @@ pub fn login(role: &str) -> String {
     format!("{role}_login")
 }
 
-/// Returns the prefix of the names of this outbox's roles.
+/// Returns the prefix of the names of Tailcar's roles for this database. A role's name is that prefix and a component, such as
+/// `relay`.
 pub async fn prefix(db: &PgPool) -> Result<String, Error> {
     let prefix =
         sqlx::query_scalar!("-- roles::prefix\nselect tailcar_outbox.tailcar_role('') as \"prefix!\"");
     Ok(prefix.fetch_one(db).fault_point("roles::prefix").await?)
 }
 
-/// Returns the roles of those `components` whose permissions the current user lacks. Only a sample of each role's permissions is
-/// checked.
+/// Checks whether the current user has the permissions that each of Tailcar's `components`, such as `relay`, needs. Returns the
+/// database role of each component for which it does not.
+///
+/// Only a sample of each role's permissions is checked.
 pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Error> {
     let roles = sqlx::query_scalar!(
         r#"
@@ -45,8 +48,9 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
     Ok(roles.fetch_all(db).fault_point("roles::lacking").await?)
 }
 
-/// Creates the login users that are missing. If the server has the role `rds_iam`, they log in with IAM tokens. On other servers
-/// they are created without a password.
+/// Creates a database user for each of Tailcar's components, such as the relay, that has none yet.
+///
+/// If the server has the role `rds_iam`, the users log in with IAM tokens. On other servers they are created without a password.
 ///
 /// # Errors
 ///

@@ -1,7 +1,8 @@
-//! Records who runs an outbox's jobs: a process on a developer's machine, or production, which is a stack or workers.
+//! Records who runs an outbox's jobs: a process on a developer's machine, or production, which is a deployment on AWS (a *stack*)
+//! or workers.
 //!
-//! A local run checks this mark, so that a laptop whose `DATABASE_URL` still points at production does not take production's
-//! jobs.
+//! The answer is stored in `tailcar_runner`. A pipeline that runs locally for development checks it, so that a laptop whose
+//! `DATABASE_URL` still points at production does not take production's jobs.
 
 #[cfg(feature = "lambda")]
 pub(crate) mod stacks;
@@ -15,9 +16,13 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, milliseconds};
 
-/// The `application_name` of a local run's relay. The triggers on the table `lane` use it to tell that relay from a stack's.
+/// The `application_name` with which the relay, which sends the outbox's messages, connects when a pipeline runs locally for
+/// development.
+///
+/// Triggers on the table `lane` record when a relay on AWS has last run, and they ignore a connection with this name.
 pub const LOCAL_RELAY: &str = "tailcar local run";
-/// The `application_name` of `manage.py tailcar worker --reload`.
+/// The `application_name` of the worker that Django's `manage.py tailcar worker --reload` starts for development. Unlike other
+/// workers, it does not mark the database as production.
 const DEVELOPMENT_WORKER: &str = "tailcar development worker";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +32,10 @@ pub enum Runner {
     Stack,
 }
 
-/// Marks the outbox as local, unless it is marked already or a relay has ever run on it. Returns who runs its jobs now.
+/// Marks the database as one for development, and returns who runs its jobs now: a developer's process or production.
+///
+/// An existing mark is not changed. Nor is a database marked if a relay has ever sent its messages, which leaves rows in the
+/// table `lane`.
 pub async fn mark_local(db: impl PgExecutor<'_>) -> Result<Runner, Error> {
     let is_local = sqlx::query_scalar!(
         r#"
@@ -50,10 +58,11 @@ pub async fn mark_local(db: impl PgExecutor<'_>) -> Result<Runner, Error> {
     Ok(if is_local { Runner::Local } else { Runner::Stack })
 }
 
-/// Marks the outbox as belonging to production, which ends any local run on it. Every migrator in Lambda and every worker calls
-/// this.
+/// Marks the database as belonging to production, which makes any pipeline that runs on it locally for development stop. Every
+/// worker calls this, and so does the Lambda function that migrates the database at a deploy.
 ///
-/// On the connection of a development worker, it has the effect of [`mark_local`] instead.
+/// On the connection of a worker that was started for development, with `manage.py tailcar worker --reload`, it has the effect of
+/// [`mark_local`] instead.
 pub async fn mark_deployed(db: impl PgExecutor<'_>) -> Result<(), Error> {
     sqlx::query!(
         r#"
@@ -70,8 +79,11 @@ pub async fn mark_deployed(db: impl PgExecutor<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns how long ago the relay of a stack last ran, or `None` if none ever has. The outbox's mark cannot tell whether a stack
-/// is still there, because the mark stays after the stack is deleted.
+/// Returns how long ago the relay, the Lambda function that sends the outbox's messages to SQS, last ran, or `None` if it never
+/// has.
+///
+/// This shows whether a deployment on AWS still exists. The mark in `tailcar_runner` does not, because it stays after the
+/// deployment is deleted.
 pub async fn since_relay(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Error> {
     let since = sqlx::query_scalar!(
         r#"
@@ -85,15 +97,19 @@ pub async fn since_relay(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Er
     Ok(since.map(milliseconds))
 }
 
-/// Says which worker acts as the reconciler, which looks for lost jobs: the calling worker or another.
+/// Says whether the calling worker or another has the role of the *reconciler*, which looks for jobs whose messages were lost.
+/// Only one worker has that role at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reconciler {
     This,
     Another { retention: Option<Duration> },
 }
 
-/// Makes `worker` the reconciler for the duration `term`, unless another worker's term has not ended yet. In that case it returns
-/// the other worker's retention, so that the caller can warn if its own is different.
+/// Makes `worker` the one that looks for jobs whose messages were lost, for the duration `term`, unless another worker's term has
+/// not ended yet.
+///
+/// `retention` is how long `worker` keeps finished jobs. If another worker has the role, that worker's retention is returned, so
+/// that the caller can warn if the two differ.
 pub(crate) async fn volunteer(
     db: impl PgExecutor<'_>,
     worker: Uuid,

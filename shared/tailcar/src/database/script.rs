@@ -30,13 +30,13 @@ impl<'a> Script<'a> {
         self
     }
 
-    /// Adds the steps that restore roles, permissions, views and, on Citus, the fence. All migrations of this release must have
-    /// been applied before these steps run.
+    /// Adds the steps that restore any missing roles, permissions and views and, on Citus, the triggers that force two-phase
+    /// commit. All migrations of this release must have been applied before these steps run.
     pub fn renew(mut self) -> Self {
         let run =
             |query| format!("foreach renewal in array array(\n{query}) loop execute renewal; end loop;\n");
-        // The fence comes first, because Citus cannot copy the schema to its worker nodes once the owner has created roles in the
-        // same transaction.
+        // The step for Citus comes first. It makes Citus copy the schema to its worker nodes, which Citus cannot do once the
+        // current user has created roles in the same transaction.
         self.steps.push(citus::renew_fence());
         self.steps.extend(RENEWALS.into_iter().chain(shared_layout::RENEWALS).map(run));
         self

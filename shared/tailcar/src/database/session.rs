@@ -17,7 +17,8 @@ use super::layout::Layout;
 use super::script::Script;
 
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Limits how long a migration waits for a lock, because the service's writers queue up behind it in the meantime.
+/// Limits how long a migration waits for a lock on a table, because the service's writes to that table queue up behind it in the
+/// meantime.
 const LIMIT_LOCK_WAITS: &str = "set lock_timeout = '5s'";
 
 pub(super) struct Session {
@@ -26,8 +27,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Begins a transaction that holds the lock, and waits for as long as another migrator has the lock. The connection never
-    /// returns to the pool, so closing it releases the lock whatever has happened.
+    /// Begins a transaction that holds the advisory lock which keeps other migrators out, and waits for as long as one of them
+    /// has it. The connection never returns to the pool, so closing it releases the lock whatever has happened.
     ///
     /// The lock is polled, because a statement that waits for it would hold a snapshot. If the lock's holder builds an index
     /// concurrently, it waits for all older snapshots, so the two would deadlock.
@@ -54,7 +55,7 @@ impl Session {
         self.execute("commit").await
     }
 
-    /// Ends the transaction, but keeps the lock until the connection is closed.
+    /// Commits the transaction, but keeps the advisory lock that shuts other migrators out until the connection is closed.
     pub async fn keep_lock(&mut self) -> sqlx::Result<()> {
         let lock = sqlx::query!("-- session::keep_lock\nselect from pg_advisory_lock($1)", self.lock_key);
         lock.execute(&mut self.connection).await?;
@@ -63,7 +64,7 @@ impl Session {
         self.execute(LIMIT_LOCK_WAITS).await
     }
 
-    /// Puts the schema of `layout` at the front of the search path, for the rest of the session.
+    /// Puts the schema that holds Tailcar's tables at the front of the search path, for the rest of the session.
     pub async fn enter(&mut self, layout: &Layout) -> sqlx::Result<()> {
         let enter = sqlx::query!(
             "-- session::enter
@@ -107,8 +108,8 @@ impl Session {
         sqlx::raw_sql(AssertSqlSafe(script.sql())).execute(&mut self.connection).await.map(drop)
     }
 
-    /// Like `run`, but with logging turned off. sqlx logs the text of any statement that takes a second, and the script of an
-    /// installation has half a megabyte.
+    /// Like `run`, but with logging turned off. sqlx logs the text of any statement that takes a second, and the script that
+    /// installs Tailcar's tables is one statement of half a megabyte.
     pub async fn run_unlogged(&mut self, script: Script<'_>) -> sqlx::Result<()> {
         // If there is no subscriber, do not set even a silent one. Once any subscriber has been set, `tracing` stops passing
         // records on to a logger that the service has installed with the crate `log`.
@@ -118,7 +119,8 @@ impl Session {
         self.run(script).with_subscriber(NoSubscriber::new()).await
     }
 
-    /// Applies a migration exactly as sqlx does.
+    /// Has sqlx apply `migration` and list it in the table `record`. First drops any invalid index that an interrupted attempt at
+    /// the same migration has left.
     pub async fn apply(&mut self, migration: &Migration, record: &str) -> Result<(), MigrateError> {
         if let Some(build) = self.prepare_for(migration).await? {
             build.discard(&mut self.connection).await?;
@@ -140,7 +142,11 @@ impl Session {
         .await
     }
 
-    /// Rebuilds invalid indexes of migrations that another tool has recorded as applied.
+    /// Rebuilds the indexes that are invalid although their migrations are recorded as applied.
+    ///
+    /// This happens if sqlx's own migrator, as in `sqlx migrate run`, repeats an interrupted
+    /// `create index concurrently if not exists`. The statement takes the invalid index for a finished one and succeeds, so sqlx
+    /// records the migration.
     pub async fn repair_indexes(&mut self, layout: &Layout) -> sqlx::Result<()> {
         for migration in layout.migrations() {
             if let Some(build) = self.prepare_for(migration).await? {
@@ -150,8 +156,8 @@ impl Session {
         self.execute(LIMIT_LOCK_WAITS).await
     }
 
-    /// Closes the connection, which releases the lock, and returns `outcome`. If both have failed, the error of `outcome` is
-    /// returned, since it says more than that of a broken connection.
+    /// Closes the connection, which releases the migrator's advisory lock, and returns `outcome`. If `outcome` is an error and
+    /// closing fails too, the error of `outcome` is returned, since it says more than that of a broken connection.
     pub async fn close<T>(self, outcome: Result<T, MigrateError>) -> Result<T, crate::Error> {
         let closed = self.connection.close().await;
         let value = outcome.map_err(crate::Error::Migration)?;
@@ -159,8 +165,11 @@ impl Session {
         Ok(value)
     }
 
-    /// Lifts the lock timeout if `migration` builds or drops an index concurrently, and returns what earlier builds have left.
-    /// Such a migration has to wait for every open transaction to end, but blocks no writer in the meantime.
+    /// Lifts the lock timeout if `migration` builds or drops an index concurrently, and returns the invalid indexes that
+    /// interrupted attempts at its build have left.
+    ///
+    /// Such a migration has to wait for every open transaction to end, which may take longer than the timeout. The wait is
+    /// harmless, since it blocks no writes.
     async fn prepare_for(&mut self, migration: &Migration) -> sqlx::Result<Option<IndexBuild>> {
         let build = IndexBuild::of(&mut self.connection, migration).await?;
         if build.is_some() || drops_index_concurrently(migration) {

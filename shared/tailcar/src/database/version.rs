@@ -9,10 +9,12 @@ use super::shared_layout::{has_market, is_base};
 use crate::Error;
 use crate::fault::FaultPoint;
 
-/// The SQLSTATE of a missing table. Here it means that no migrator which knows the schema `tailcar_outbox` has run yet.
+/// The SQLSTATE of a missing table. If `tailcar_outbox._sqlx_migrations` is missing, Tailcar is not installed, or was last
+/// migrated by a release that did not have that schema yet.
 const UNDEFINED_TABLE: &str = "42P01";
 
-/// Returns a digest of this release's migrations, in hex, which the migrator reports in its responses.
+/// Returns a digest of this release's migrations, in hex, which the Lambda function that migrates the database reports in its
+/// responses, as to CloudFormation.
 pub fn schema_hash() -> String {
     let parts = MIGRATOR
         .iter()
@@ -25,8 +27,8 @@ pub fn schema_hash() -> String {
 /// # Errors
 ///
 /// - [`Error::SchemaTooOld`] if the migrator has to run first.
-/// - [`Error::Database`] if the version could not be read, or if the outbox is on Citus and either lacks its fence or has
-///   distributed tables.
+/// - [`Error::Database`] if the version could not be read, or if the outbox is on Citus and either lacks the triggers that force
+///   two-phase commit, or has had its own tables distributed.
 pub async fn require(db: &PgPool) -> Result<(), Error> {
     let applied = applied(db).await?;
     let has_market = has_market(&applied);
@@ -34,8 +36,9 @@ pub async fn require(db: &PgPool) -> Result<(), Error> {
     let is_missing =
         |migration: &&Migration| applied.iter().all(|(version, _)| *version != migration.version);
     let Some(needed) = needed.find(is_missing) else { return citus::require(db).await };
-    // Report the last applied migration before the missing one. The highest applied number would mislead, because the market's
-    // migrations have higher numbers than even the newest of the outbox.
+    // Report the last applied migration before the missing one. The highest applied number would mislead, because the database
+    // may also have the migrations of the stock market pipeline (`shared/intraday`), whose numbers are higher than even the
+    // newest of Tailcar's own.
     let before = applied.iter().rfind(|(version, _)| *version < needed.version);
     Err(match before {
         Some((version, description)) => {

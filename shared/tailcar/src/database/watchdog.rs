@@ -1,8 +1,9 @@
 //! Tells a slow statement from one whose response will never come.
 //!
-//! A commit may wait minutes for a standby, and a statement for a locked table. Closing its connection would end neither
-//! wait: the backend would stay on the server, and commit claims that nobody learns of. After a failover, though, the same
-//! silence lasts for ever. So the watchdog asks the server on a new connection whether it still runs the statement.
+//! A commit may wait minutes for a standby, and a statement for a locked table. Closing its connection would end neither wait:
+//! the server would go on with the statement, and might commit the claims of jobs that no process then runs. After a failover,
+//! though, the same silence lasts for ever. So the watchdog asks the server on a new connection whether it still runs the
+//! statement.
 
 use std::future::poll_fn;
 use std::io::ErrorKind;
@@ -24,18 +25,19 @@ use crate::job::values::interval;
 
 /// How long a statement may be expected to take if it neither waits for a lock nor does much work.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(10);
-/// The time limit of a probe, which opens a connection and runs a query on it.
+/// The time limit of a *probe*, which opens a new connection to ask the server about another, such as one that has gone silent.
 const PROBE_TIME: Duration = Duration::from_secs(4);
-/// How long to keep waiting after a probe has not found the statement. If that has only just ended, its response may still be on
-/// the way.
+/// How long to keep waiting for a statement's response after the server has said that it is not running the statement. If that
+/// has only just ended, its response may still be on the way.
 const DELIVERY_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Watchdog {
     pub db: PgPool,
-    /// How long a connection may be silent before the first probe, and also the interval between probes.
+    /// How long a connection may be silent before the server is asked, on a new connection, whether it still runs the statement.
+    /// This is also the interval at which the question is repeated.
     probe_after: Duration,
-    /// Held during a probe, so that all clones together open only one extra connection at a time.
+    /// Held while `probe` runs, so that all clones of this watchdog together open only one extra connection at a time.
     probing: Arc<Mutex<()>>,
 }
 
@@ -69,7 +71,8 @@ impl Watchdog {
         let _alone = self.probing.lock().await;
         let ask = async {
             let mut connection = self.db.connect_options().connect().await?;
-            // If the login user switches to another role, that role may not be allowed to see the login user's sessions.
+            // The database user may be set up to switch to another role on connecting, and that role may not be allowed to see
+            // the user's sessions in `pg_stat_activity`. `role none` switches back.
             let mut tx = connection.begin_with("begin; set local role none").await?;
             let answer = question(&mut tx).await;
             drop(tx.rollback().await);
@@ -80,8 +83,11 @@ impl Watchdog {
         answer.inspect_err(|_| login::report_failure())
     }
 
-    /// Returns when the connection is silent and a probe shows that the server is not running its statement. While probes fail,
-    /// it keeps waiting, because a retry on another connection would fail too.
+    /// Returns when the watched connection is silent and the server, asked on a new connection, says that it is not running the
+    /// statement.
+    ///
+    /// While the server cannot be asked, this keeps waiting, because repeating the statement on another connection would fail
+    /// too.
     async fn until_lost(&self, heard_at: impl Fn() -> Instant) {
         let (began, mut asked_at, mut has_warned) = (heard_at(), heard_at(), false);
         loop {
@@ -105,7 +111,8 @@ impl Watchdog {
     }
 }
 
-/// Whether the server is running a statement on the outbox that began at about the same time as ours.
+/// Whether the server is running a statement on Tailcar's tables that began at about the same time as ours, the one whose
+/// response is overdue.
 ///
 /// A pooler hides which backend has our statement, so it is recognised by its locks. A statement holds or awaits a lock on each
 /// table that it uses until its commit has ended, and some of ours first wait for an advisory lock. If another stalled statement
@@ -131,7 +138,8 @@ async fn is_running(db: &mut PgConnection, began: Instant, silent_since: Instant
     .await
 }
 
-/// Like `tokio::time::timeout`, but does not blame the server for time during which a handler has blocked this thread.
+/// Like `tokio::time::timeout`, but mostly leaves out time during which a job's handler has blocked this thread. A response
+/// cannot be read in that time, so a plain timeout would blame a healthy server.
 ///
 /// The limit is split into ten slices. However long the thread is blocked, that uses up only one of them.
 pub(crate) async fn within<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Elapsed> {

@@ -1,7 +1,8 @@
 //! Implements the fault points when the feature `fault-points` is on.
 //!
-//! The passages of each point are counted by its name, within this process. An invalid setting aborts the process with a message,
-//! because a test that asks for a fault and gets none would prove nothing.
+//! A *passage* is one time that the process reaches a point. Passages are counted for each point's name, within this process. An
+//! invalid `TAILCAR_FAULT` aborts the process with a message, because a test that asks for a fault and gets none would prove
+//! nothing.
 
 use std::collections::HashMap;
 use std::env;
@@ -19,7 +20,8 @@ static FAULT: LazyLock<Option<ArmedFault>> =
     LazyLock::new(|| Some(ArmedFault::parse(&env::var("TAILCAR_FAULT").ok()?)));
 static PASSAGES: LazyLock<Mutex<HashMap<String, u32>>> = LazyLock::new(Mutex::default);
 
-/// The fault that `TAILCAR_FAULT` asks for: which signal the process sends itself, at which point, and at which passage of it.
+/// The fault that a test has asked for in `TAILCAR_FAULT`. The process sends itself `signal` when it reaches the named `point` in
+/// the code for the n-th time, where n is `passage`.
 struct ArmedFault {
     point: String,
     signal: Signal,
@@ -43,7 +45,7 @@ impl ArmedFault {
     }
 }
 
-/// Passes the point `name`, where this process may end or freeze.
+/// Marks a place in the code, called `name`, at which a test can have this process killed or frozen by setting `TAILCAR_FAULT`.
 pub fn point(name: &'static str) {
     pass(name);
 }
@@ -77,7 +79,8 @@ fn append_line(path: &Path, line: &str) -> io::Result<()> {
     OpenOptions::new().create(true).append(true).open(path)?.write_all(format!("{line}\n").as_bytes())
 }
 
-/// A future that passes the point `name.before` when it is first polled, and `name.after` when it is done.
+/// Wraps a future in two places at which a test can kill or freeze the process: `name.before` when the future is first polled,
+/// and `name.after` when it is done.
 pub struct Guarded<F> {
     name: &'static str,
     started: bool,

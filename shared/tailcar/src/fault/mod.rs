@@ -25,14 +25,15 @@ pub use armed::{Guarded, point};
 #[cfg(not(feature = "fault-points"))]
 pub type Guarded<F> = F;
 
-/// Marks a fault point that wraps no future. Does nothing without the feature `fault-points`.
+/// Marks a place in the code at which a test can kill or freeze the process. Does nothing without the feature `fault-points`.
 #[cfg(not(feature = "fault-points"))]
 #[inline]
 pub const fn point(_name: &'static str) {}
 
-/// Puts a fault point around a future.
+/// Puts *fault points* before and after a future: named places at which a test can kill or freeze the process.
 pub trait FaultPoint: Future + Sized {
-    /// Wraps this future so that it passes the point `name.before` when it starts, and `name.after` when it is done.
+    /// Wraps this future so that a test can kill or freeze the process at the point `name.before`, when the future starts, or at
+    /// `name.after`, when it is done.
     ///
     /// The point of an SQL statement has the statement's name. The point of an AWS call is named after the service and the call.
     #[must_use = "a future does nothing unless it is awaited"]

@@ -1,7 +1,7 @@
 //! Finds the destinations and job types that get no work done right now, because most of their attempts fail or because their
 //! consumer cannot start.
 //!
-//! The alarm and the console's verdict both use this module, so that they agree.
+//! The CloudWatch alarm and the web console's list of problems both use this module, so that they agree.
 
 use std::time::Duration;
 
@@ -13,10 +13,11 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, unsigned};
 
-/// How far back attempts are counted. Two consecutive runs of the monitor can start this far apart, and no failure between them
-/// should be missed.
+/// How far back failed attempts are counted. Two consecutive runs of the monitor, the Lambda function that publishes the alarms'
+/// metrics, can start this far apart, and no failure between them should be missed.
 pub const SPAN: Duration = Duration::from_mins(2);
-/// The fewest failed attempts that are reported. Fewer than this are normal, and retries deal with them.
+/// The fewest recent failed attempts for which a destination or a job type is reported as failing. Fewer than this are normal,
+/// and retries deal with them.
 pub const FAILURES_MIN: u32 = 5;
 /// The fewest jobs that have to fail before their type is reported. With fewer, the fault may lie with those particular jobs.
 pub(crate) const JOBS_MIN: u32 = 3;
@@ -25,7 +26,8 @@ pub(crate) const JOBS_MIN: u32 = 3;
 pub struct FailingAttempts {
     pub destination: String,
     pub failed: u64,
-    /// How many jobs have succeeded in the meantime. This is always less than `failed`.
+    /// How many jobs have succeeded since the first of the failed attempts, or in the last 30 seconds if that is longer. This is
+    /// always less than `failed`.
     pub succeeded: u64,
     /// How many jobs the failed attempts belong to.
     pub jobs: u64,
@@ -78,8 +80,9 @@ pub(crate) async fn attempts_by_type(
 
 /// Returns the destinations whose consumers have failed to start.
 ///
-/// A failure is reported only while a job that was due at that time is still unfinished. Its row alone proves nothing: warm
-/// Lambda sandboxes may have done the work, and the consumers of earlier releases do not delete the row when they start.
+/// A consumer that cannot start writes a row to `tailcar_start_failure`. That is reported only while a job that was due at the
+/// time is still unfinished. The row alone proves nothing: Lambda instances that had started earlier may have done the work, and
+/// the consumers of earlier releases do not delete the row after a successful start.
 pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> {
     let starts = sqlx::query_as!(
         FailedStart,

@@ -1,9 +1,9 @@
 //! Reads the gauges: how many jobs and events are in each state, and how old the oldest of them is.
 //!
-//! Each statement reads a partial index of the unfinished, new or dead rows, and never the history. It stops counting after
-//! [`COUNT_MAX`] rows of each kind in a destination, oldest first, so a count that reaches this limit means "this many or more".
-//! The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too. For a destination
-//! without rows nothing is returned, and the caller reports zero.
+//! Each statement reads a partial index of the unfinished, new or dead rows, and never the rows of succeeded jobs. It stops
+//! counting after [`COUNT_MAX`] rows of each kind in a destination, oldest first, so a count that reaches this limit means "this
+//! many or more". The number of SUCCEEDED jobs is the planner's estimate. Rows of unknown destinations are returned too. For a
+//! destination without rows nothing is returned, and the caller reports zero.
 //!
 //! During an outage, the table statistics are still those of a healthy day, so the planner expects almost no rows. It would then
 //! read the whole backlog to compute a `min()`, or sort the backlog if it can see the value of a limit. That is why the
@@ -20,13 +20,15 @@ use crate::fault::FaultPoint;
 use crate::job::DeadReason;
 use crate::job::values::{milliseconds, unsigned};
 
-/// The most rows of one kind that are counted for a destination, so that a backlog of millions costs no more to read than this.
+/// The most rows of one kind, such as unfinished jobs or unsent events, that are counted for a destination, so that a backlog of
+/// millions costs no more to read than this.
 pub const COUNT_MAX: i64 = 2_000;
 
 /// Begins a transaction without JIT compilation, for [`unfinished`], [`scheduled`] and [`new_events`].
 ///
-/// The planner cannot see the limits of those statements, so with a backlog it would spend a second compiling each. The Lambda
-/// functions turn JIT off for their whole sessions, but a worker's pool belongs to the service.
+/// Those statements hide their `limit` values from the planner. With a large backlog it therefore overestimates their cost, and
+/// would spend a second compiling each. Tailcar's Lambda functions turn JIT off for their whole sessions, but a worker uses the
+/// service's own pool, where it may be on.
 pub(crate) async fn begin(db: &PgPool) -> Result<Transaction<'static, Postgres>, Error> {
     let mut tx = db.begin().await?;
     sqlx::query!("-- gauges::begin\nset local jit = off")
@@ -48,9 +50,10 @@ pub struct Unfinished {
     /// PENDING, CLAIMED or RETRY.
     pub status: String,
     pub count: u64,
-    /// How many of these jobs are parked, waiting for their turn under a limit.
+    /// How many of these jobs are held back by a limit on concurrency, order or rate.
     pub parked: u64,
-    /// How long ago the oldest of these jobs was enqueued or redriven. Time spent waiting because of a limit does not count.
+    /// How long ago the oldest of these jobs was enqueued, or was revived from DEAD by an operator. Time for which a limit on
+    /// concurrency, order or rate has held it back does not count.
     pub oldest: Duration,
 }
 
@@ -66,8 +69,8 @@ pub struct Dead {
 }
 
 impl Dead {
-    /// Whether an operator still has to redrive or dismiss these jobs. That is not so for jobs that are STALE or already
-    /// dismissed.
+    /// Whether an operator still has to run these jobs again, or to dismiss them by accepting that they are dead. That is not so
+    /// if they are dismissed already, or are STALE, which means that newer data has made them obsolete.
     pub fn needs_somebody(&self) -> bool {
         !self.dismissed && self.reason != DeadReason::Stale.as_str()
     }
@@ -79,16 +82,18 @@ pub struct NewEvents {
     pub count: u64,
     /// How long ago the oldest of these events was created.
     pub oldest: Duration,
-    /// Like `oldest`, but only for integration events. They have no job whose age would show how long they have waited.
+    /// Like `oldest`, but only for integration events, which are messages for another service's queue. They have no job whose age
+    /// would show how long they have waited.
     pub oldest_for_others: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaneHealth {
     pub destination: String,
-    /// How many errors in a row the relay has had on this lane. If that is above 0, the relay backs off.
+    /// How many errors in a row the relay has had in sending the outbox's messages to this destination's queue. If that is above
+    /// 0, the relay waits before it tries again.
     pub failures: u64,
-    /// The last error, which explains why the relay backs off.
+    /// The last error in sending to the destination's queue.
     pub error: Option<String>,
     pub is_paused: bool,
     /// When the pause ends, or `None` if the destination is not paused.
@@ -129,8 +134,8 @@ async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<
     Ok(unfinished.collect())
 }
 
-/// Counts the DEAD jobs by destination and reason. Of the jobs that are STALE or dismissed, only the newest [`COUNT_MAX`] of all
-/// destinations together are counted.
+/// Counts the DEAD jobs by destination and reason. Of those that need no attention, because they are obsolete (STALE) or an
+/// operator has dismissed them, only the newest [`COUNT_MAX`] of all destinations together are counted.
 pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
     let rows = sqlx::query!(
         r#"
@@ -206,8 +211,9 @@ pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> 
     Ok(unsigned(jobs))
 }
 
-/// Counts the NEW events of each destination, beginning with those that are due first. An event is left out if its job is waiting
-/// for its scheduled time, for its turn or for its next attempt.
+/// Counts each destination's NEW outbox events, whose messages are still to be sent, beginning with those that are due first. An
+/// event is left out if its job is waiting for its scheduled time, for its next attempt, or for a limit on concurrency, order or
+/// rate to let it run.
 pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error> {
     let rows = sqlx::query!(
         r#"

@@ -1,5 +1,5 @@
-//! Reads all gauges, and turns them into lines of CloudWatch metrics. Every configured destination gets its numbers, even if they
-//! are zero.
+//! Reads all gauges, and turns them into log lines from which CloudWatch extracts metrics. Every configured destination gets its
+//! numbers, even if they are zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,26 +12,28 @@ use super::gauges::{self, Dead, LaneHealth, NewEvents, Unfinished};
 use crate::job::JobStatus;
 use crate::process::metrics::Line;
 
-/// The name under which the dead jobs of all destinations without a consumer are reported together. No queue can have this name.
+/// The name under which the metric `DeadJobs` reports the dead jobs of all unconfigured destinations together. No queue can have
+/// this name.
 const OTHER: &str = "(other)";
 
 #[derive(Clone, Debug)]
 pub struct Gauges {
     /// Every configured destination.
     pub destinations: Vec<String>,
-    /// The unfinished jobs. Like most of the counts below, theirs stop at a limit for each destination, which is
-    /// [`COUNT_MAX`](gauges::COUNT_MAX).
+    /// The counts of unfinished jobs. Like most of the counts in this struct, they stop at [`COUNT_MAX`](gauges::COUNT_MAX) for
+    /// each destination.
     pub unfinished: Vec<Unfinished>,
     pub dead: Vec<Dead>,
     /// The estimated number of SUCCEEDED jobs.
     pub succeeded: u64,
     pub new_events: Vec<NewEvents>,
-    /// DEAD events by destination.
+    /// For each destination, how many outbox events are DEAD, which means that Tailcar has given up sending their messages.
     pub dead_events: Vec<(String, u64)>,
     pub lanes: Vec<LaneHealth>,
     /// The destinations whose consumer cannot start, or in which most attempts fail, even if only for one of their job types.
     pub failing: BTreeSet<String>,
-    /// How many messages are in quarantine because they match no job.
+    /// How many messages from the dead-letter queues were copied to the table `quarantined_message`, because they belong to no
+    /// known job.
     pub quarantined: u64,
     /// How many messages are in each destination's dead-letter queue. A destination is missing if that number is unknown.
     pub depths: BTreeMap<String, u64>,
@@ -64,8 +66,8 @@ impl Gauges {
         })
     }
 
-    /// Returns a line of metrics for each destination, and one for the numbers that belong to no destination. All of these count
-    /// towards the metrics of the whole stack.
+    /// Returns a log line of CloudWatch metrics for each destination, and one for the numbers that belong to no destination. All
+    /// of these lines feed the metrics of the whole deployment, which do not tell destinations apart.
     ///
     /// Only dead jobs also get a separate metric for each destination. With a single metric, one job that is waiting for an
     /// operator would keep the alarm firing, and so hide all later deaths in other destinations.
@@ -87,8 +89,9 @@ impl Gauges {
     }
 
     fn stack(&self) -> Line {
-        // A lane counts only if it has events to send. If a relay dies just after sending the last event, the lane keeps its old
-        // count of failures although it works again.
+        // A *lane* is the row in which the relay counts its failures to send to one destination. It is reported as backing off
+        // only if it has events to send. If a relay dies just after sending the last event, the lane keeps its old count of
+        // failures although sending works again.
         let has_events =
             |lane: &&LaneHealth| self.new_events.iter().any(|new| new.destination == lane.destination);
         let backing_off = self.lanes.iter().filter(|lane| lane.failures > 0).filter(has_events).count();
@@ -136,7 +139,8 @@ impl Gauges {
             .count("UnfinishedJobs", self.unfinished_jobs(destination))
             .seconds("OldestUnfinishedJobAgeSeconds", self.oldest(destination))
             .count("DeadJobs", self.dead_jobs(destination));
-        // An unknown depth is left out instead of being reported as zero, so that the alarm sees that the number is missing.
+        // If the number of messages in the dead-letter queue is unknown, it is left out instead of being reported as zero, so
+        // that the alarm sees that the number is missing.
         self.depths.get(destination).map_or(gauges.clone(), |depth| gauges.count("DeadLetterDepth", *depth))
     }
 
@@ -144,19 +148,20 @@ impl Gauges {
         self.unfinished_where(|job| job.destination == destination)
     }
 
-    /// Counts the dead jobs of `destination` that an operator still has to redrive or dismiss.
+    /// Counts the dead jobs of `destination` that an operator still has to run again, or to accept as dead.
     pub(crate) fn dead_jobs(&self, destination: &str) -> u64 {
         self.dead_where(destination, Dead::needs_somebody)
     }
 
-    /// The age of the oldest unfinished job or unsent integration event.
+    /// Returns the age of the destination's oldest unfinished job, or of its oldest unsent integration event if that is older.
+    /// Such an event is a message for another service, and has no job.
     pub(crate) fn oldest(&self, destination: &str) -> Duration {
         let jobs = self.unfinished.iter().filter(|job| job.destination == destination).map(|job| job.oldest);
         let events = self.new_events.iter().filter(|events| events.destination == destination);
         jobs.chain(events.map(|events| events.oldest_for_others)).max().unwrap_or_default()
     }
 
-    /// The DEAD jobs that nobody dismissed, by reason.
+    /// Counts the destination's DEAD jobs by the reason of their death, without those that an operator has accepted as dead.
     fn reasons(&self, destination: &str) -> Value {
         let found = self.dead.iter().filter(|dead| dead.destination == destination && !dead.dismissed);
         found.map(|dead| (dead.reason.as_str(), dead.count)).collect()
@@ -167,7 +172,7 @@ impl Gauges {
         dead.map(|dead| dead.count).sum()
     }
 
-    /// All configured destinations, and those that only appear in rows.
+    /// Returns all configured destinations, and any others that have unfinished or dead jobs, or NEW or DEAD outbox events.
     pub(crate) fn all_destinations(&self) -> BTreeSet<&str> {
         let unfinished = self.unfinished.iter().map(|job| job.destination.as_str());
         let dead = self.dead.iter().map(|dead| dead.destination.as_str());

@@ -1,9 +1,10 @@
 //! Sorts the unfinished jobs of each destination into *classes* of jobs that are in the same situation.
 //!
-//! The console's verdict finds out why the oldest job of each class waits, and the metrics and pages add up the classes' sizes. A
-//! backlog of up to [`COUNT_MAX`] jobs is read whole, so its classes are never out of date. Of a larger backlog only the oldest
-//! jobs, its *front*, are read, and the rest comes from the survey that the [reconciler](super::backlog) has stored. That way a
-//! password reset is found even behind a million newsletters, although no page or scrape reads the million.
+//! To list the pipeline's problems, the web console finds out why the oldest job of each class waits, and the metrics and pages
+//! add up the classes' sizes. A backlog of up to [`COUNT_MAX`] jobs is read whole, so its classes are never out of date. Of a
+//! larger backlog only the oldest jobs, its *front*, are read, and the rest comes from the survey that the
+//! [reconciler](super::backlog) has stored. That way a password reset is found even behind a million newsletters, although no
+//! page or scrape reads the million.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgExecutor;
@@ -13,11 +14,12 @@ use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 
-/// How many jobs of a destination are read if no reconciler has surveyed it recently. With more, the status page would be slower
-/// than any other.
+/// The most unfinished jobs of a destination that are read on request if no recent summary of its backlog is stored in
+/// `tailcar_backlog`. With more, the console's status page would be slower than any other.
 const UNMEASURED_MAX: i64 = 5_000;
 
-/// The jobs of one type that are in the same situation, as `tailcar_survey` describes them.
+/// Unfinished jobs of one type that are in the same situation, such as all that wait for a retry after a failure. The SQL
+/// function `tailcar_survey` sorts jobs into these classes.
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "it is a row of independent facts")]
 pub(crate) struct Class {
@@ -26,23 +28,28 @@ pub(crate) struct Class {
     pub phase: Phase,
     /// Whether the last attempts of these jobs have failed.
     pub has_failed: bool,
-    /// Whether these jobs are waiting for another attempt, for any reason other than a snooze.
+    /// Whether these jobs are waiting for another attempt, for any reason other than a *snooze*, which is a wait that the handler
+    /// has asked for.
     pub is_retrying: bool,
     pub jobs: u64,
     /// How many of these jobs have been due for over 15 minutes.
     pub old_jobs: u64,
     pub oldest_id: String,
     pub due_since: DateTime<Utc>,
-    /// Whether this class is included in sums. It is not if it comes from the front of a large backlog, whose jobs are also in
-    /// the classes that the reconciler has stored.
+    /// Whether this class is included in sums.
+    ///
+    /// Of a large backlog, only the oldest jobs are read afresh, and a stored summary covers the whole. The freshly read classes
+    /// are then left out, because their jobs are in the stored classes too.
     is_counted: bool,
     /// Whether the backlog goes on beyond the jobs that were read.
     is_partial: bool,
 }
 
 impl Class {
-    /// Whether both classes have the same job type and phase. This matches a class from the front of a large backlog with the
-    /// class that the reconciler has stored for the same jobs.
+    /// Whether both classes have the same job type and phase.
+    ///
+    /// A large backlog has two sets of classes: fresh ones for its oldest jobs, and stored ones for the whole. This finds the
+    /// class in one set that corresponds to a class in the other.
     pub fn is_like(&self, other: &Self) -> bool {
         self.job_type == other.job_type && self.phase == other.phase
     }
@@ -53,7 +60,7 @@ pub(crate) enum Phase {
     Running,
     Snoozed,
     BackingOff,
-    /// The jobs wait for their turn under a limit.
+    /// The jobs are held back by a limit on concurrency, order or rate.
     Parked,
     /// The jobs could start now, or be taken over from a consumer that has died.
     Ready,
@@ -91,7 +98,8 @@ impl Survey {
         Ok(Self(classes.collect()))
     }
 
-    /// Returns all classes. In a large backlog the same job can be in two of them, so use `select` to add up their sizes.
+    /// Returns all classes. In a large backlog the same job can be both in a freshly read class and in a stored one, so use
+    /// `select` to add up their sizes.
     pub fn classes(&self) -> &[Class] {
         &self.0
     }
@@ -126,8 +134,8 @@ impl<'a> Selection<'a> {
         self.0.iter().copied().max_by_key(|class| class.jobs)
     }
 
-    /// Returns for how long the oldest job has been due, among those that wait for their first or next attempt. Jobs that wait
-    /// because of a snooze or a limit do not count.
+    /// Returns for how long the oldest job has been due, among those that wait for their first or next attempt. Jobs do not count
+    /// if their handler has asked for the wait, or if a limit on concurrency, order or rate holds them back.
     pub fn longest_wait(&self, now: DateTime<Utc>) -> Option<TimeDelta> {
         let waiting = self.0.iter().filter(|class| matches!(class.phase, Phase::Ready | Phase::BackingOff));
         waiting.map(|class| (now - class.due_since).max(TimeDelta::zero())).max()

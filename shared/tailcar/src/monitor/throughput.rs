@@ -1,8 +1,8 @@
 //! Records the successes, failed attempts and waiting times of each minute, for each destination and each job type.
 //!
 //! They are counted afterwards, from the rows that consumers write anyway. Counting a minute again replaces its row, so runs may
-//! overlap, die or be missed. In a stack the reconciler function does this, because the monitor function has no permission to
-//! write.
+//! overlap, die or be missed. On AWS this is done by the reconciler, the Lambda function that repairs lost messages, because the
+//! monitor function has no permission to write.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ use crate::fault::FaultPoint;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 
-/// The most minutes that one run counts. After a long gap, this spreads the catching up over several runs.
+/// The most minutes for which one call of `record` counts the succeeded jobs and failed attempts. After a long gap, this spreads
+/// the catching up over several calls.
 const MINUTES_PER_RUN: usize = 30;
 
 type ByDestination = Json<BTreeMap<String, u64>>;
@@ -31,7 +32,7 @@ pub struct Minute {
     waited: Json<BTreeMap<String, Waited>>,
 }
 
-/// A summary of how long a set of jobs took over some span, such as from being due to being done.
+/// The number, the sum and the maximum of the durations of a set of jobs, such as their times from being due to being done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Waited {
     jobs: u64,
@@ -77,8 +78,8 @@ impl Minute {
     }
 }
 
-/// Runs [`record`] for at most half of the time that is left. An error is only logged, because the reconciler calls this after
-/// its repairs, and must not fail for the sake of a chart.
+/// Runs [`record`] for at most half of the time that is left. An error is only logged, because the numbers only feed the
+/// console's charts. The caller, the Lambda function that repairs lost messages, must not fail for their sake.
 pub(crate) async fn record_within(db: &PgPool, time: TimeLeft) {
     match tokio::time::timeout(time.remaining() / 2, record(db)).await {
         Ok(Ok(())) => {}
@@ -87,15 +88,17 @@ pub(crate) async fn record_within(db: &PgPool, time: TimeLeft) {
     }
 }
 
-/// Counts those minutes of the last day that are missing or may have changed, newest first, and removes the rows of older
-/// minutes. Also measures the backlogs.
+/// Stores how many jobs succeeded and how many attempts failed in each minute of the last day, and measures each destination's
+/// backlog.
+///
+/// Only minutes whose counts are missing or may have changed are counted, newest first. The rows of older minutes are removed.
 pub async fn record(db: &PgPool) -> Result<(), Error> {
     let db = BoundedPool::whole(db);
     record_on(&db).await?;
     db.run(async |db| backlog::measure(db).await).await
 }
 
-/// Like [`record`], but leaves the backlogs to the caller.
+/// Like [`record`], but only stores the counts of each minute, and does not measure the backlogs.
 pub(crate) async fn record_on(db: &BoundedPool) -> Result<(), Error> {
     let mut counted = None;
     for _ in 0..MINUTES_PER_RUN {
@@ -112,7 +115,8 @@ async fn compact(db: impl PgExecutor<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Counts the newest minute before `before` that is missing or may have changed. Returns that minute, or `None` if there is none.
+/// Stores the throughput of one minute: the newest before `before` whose counts are missing or may have changed. Returns that
+/// minute, or `None` if there is none.
 async fn count(
     db: impl PgExecutor<'_>,
     before: Option<DateTime<Utc>>,
@@ -124,8 +128,8 @@ async fn count(
     Ok(counted)
 }
 
-/// Returns the recorded minutes from `start` on, oldest first. If there are none, it returns the last minute recorded before
-/// `start`.
+/// Returns the recorded throughput of each minute from `start` on, oldest first. If there are none, it returns the last minute
+/// recorded before `start`.
 pub async fn since(db: impl PgExecutor<'_>, start: DateTime<Utc>) -> Result<Vec<Minute>, Error> {
     let minutes = sqlx::query_as!(
         Minute,

@@ -22,8 +22,10 @@ use crate::job::tick;
 use crate::process::telemetry::panic_message;
 use crate::{Error, JobRequest, JobType, Payload};
 
-/// The schedules of each job type. All schedules of a type share one row of progress, so a deploy that changes a schedule does
-/// not enqueue a tick again.
+/// The cron schedules of each job type.
+///
+/// The database records for each type, and not for each schedule, up to what time its jobs have been enqueued. So a deploy that
+/// changes a schedule does not enqueue jobs for the same period again.
 #[derive(Default)]
 pub struct PeriodicJobs(BTreeMap<&'static str, Vec<Periodic>>);
 
@@ -36,7 +38,8 @@ impl PeriodicJobs {
         self.add_with(P::TYPE, schedule, move |tick, key| payload(tick).key(key));
     }
 
-    /// Adds a schedule whose jobs are built by `make`, which receives the time of a tick and the key that its job must have.
+    /// Adds a schedule whose jobs are built by `make`, which receives the time at which the schedule is due, and the
+    /// deduplication key that the job for that time must have.
     pub(crate) fn add_with(
         &mut self,
         job_type: JobType,
@@ -62,8 +65,10 @@ impl PeriodicJobs {
             .collect()
     }
 
-    /// Enqueues the jobs of the ticks up to `ahead` from now, except for missed ticks that are too old. If the job of one tick
-    /// cannot be built, the other ticks still get theirs, and the first error is returned at the end.
+    /// Enqueues a job for each *tick*, a time at which a schedule is due, up to `ahead` from now. Missed ticks that are too old
+    /// get none.
+    ///
+    /// If the job of one tick cannot be built, the other ticks still get theirs, and the first error is returned at the end.
     pub async fn enqueue(&self, db: &PgPool, ahead: TimeDelta) -> Result<(), Error> {
         self.enqueue_on(&BoundedPool::whole(db), ahead).await
     }
@@ -81,8 +86,8 @@ impl PeriodicJobs {
 struct Periodic {
     job_type: JobType,
     schedule: Schedule,
-    /// The position of this schedule among those of its job type, counted from 1. It goes into the jobs' keys, so that two
-    /// schedules which are due at the same time get different jobs.
+    /// The position of this schedule among those of its job type, counted from 1. It goes into the jobs' deduplication keys, so
+    /// that two schedules which are due at the same time get different jobs.
     number: usize,
     make: MakeJob,
 }
@@ -90,7 +95,8 @@ struct Periodic {
 type MakeJob = Box<dyn Fn(DateTime<FixedOffset>, &str) -> JobRequest>;
 
 impl Periodic {
-    /// Returns the ticks up to `until` that get a job, and the latest of the missed ticks that are too old to get one.
+    /// Returns the *ticks*, the times at which this schedule is due, that get a job now, up to `until`. Also returns the latest
+    /// of the missed ticks that are too old to get one.
     fn ticks(
         &self,
         progress: &Progress,
@@ -115,8 +121,9 @@ impl Periodic {
         (ticks, expired.last().map(DateTime::to_utc).or(before_first.filter(|tick| *tick > start)))
     }
 
-    /// Builds the job of `tick`. Fails if the user's function panics or if the job is invalid, so that a bad job is found here
-    /// and does not fail the statement that enqueues all the others.
+    /// Builds the job for `tick`, a time at which the schedule is due. Fails if the user's function that makes the payload
+    /// panics, or if the job is invalid, so that a bad job is found here and does not fail the statement that enqueues all the
+    /// others.
     fn job(&self, tick: DateTime<FixedOffset>) -> Result<JobRequest, Error> {
         let key = tick::key(tick.to_utc(), self.number);
         let job = catch_unwind(AssertUnwindSafe(|| (self.make)(tick, &key))).map_err(|panic| {
@@ -147,8 +154,8 @@ async fn enqueue_type(
         for tick in ticks {
             match periodic.job(tick) {
                 Ok(job) => jobs.push(job),
-                // The progress stops just before this tick, so that the next run tries it again. Later ticks are enqueued all the
-                // same, and their keys keep that run from creating duplicates.
+                // Record the schedules as enqueued only up to just before this due time, so that the next run tries it again. The
+                // jobs of later times are enqueued all the same, and their keys keep that run from creating duplicates.
                 Err(error) => {
                     reached = reached.min(tick.to_utc() - TimeDelta::seconds(1));
                     outcome = outcome.and(Err(error));

@@ -1,4 +1,5 @@
-//! Reads and advances a job type's row in `tailcar_schedule`, which says up to what time the type's ticks have been enqueued.
+//! Reads and advances a job type's row in `tailcar_schedule`, which says up to what time the jobs of the type's cron schedules
+//! have been enqueued.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
@@ -16,8 +17,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Reads the row of `job_type`. A missing row is created with the current time, so a new type does not catch up on earlier
-    /// ticks.
+    /// Reads the row of `job_type`. A missing row is created with the current time, so a new type gets no jobs for earlier times
+    /// at which its schedules would have been due.
     pub(super) async fn read(db: &mut PgConnection, job_type: &str) -> Result<Self, Error> {
         let progress = sqlx::query_as!(
             Self,
@@ -40,25 +41,28 @@ impl Progress {
         Ok(progress)
     }
 
-    /// Returns the time after which ticks have no job yet.
+    /// Returns the time up to which the jobs of the type's schedules have been enqueued, and from which enqueuing goes on.
     ///
     /// If the stored time is more than `CATCH_UP` in the future, the database's clock must have been far ahead when it was
-    /// written. The ticks between now and that time were then left out, so the schedule goes on from now.
+    /// written. The jump of the clock looked like a long outage, so most jobs between now and that time were skipped. Therefore
+    /// the schedule goes on from now.
     pub(super) fn start(&self) -> DateTime<Utc> {
         if self.enqueued_until > self.now + CATCH_UP { self.now } else { self.enqueued_until }
     }
 
-    /// Like `start`, for a single schedule. A schedule that is new or has changed has missed no ticks, so it starts no earlier
-    /// than now.
+    /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, except that a new or changed
+    /// schedule has nothing to catch up on, and so starts no earlier than now.
     pub(super) fn start_of(&self, schedule: &Schedule) -> DateTime<Utc> {
         let is_known =
             self.expressions.as_ref().is_none_or(|known| known.iter().any(|text| text == schedule.as_str()));
         if is_known { self.start() } else { self.start().max(self.now) }
     }
 
-    /// Advances the row to `until` and enqueues `jobs`, in one statement. Returns how many jobs were created.
+    /// Enqueues `jobs`, and records in the same statement that the type's schedules are enqueued up to `until`. Returns how many
+    /// jobs were created.
     ///
-    /// Does nothing if another run has advanced the row since it was read, because that run has enqueued the ticks itself.
+    /// Does nothing if another process has changed the recorded time since it was read, because that process has enqueued the
+    /// jobs itself.
     pub(super) async fn advance(
         &self,
         db: &mut PgConnection,
@@ -95,8 +99,8 @@ impl Progress {
     }
 }
 
-/// Deletes the rows of job types that no longer have a schedule. Otherwise a schedule that is added again later would catch up on
-/// its old ticks, as after an outage.
+/// Deletes the rows in `tailcar_schedule` of job types that no longer have a schedule. Otherwise a schedule that is added again
+/// later would get jobs for the times that it has missed, as after an outage.
 ///
 /// A row whose time is still in the future is kept, because another release that has the schedule may be running beside this one.
 pub(super) async fn forget_others(db: &mut PgConnection, job_types: &[&str]) -> Result<(), Error> {

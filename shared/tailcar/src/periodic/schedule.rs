@@ -1,4 +1,4 @@
-//! Parses a schedule, which is a cron expression in a time zone, and computes its ticks.
+//! Parses a schedule, which is a cron expression in a time zone, and computes its *ticks*, the times at which it is due.
 
 use std::str::FromStr;
 
@@ -7,7 +7,7 @@ use chrono_tz::Tz;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 
-/// After an outage, every missed tick that is at most this old still gets its own job.
+/// After an outage, each missed time at which a schedule was due still gets its own job if it is at most this long ago.
 pub(super) const CATCH_UP: TimeDelta = TimeDelta::hours(1);
 
 #[derive(Clone, Debug)]
@@ -43,13 +43,13 @@ impl Schedule {
         self.cron.iter_after(time.trunc_subsecs(0).with_timezone(&self.zone)).next().map(|tick| tick.to_utc())
     }
 
-    /// Returns the latest tick at or before `time`.
+    /// Returns the latest time, at or before `time`, at which the schedule is due.
     pub(crate) fn last_until(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
         let time = time.trunc_subsecs(0).with_timezone(&self.zone);
         self.cron.find_previous_occurrence(&time, true).ok().map(|tick| tick.to_utc())
     }
 
-    /// Returns the ticks that get a job, among those after `after` and up to `until`.
+    /// Returns the *ticks*, the times at which the schedule is due, that get a job, among those after `after` and up to `until`.
     ///
     /// Of the ticks that are more than [`CATCH_UP`] before `now`, only the latest gets a job. So a long outage neither floods the
     /// queue nor loses a monthly job.

@@ -7,7 +7,8 @@ use std::iter::successors;
 
 use crate::JobType;
 
-/// Maps a job type to the type of its failure job, and to the location in the source code of that declaration.
+/// Maps a job type to the type of its *failure job*, which is enqueued when a job of the first type dies. Each entry also has the
+/// file and line of its declaration, for error messages.
 #[derive(Default)]
 pub(super) struct FailureJobs(BTreeMap<String, (String, String)>);
 
@@ -37,8 +38,10 @@ impl FailureJobs {
         self.0.get(job_type).map(|(failure_type, _)| failure_type.as_str())
     }
 
-    /// Checks that each job type and the type of its failure job both have a handler. The database gets a row for a job
-    /// type only if the type has a handler.
+    /// Checks that both job types of each declaration are in `known`, the types that have a handler.
+    ///
+    /// The database enqueues a failure job from what it has stored about the two types, and it stores only types that have a
+    /// handler.
     pub fn check(&self, known: &[JobType]) -> Result<(), String> {
         for (job_type, (failure_type, place)) in &self.0 {
             let is_unknown = |name: &&String| known.iter().all(|known| known.name != *name);

@@ -1,4 +1,5 @@
-//! Runs a pipeline in Lambda. All functions of a stack share one binary, and `TAILCAR_FUNCTION` tells it which function to serve.
+//! Runs a pipeline in Lambda. All Lambda functions of a deployment share one binary, and the environment variable
+//! `TAILCAR_FUNCTION` tells it which function to serve.
 
 use std::time::Duration;
 
@@ -13,14 +14,17 @@ use crate::lambda::{api, functions, relay};
 use crate::process::{Failed, function};
 use crate::relay::Settings;
 
-/// How far in advance periodic jobs are enqueued. This covers two runs of the reconciler, so that one late run delays no job.
+/// How far in advance periodic jobs are enqueued. The reconciler function enqueues them once a minute, so this covers two of its
+/// runs, and one late run delays no job.
 const TICKS_AHEAD: TimeDelta = TimeDelta::minutes(2);
-/// How long the reconciler's declaration of the job types and limits holds. This also covers two runs, so that one late run does
-/// not let an older release change them back.
+/// How long the job types and limits in the database are protected against being changed back by an older release.
+///
+/// The reconciler function renews this protection once a minute. The time covers two of its runs, so one may be late.
 const TYPES_LAST: Duration = Duration::from_secs(150);
 
 impl Pipeline {
-    /// Serves the consumer of one destination. This is for the market pipeline, which has a separate binary for each function.
+    /// Serves the Lambda function that runs the jobs of `destination`. This is for the stock market pipeline in
+    /// `shared/intraday`, which has a separate binary for each function.
     #[doc(hidden)]
     pub async fn serve_consumer(
         destination: &'static str,
@@ -30,7 +34,7 @@ impl Pipeline {
     }
 }
 
-/// Serves the function that `TAILCAR_FUNCTION` names.
+/// Serves the Lambda function that the environment variable `TAILCAR_FUNCTION` names.
 pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
     let job_types = pipeline.job_types();
     match function::name().unwrap_or_default().as_str() {
@@ -60,7 +64,8 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
             .await
         }
         "api" | "operator" => api::operator().await,
-        // `tailcar init` reads this output. Exit instead of returning, since the program may run a server beside the pipeline.
+        // This is no Lambda function: the command `tailcar init` runs the program to learn which queues and other resources it
+        // needs. Exit instead of returning, since the program may run a server beside the pipeline.
         "describe" => {
             println!("\n{}", serde_json::to_string(&needs(&pipeline))?);
             std::process::exit(0)
@@ -72,8 +77,11 @@ pub(super) async fn serve(mut pipeline: Pipeline) -> Result<(), Failed> {
     }
 }
 
-/// Returns `cause` as an error, except in the migrator. The migrator has to keep running and report the cause to CloudFormation,
-/// or the deploy would wait for its response until it timed out.
+/// Returns `cause`, the reason why the pipeline cannot start, as an error, except in the Lambda function that migrates the
+/// database.
+///
+/// CloudFormation invokes that function during a deploy. It has to keep running and report the cause, or the deploy would wait
+/// for its response until it timed out.
 pub(super) async fn cannot_start(cause: Failed) -> Result<(), Failed> {
     match function::name().as_deref() {
         Some("migrator") => deploy::serve_failure(cause).await,

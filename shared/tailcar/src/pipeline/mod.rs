@@ -1,7 +1,7 @@
 //! [`Pipeline`], the entry point of a user's program. It collects a service's handlers, schedules and limits in one value.
 //!
 //! `run` decides whether the pipeline runs in Lambda (`function`) or as a local run for development (`local`). A worker takes the
-//! same value. In each of these hosts, a `router` finds the handler of each job. `foreign` builds a pipeline whose handlers are
+//! same value. In all three cases, a `router` finds the handler of each job. `foreign` builds a pipeline whose handlers are
 //! written in another language.
 
 mod failure_jobs;
@@ -52,18 +52,19 @@ use crate::{Handler, Hook, Job, JobType, Limit, Payload};
 /// }
 /// ```
 ///
-/// [`run`](Self::run) serves any of the Lambda functions of a stack, or runs the whole pipeline locally for development. A
-/// [`Worker`](crate::Worker) runs the pipeline in a long-running process of your own.
+/// [`run`](Self::run) serves any of the Lambda functions of a *stack*, which is the pipeline as deployed to AWS, or runs the
+/// whole pipeline locally for development. A [`Worker`](crate::Worker) runs the pipeline in a long-running process of your own.
 ///
-/// Job types with the same destination share a queue and a consumer, and are paused together. During a deploy, a job may arrive
-/// whose type or destination the running pipeline does not know yet. Such a job waits for a release that knows it, and becomes
-/// DEAD when it is an hour old. If there are only workers and no stack, a job of an unknown destination keeps waiting instead.
+/// Each job type has a *destination*, the name of its queue. Types with the same destination also share the consumer that runs
+/// their jobs, and are paused together. During a deploy, a job may arrive whose type or destination the running pipeline does not
+/// know yet. Such a job waits for a release that knows it, and becomes DEAD when it is an hour old. If there are only workers and
+/// no stack, a job of an unknown destination keeps waiting instead.
 #[derive(Default)]
 #[must_use = "a pipeline does nothing until it is run"]
 pub struct Pipeline {
     handlers: Vec<(JobType, MakeHandler)>,
-    /// Handlers that every destination's router gets. They also run the jobs of their types that were enqueued for another
-    /// destination, as Django's tasks can be.
+    /// Handlers that run the jobs of their types in every destination, and not only in the type's own. Django needs this, because
+    /// it lets the caller choose a task's queue when enqueuing.
     movable: Vec<Arc<dyn AnyHandler>>,
     pub(crate) event_queues: Vec<String>,
     migrations: Option<&'static Migrator>,
@@ -79,7 +80,8 @@ pub struct Pipeline {
     /// The errors that the builder methods have found, which `check` reports together. A builder method begins its message with
     /// the location of the faulty call in the source code.
     mistakes: Vec<String>,
-    /// The consumers of a pipeline in another language. If set, a local run passes its jobs to them instead of to `handlers`.
+    /// The consumers of a pipeline in another language. If set, and the pipeline runs locally for development, its jobs go to
+    /// them instead of to `handlers`.
     #[cfg(feature = "pipeline")]
     foreign: Option<std::rc::Rc<dyn foreign::Consumers>>,
 }
@@ -122,8 +124,8 @@ impl Pipeline {
 
     /// Adds a handler that needs connections, clients or settings, and that `make` builds at startup.
     ///
-    /// `make` is called only in a process that runs the jobs of the handler's destination. So the other functions of a stack do
-    /// not need those settings.
+    /// `make` is called only in a process that runs the jobs of the handler's destination. So on AWS, the pipeline's other Lambda
+    /// functions do not need those settings.
     ///
     /// ```
     /// # use tailcar::{Job, JobType, Payload, Pipeline};
@@ -200,8 +202,8 @@ impl Pipeline {
         self
     }
 
-    /// Adds a limit to `destination`. A destination can have one of `concurrency`, `in_order` and `latest`, and in addition a
-    /// `group_rate` and a `destination_rate`.
+    /// Limits how many jobs of `destination` run at the same time, in which order, or how often. A destination can have one of
+    /// `concurrency`, `in_order` and `latest`, and in addition a `group_rate` and a `destination_rate`.
     ///
     /// A limit holds for all consumers and workers together. If you change or remove a limit, that also affects the jobs that are
     /// already waiting.
@@ -214,8 +216,9 @@ impl Pipeline {
     /// Limits how long the handler of `job_type` may run in one attempt. A handler that reaches `timeout` is stopped, and its
     /// attempt counts as failed.
     ///
-    /// The timeout covers the handler's `prepare` and `apply` together. Time that the job spends waiting before either of them,
-    /// as for a database connection, does not count.
+    /// The timeout covers the handler's two steps together: `prepare`, which runs outside any transaction, and `apply`, which
+    /// runs in the job's transaction. Time that the job spends waiting before either of them, as for a database connection, does
+    /// not count.
     ///
     /// Without a timeout, a worker lets a handler run for any length of time. In Lambda, the function's own timeout always
     /// applies as well.
@@ -249,10 +252,11 @@ impl Pipeline {
     ///
     /// The failure job is enqueued in the transaction that makes the job DEAD. So each death gets exactly one failure job, even
     /// if the cause was a crash or the job's `max_age`. The failure job has the dead job's payload, and [`Job::death`] says why
-    /// that job has died. A job that was cancelled or is stale gets no failure job.
+    /// that job has died. A job gets no failure job if it was cancelled, or is stale, which means that newer data has made it
+    /// obsolete.
     ///
-    /// If the dead job is redriven before its failure job starts, the failure job is skipped. Both job types need a handler in
-    /// this pipeline.
+    /// If an operator redrives the dead job, which runs it again, before its failure job starts, the failure job is skipped. Both
+    /// job types need a handler in this pipeline.
     #[track_caller]
     pub fn on_failure(mut self, job_type: &str, failure_type: &str) -> Self {
         self.add_failure_job(job_type, failure_type, Location::caller());
@@ -273,25 +277,28 @@ impl Pipeline {
         self
     }
 
-    /// Declares a queue to which the service [publishes](crate::publish()) integration events. The name of a FIFO queue ends with
-    /// `.fifo`.
+    /// Declares a queue to which the service [publishes](crate::publish()) integration events, which are messages for another
+    /// service and have no job. The name of a FIFO queue ends with `.fifo`.
     ///
-    /// The stack gets a parameter for the queue's ARN. A local run logs the events instead of sending them.
+    /// The pipeline's CloudFormation stack gets a parameter for the queue's ARN. When the pipeline runs locally for development,
+    /// it logs the events instead of sending them.
     pub fn event_queue(mut self, name: impl Into<String>) -> Self {
         self.event_queues.push(name.into());
         self
     }
 
-    /// Has the stack's migrator function, and a local run, apply the service's own sqlx migrations and record them in sqlx's
-    /// usual table. A local run then also installs the outbox if the database has none.
+    /// Has Tailcar apply the service's own sqlx migrations, and record them in sqlx's usual table.
+    ///
+    /// On AWS, the migrator function does that at each deploy. A local run for development does it when it starts, and then also
+    /// installs Tailcar's tables if the database lacks them.
     ///
     /// Leave this out if the service applies its migrations itself. A worker never applies them.
     pub fn migrations(self, migrations: &'static Migrator) -> Self {
         Self { migrations: Some(migrations), ..self }
     }
 
-    /// Gives the pipeline's stack an S3 bucket for [artifacts](crate::artifact), and the sweeper function, which deletes
-    /// left-over objects.
+    /// Adds an S3 bucket for [artifacts](crate::artifact), the objects that jobs refer to, to the pipeline's CloudFormation
+    /// stack. Also adds the sweeper, a Lambda function that deletes the objects which no committed transaction has referred to.
     pub fn artifacts(self) -> Self {
         Self { artifacts: true, ..self }
     }
@@ -299,8 +306,8 @@ impl Pipeline {
     /// Leaves the jobs of `destination` to [workers](crate::Worker), where they may run for hours, instead of to a Lambda
     /// function.
     ///
-    /// The stack still provides the destination's queue and alarms, and still repairs its lost messages. The stack's outputs
-    /// include the queue's URL and a policy that allows reading from the queue.
+    /// The pipeline's CloudFormation stack still provides the destination's queue and alarms, and still repairs its lost
+    /// messages. The stack's outputs include the queue's URL and a policy that allows reading from the queue.
     pub fn leave_to_workers(mut self, destination: &str) -> Self {
         self.for_workers.insert(destination.to_owned());
         self
@@ -315,10 +322,10 @@ impl Pipeline {
     ///
     /// **In Lambda** it serves the function that the environment variable `TAILCAR_FUNCTION` names.
     ///
-    /// **Anywhere else**, including under `cargo lambda watch`, it starts a *local run* for development. That runs the relay, the
-    /// consumers and the automatic repair on the database at `DATABASE_URL`, with queues in memory, and serves the web console on
-    /// the loopback address. On Ctrl-C it finishes the running jobs and returns. A local run refuses an outbox that belongs to a
-    /// deployed stack or to workers.
+    /// **Anywhere else**, including under `cargo lambda watch`, it starts a *local run* for development. That sends and runs the
+    /// jobs in the database at `DATABASE_URL`, with queues in memory instead of SQS, and serves the web console on the loopback
+    /// address. On Ctrl-C it finishes the running jobs and returns. A local run refuses a database that belongs to a deployment
+    /// on AWS or to workers, so that it does not take production's jobs.
     ///
     /// The future is not `Send`. To run jobs in the same process as a server, use a [`Worker`](crate::Worker).
     ///
@@ -356,7 +363,8 @@ impl Pipeline {
         self.mistakes.extend(self.failure_jobs.add(job_type, failure_type, place).err());
     }
 
-    /// For the test kit: checks the pipeline, and writes its job types, with the types of their failure jobs, to the database.
+    /// For `tailcar-testkit`: checks the pipeline, and writes its job types to the database. Each type's row also names the type
+    /// of job to enqueue when one of its jobs dies.
     #[doc(hidden)]
     pub async fn declare_job_types(&self, db: &sqlx::PgPool) -> Result<(), Failed> {
         self.check()?;
@@ -434,8 +442,8 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Builds the handlers of `destination`, and returns their router. They are removed from the pipeline, because the function
-    /// that builds a handler can be called only once.
+    /// Builds the handlers of `destination`, and returns the `Router` that finds the right one for each job. The handlers are
+    /// removed from the pipeline, because the function that builds a handler can be called only once.
     pub(crate) async fn router(
         &mut self,
         destination: &'static str,

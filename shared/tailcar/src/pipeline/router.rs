@@ -1,4 +1,5 @@
-//! Finds the handler for a job among the handlers of one destination, and decides what happens to a job that has none.
+//! Finds the handler for a job among the handlers of one destination, and makes a job without a handler wait for a deploy that
+//! adds one, or die after an hour.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +13,10 @@ use crate::handler::hook::MakeHook;
 
 /// A job of an unknown type or destination waits for a deploy that knows it, and becomes DEAD when it is this old.
 pub(crate) const UNKNOWN_GRACE: Duration = Duration::from_hours(1);
-/// A job without a handler waits for as long as its current age, so its waits double from `WAIT_MIN` up to `WAIT_MAX`. That makes
-/// 18 deliveries within `UNKNOWN_GRACE`, which is too few for SQS to move its message to the dead-letter queue.
+/// The shortest wait of a job whose type has no handler yet.
+///
+/// Such a job waits for as long as its current age, so its waits double from `WAIT_MIN` up to `WAIT_MAX`. That makes 18
+/// deliveries within the hour of `UNKNOWN_GRACE`, which is too few for SQS to move its message to the dead-letter queue.
 const WAIT_MIN: Duration = Duration::from_secs(10);
 const WAIT_MAX: Duration = Duration::from_mins(5);
 

@@ -13,7 +13,8 @@ use crate::process::function::is_lambda;
 use crate::process::telemetry::Chain;
 
 impl Pipeline {
-    /// For `tailcar run`: like [`run`](Self::run), but a local run connects with `login` instead of the login in `DATABASE_URL`.
+    /// For `tailcar run`: like [`run`](Self::run), but outside Lambda the database's connection options come from `login` instead
+    /// of from `DATABASE_URL`.
     #[doc(hidden)]
     pub async fn run_with_login(self, login: Option<Arc<dyn Source>>) -> Result<(), Failed> {
         with_login(self, login).await

@@ -9,7 +9,8 @@
 //! these steps, the next attempt repeats the start with the same id, and the service returns the existing run instead of starting
 //! another.
 //!
-//! A redrive normally uses the same id too. The generation in the id rises only if the job has died of a [`conflict`], or because
+//! The generation is a number that starts at 0. It normally stays the same when an operator *redrives* a dead job, which runs it
+//! again, since the workflow may already have started. A redrive raises it only if the job has died of a [`conflict`], or because
 //! the service has refused its input at the very first start with that id.
 //!
 //! ```
@@ -81,8 +82,8 @@ impl<W: Workflows> Starter<W> {
         Self { job_type, workflows, record: None }
     }
 
-    /// Runs `statement` in the transaction that completes the job, so that you can store the run in your own row. `$1` is the
-    /// run's identifier as `text`, and `$2` is the job's payload as `jsonb`.
+    /// Runs `statement` in the transaction that completes the job, so that you can store in your own row which workflow run was
+    /// started. `$1` is the run's identifier as `text`, and `$2` is the job's payload as `jsonb`.
     ///
     /// By the time the statement runs, the workflow may already have ended, and may have written to the same row.
     pub fn recording(self, statement: &'static str) -> Self {
@@ -91,7 +92,7 @@ impl<W: Workflows> Starter<W> {
 }
 
 impl<W: Workflows> Handler for Starter<W> {
-    /// The payload stays JSON text, so that a repeated start has the same input, byte for byte.
+    /// The payload stays JSON text, so that a retry starts the workflow with the same input, byte for byte.
     type Payload = Box<RawValue>;
     type Prepared = String;
 

@@ -30,7 +30,7 @@ impl StepFunctions {
     /// # Errors
     ///
     /// Fails if the state machine does not exist or cannot be described, or if its type is EXPRESS. An EXPRESS state machine
-    /// accepts the same execution name any number of times, so a repeated message would start a second run.
+    /// accepts the same execution name any number of times, so a job that is retried would start a second run.
     pub async fn new(aws: &SdkConfig, state_machine_arn: &str) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let client = Client::new(&crate::lambda::aws::with_call_timeouts(aws));
         let arn = state_machine_arn.split(':').take(7).collect::<Vec<_>>().join(":");
@@ -43,8 +43,8 @@ impl StepFunctions {
         Ok(Self { client, state_machine_arn: state_machine_arn.to_owned(), executions_arn })
     }
 
-    /// Returns the ARN of the existing execution `name`, whatever its state, or a conflict if it was started with different
-    /// input.
+    /// Returns the ARN of the existing execution `name`, whatever its state, or fails with `conflict` if it was started with
+    /// different input.
     async fn known(&self, name: &str, input: &str) -> Result<String, Failure> {
         let describe =
             self.client.describe_execution().execution_arn(format!("{}:{name}", self.executions_arn));
@@ -59,8 +59,8 @@ impl Workflows for StepFunctions {
             self.client.start_execution().state_machine_arn(&self.state_machine_arn).name(id).input(input);
         match start.send().fault_point("sfn::start_execution").await {
             Ok(started) => Ok(started.execution_arn),
-            // Step Functions also returns this error for the same input, if the execution has ended. So it need not be a
-            // conflict.
+            // Step Functions also returns this error for the same input, if the execution has ended. So compare the inputs before
+            // reporting a conflict.
             Err(error) if error.code() == Some("ExecutionAlreadyExists") => self.known(id, input).await,
             Err(error) => Err(failure(error)),
         }
@@ -68,7 +68,7 @@ impl Workflows for StepFunctions {
 }
 
 /// Converts an error of Step Functions into a failure. Only refused input is the job's own fault, and makes the job DEAD. Any
-/// other error would affect all jobs alike, so it pauses the destination.
+/// other error would affect all jobs alike, so it becomes `Failure::busy`, which pauses all jobs of the same destination.
 fn failure<E>(error: SdkError<E>) -> Failure
 where
     E: ProvideErrorMetadata + Error + Send + Sync + 'static,

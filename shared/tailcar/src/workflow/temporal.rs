@@ -31,8 +31,8 @@ use crate::job::identity::sha256_hex;
 
 const START: &str = "/temporal.api.workflowservice.v1.WorkflowService/StartWorkflowExecution";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Starting a workflow may take two calls, and both have to fit into the shortest timeout of a consumer, which is 6 s
-/// (`template.yaml`).
+/// The time limit of one call to Temporal. A start is repeated once after a transport error, and both calls have to fit into the
+/// shortest timeout of a Lambda function that runs jobs, which is 6 s (`template.yaml`).
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The prefix of Tailcar's request ids. It tells them from the ids that Temporal generates when a workflow continues as a new
 /// run.
@@ -134,8 +134,8 @@ impl Workflows for Temporal {
         match started {
             Ok(started) => Ok(run(id, &started.run_id)),
             Err(status) if status.code() == Code::AlreadyExists => known(id, status),
-            // Only refused input is the job's own fault. Any other error would affect all jobs alike, so it pauses the
-            // destination.
+            // Only refused input is the job's own fault. Any other error would affect all jobs alike, so it becomes
+            // `Failure::busy`, which pauses all jobs of the same destination.
             Err(status) if status.code() == Code::InvalidArgument => {
                 Err(Failure::permanent("WORKFLOW_REFUSED", status))
             }
@@ -149,14 +149,17 @@ fn run(id: &str, run_id: &str) -> String {
 }
 
 /// Interprets the error `AlreadyExists`, which means that a different request has started the workflow. The error's details name
-/// that request and the run. If the request was Tailcar's too, its input must have been different.
+/// that request and the run.
+///
+/// Tailcar makes its request ids from a digest of the input. So if that request was Tailcar's too, its input was different, which
+/// is a conflict.
 fn known(id: &str, status: Status) -> Result<String, Failure> {
     match WorkflowExecutionAlreadyStartedFailure::find(status.details()) {
         Some(started) if started.start_request_id.starts_with(REQUEST) => Err(conflict(id)),
         // The request id is not Tailcar's, so this is taken to be our workflow, which has continued as a new run.
         Some(started) if !started.run_id.is_empty() => Ok(run(id, &started.run_id)),
-        // Without details it is unknown whether the workflow is ours. A conflict would be unsafe to report, because a redrive
-        // would then start a second workflow.
+        // Without details it is unknown whether the workflow is ours. A conflict would be unsafe to report, because a job that
+        // has died of one gets a new workflow id when an operator runs it again, and so would start a second workflow.
         _ => Err(Failure::transient(status)),
     }
 }

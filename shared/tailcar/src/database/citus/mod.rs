@@ -1,8 +1,9 @@
 //! Supports an outbox on a node of a Citus cluster, where its plain tables have to commit atomically with distributed tables.
 //!
 //! Citus does not count a plain table as a participant of a transaction. If the transaction has written to just one other node,
-//! Citus commits there first and then on this node, and a crash in between leaves a row without its job. The *fence* is a trigger
-//! that makes Citus use two-phase commit instead. Without Citus, none of this is installed.
+//! Citus commits there first and then on this node, and a crash in between leaves the service's row committed without the job
+//! that was enqueued with it. The *fence* is a trigger that makes Citus use two-phase commit instead. Without Citus, none of this
+//! is installed.
 
 use sqlx::{AssertSqlSafe, PgPool};
 
@@ -12,17 +13,23 @@ use crate::fault::FaultPoint;
 const PRECONDITIONS: &str = include_str!("preconditions.sql");
 const MISSING_PARTS: &str = include_str!("fence.sql");
 
-/// PL/pgSQL that raises an error if the migrator cannot work on this node.
+/// Returns PL/pgSQL that raises an error if this is a Citus node on which Tailcar's migrations cannot work.
 pub(super) fn check() -> String {
     in_cluster(PRECONDITIONS)
 }
 
-/// Returns PL/pgSQL that installs the missing parts of the fence. The enclosing block has to declare a text variable `renewal`.
+/// Returns PL/pgSQL that installs the missing parts of the *fence*: the triggers, and their helpers, that make Citus commit in
+/// two phases when a transaction writes to Tailcar's tables.
+///
+/// The enclosing block has to declare a text variable `renewal`.
 pub(super) fn renew_fence() -> String {
     in_cluster(&format!("foreach renewal in array array(\n{MISSING_PARTS}) loop execute renewal; end loop;"))
 }
 
-/// Fails if, on Citus, a crash could separate a job from the rows of its transaction. The error says how to fix that.
+/// Fails if the database is a Citus node on which a transaction would not commit atomically across Tailcar's tables and
+/// distributed tables. A crash could then keep a job and lose its rows, or the reverse.
+///
+/// The error says how to fix that.
 pub(super) async fn require(db: &PgPool) -> Result<(), Error> {
     let checks = in_cluster(&format!(
         "{PRECONDITIONS}
@@ -38,7 +45,7 @@ pub(super) async fn require(db: &PgPool) -> Result<(), Error> {
 }
 
 /// Wraps `statements` so that they run only on a Citus cluster that has nodes. Without nodes there are no distributed tables, and
-/// creating the fence would turn this server into a coordinator.
+/// creating the Citus table with which Tailcar forces two-phase commit would turn this server into a coordinator.
 ///
 /// The two conditions are nested because PL/pgSQL resolves a statement's names only when it reaches that statement. A combined
 /// condition would fail where `pg_dist_node` does not exist.

@@ -1,5 +1,5 @@
-//! Reads and writes the list of stacks that were deployed on an outbox. The list is read before any migration is applied, so
-//! reading has to work on every older schema too.
+//! Reads and writes the list of the CloudFormation stacks that were deployed with this database. The list is read before any
+//! migration is applied, so reading has to work on every older schema too.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ const UNDEFINED: [&str; 2] = ["42P01", "42703"];
 pub(crate) struct Record {
     pub stacks: Vec<String>,
     pub since_change: Option<Duration>,
-    /// When the relay of any stack last ran, even if that stack is not listed in `stacks`.
+    /// When a relay, the Lambda function that sends the outbox's messages, last ran on this database. Its CloudFormation stack
+    /// need not be listed in `stacks`.
     pub relayed_at: Option<DateTime<Utc>>,
     pub since_relay: Option<Duration>,
 }
@@ -64,12 +65,12 @@ fn if_readable<T>(row: sqlx::Result<Option<T>>) -> sqlx::Result<Option<T>> {
 #[must_use]
 pub(crate) enum Replaced {
     Done,
-    /// Another deploy has changed the record since it was read.
+    /// Nothing was written, because another deploy has changed the list of CloudFormation stacks since it was read.
     Conflict,
 }
 
-/// Replaces the list of stacks with `new`, provided that it still equals `old`. The row that [`super::mark_deployed`] writes has
-/// to exist already.
+/// Replaces the stored list of the CloudFormation stacks that use this database with `new`, provided that it still equals `old`.
+/// The row that [`super::mark_deployed`] writes has to exist already.
 pub(crate) async fn replace(db: &PgPool, old: &[String], new: &[String]) -> Result<Replaced, Error> {
     let replaced = sqlx::query!(
         r#"

@@ -1,6 +1,8 @@
-//! The code that only the *shared layout* needs, in which the outbox's tables are in one schema with those of the market and the
-//! service. The market and `serve::migrator` install this layout. It stays as it is, since an older release has to run on it
-//! after a rollback.
+//! The code that only the *shared layout* needs. In that layout, Tailcar's tables are in one schema with those of the service and
+//! of the *market*, the stock market pipeline in `shared/intraday`.
+//!
+//! The market and `serve::migrator` install this layout. Such a database is never converted, since an older release has to run on
+//! it after a rollback.
 
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 
@@ -8,16 +10,20 @@ use super::migrate::Migrated;
 use super::migrate::run;
 use crate::Error;
 
-/// Queries that return the statements which create views of the tables, and wrappers of the functions, in `tailcar_outbox`, and
-/// which set their permissions.
+/// Queries that generate SQL for a database whose Tailcar tables are outside the schema `tailcar_outbox`. That SQL creates views
+/// of the tables and wrappers of the functions in `tailcar_outbox`, and sets their permissions.
 pub(super) const RENEWALS: [&str; 2] = [include_str!("views.sql"), include_str!("view_permissions.sql")];
-/// The table that lists a pipeline's own migrations. In this layout, Tailcar's list has already taken sqlx's usual name.
+/// The table that lists a pipeline's own applied migrations if Tailcar's tables share their schema with the service's. In such a
+/// schema, Tailcar's list has already taken sqlx's usual name, `_sqlx_migrations`.
 pub(super) const OWN_RECORD: &str = "_own_migrations";
-/// Migrations from this number on are those that users have added to the market's stack.
+/// Migrations from this number on are not Tailcar's. Users have added them to their copy of the stock market pipeline
+/// (`shared/intraday`).
 pub(super) const USERS_FROM: i64 = 1000;
 
-/// The roles of the shared layout: one for each component, and a single one for the market's three consumers. All databases of a
-/// server share these roles.
+/// The database roles that are used if Tailcar's tables share a schema with the service's. There is one for each component, such
+/// as the relay, and a single one for all consumers.
+///
+/// All databases of a server share these roles.
 pub const ROLES: [&str; 11] = [
     "tailcar_collector",
     "tailcar_relay",
@@ -32,7 +38,8 @@ pub const ROLES: [&str; 11] = [
     "tailcar_inbox",
 ];
 
-/// Like [`install`](super::migrate::install), but a new outbox gets the shared layout, with the market's tables.
+/// Like [`install`](super::migrate::install), but a first installation goes into the search path's first schema, and includes the
+/// tables of the stock market pipeline (`shared/intraday`).
 pub async fn install_shared(db: &PgPool) -> Result<Migrated, Error> {
     run(db, None).await
 }
@@ -42,12 +49,13 @@ pub async fn migrate(db: &PgPool) -> Result<Vec<String>, Error> {
     Ok(install_shared(db).await?.applied)
 }
 
-/// Whether a migration belongs to the outbox itself. The others, which are 0002 and those from 0501 on, belong to the market.
+/// Whether the migration with this number is one that every installation of Tailcar needs. The others, which are 0002 and those
+/// from 0501 on, belong to the stock market pipeline (`shared/intraday`).
 pub(super) fn is_base(version: i64) -> bool {
     version != 2 && version <= 500
 }
 
-/// Whether a database with these applied migrations has the market's tables.
+/// Whether a database with these applied migrations has the tables of the stock market pipeline (`shared/intraday`).
 pub fn has_market(applied: &[(i64, String)]) -> bool {
     applied.iter().any(|(version, _)| !is_base(*version))
 }
@@ -55,7 +63,7 @@ pub fn has_market(applied: &[(i64, String)]) -> bool {
 /// The SQLSTATEs when the migrator of another database has just created the same role.
 const ROLE_EXISTS: [&str; 2] = ["42710", "23505"];
 
-/// Creates the missing roles of the shared layout, which its migrations name.
+/// Creates those of `ROLES` that the server lacks. The migrations grant permissions to these roles, so they have to exist first.
 pub(super) async fn create_roles(connection: &mut PgConnection) -> sqlx::Result<()> {
     let statements = sqlx::query_scalar!(
         r#"
@@ -76,10 +84,12 @@ pub(super) async fn create_roles(connection: &mut PgConnection) -> sqlx::Result<
     Ok(())
 }
 
-/// Replaces the shared layout's roles in a migration's SQL with `current_user`, for an outbox that has its own schema.
+/// Replaces each name of `ROLES` in a migration's SQL with `current_user`. This is for an installation in the schema
+/// `tailcar_outbox`, which has roles of its own instead.
 ///
-/// Migrations create, and grant permissions to, roles that all databases of a server share. With the owner named instead, those
-/// statements do nothing, and need no `createrole`. `Script::renew` later grants the same permissions to the outbox's own roles.
+/// Migrations create, and grant permissions to, roles that all databases of a server share. With the current user, who owns the
+/// tables, named instead, those statements do nothing, and need no `createrole`. `Script::renew` later grants the same
+/// permissions to the outbox's own roles.
 pub(super) fn without_shared_roles(sql: String) -> String {
     let replace =
         |sql: String, role: &&str| sql.replace(&format!("'{role}'"), role).replace(role, "current_user");

@@ -1,8 +1,8 @@
 //! Builds a pipeline whose handlers are written in another language, such as Python.
 //!
-//! That language's library describes the pipeline in JSON, and runs the handlers. From the description, the command `tailcar`
-//! provides everything else: the stack's functions other than the consumers, the worker, and the local run. A worker reaches the
-//! handlers through [`Processes`], and a local run through [`Consumers`].
+//! Tailcar's library for that language describes the pipeline in JSON, and runs the handlers. From the description, the command
+//! `tailcar` provides everything else: the Lambda functions that run no handlers, the long-running worker, and the local run for
+//! development. A worker reaches the handlers through [`Processes`], and a local run through [`Consumers`].
 
 mod processes;
 
@@ -31,7 +31,8 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 /// newer description correctly.
 const VERSION: u32 = 4;
 
-/// Invokes the other language's consumers in a local run, as Lambda does in a stack.
+/// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
+/// Lambda does this by invoking each destination's consumer function.
 pub trait Consumers {
     /// Passes `event`, an SQS event in Lambda's format, to the consumer of `destination`, and kills that consumer if it has not
     /// finished after `timeout`.
@@ -61,7 +62,7 @@ struct Description {
     failure_jobs: Vec<DescribedFailureJob>,
 }
 
-/// A job type in the description. Its durations are in seconds.
+/// A job type, as the JSON description of a pipeline in another language gives it. Its durations are in seconds.
 #[derive(Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the description")]
 struct DescribedType {
@@ -105,7 +106,8 @@ struct DescribedLimit {
     place: String,
 }
 
-/// The rule of a limit in the description. Its durations are in microseconds.
+/// What a limit on concurrency, order or rate allows, as the JSON description of a pipeline gives it. Each variant holds the
+/// arguments of the matching constructor of `Limit`, with durations in microseconds.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum DescribedRule {
@@ -116,14 +118,17 @@ enum DescribedRule {
     DestinationRate(u32, u64),
 }
 
-/// Builds a pipeline from its JSON `description`. A local run passes its jobs to `consumers`.
+/// Builds a pipeline from the JSON `description` that Tailcar's library for another language has printed. If the pipeline is run
+/// locally, for development, it passes its messages to `consumers`.
 ///
-/// Each call leaks the names of the job types and destinations, so call it only once in a process.
+/// `JobType` needs `'static` strings, so each call leaks the names of the job types and destinations. Therefore call it only once
+/// in a process.
 pub fn pipeline(description: &str, consumers: Option<Rc<dyn Consumers>>) -> Result<Pipeline, Failed> {
     Ok(Pipeline { foreign: consumers, ..read(description, None)? })
 }
 
-/// Builds a worker for the pipeline in `description`. The worker passes each job to `processes`.
+/// Builds a worker for a pipeline in another language, from its JSON `description`. The worker claims the jobs, and passes each
+/// to `processes`, which run the handlers.
 pub fn worker(db: PgPool, description: String, processes: Arc<dyn Processes>) -> Worker {
     let (capacity, stop_time) = (processes.capacity(), processes.stop_time());
     let refused = |error: Failed| Pipeline { mistakes: vec![error.to_string()], ..Pipeline::new() };
@@ -160,7 +165,7 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     Ok(pipeline)
 }
 
-/// Returns what a stack has to provide for the pipeline in `description`, such as its queues.
+/// Returns what a deployment on AWS has to provide, such as queues, for the pipeline with this JSON `description`.
 pub fn needs(description: &str) -> Result<Needs, Failed> {
     Ok(function::needs(&pipeline(description, None)?))
 }

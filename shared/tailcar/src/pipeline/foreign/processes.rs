@@ -12,27 +12,33 @@ use crate::attempt::delegation::Delegation;
 use crate::worker::capacity::Capacity;
 use crate::{Death, ExternalHandler, Failure, Job, JobType};
 
-/// The processes that run the jobs of a worker.
+/// The child processes to which a worker passes its jobs if their handlers are written in another language.
 pub trait Processes: Send + Sync {
-    /// Returns the shared count of free capacity. The worker claims only as many jobs as there are processes ready to run them.
+    /// Returns the shared count of the processes that are ready for a job or are running one. The worker claims only as many jobs
+    /// as there are processes ready to run them.
     fn capacity(&self) -> Capacity;
 
-    /// Returns how long the processes need to stop their jobs once the grace time of a shutdown is over. The worker waits that
-    /// much longer, so that it does not release a job that is still running.
+    /// Returns how long the processes need to stop a running job.
+    ///
+    /// At a shutdown, jobs first get a grace time in which to finish, and are then stopped. The worker waits this much longer
+    /// than the grace time, so that it does not release a job to other workers while that job is still running.
     fn stop_time(&self) -> Duration;
 
-    /// Runs the job in an idle process. The future is dropped if the job's claim is lost.
+    /// Runs the job in an idle process. The future is dropped if the worker loses its claim on the job, as when the job is
+    /// cancelled or taken over.
     ///
     /// If the job's handler has a transaction, `Ok` means that this transaction has committed the job's completion.
     fn run(&self, job: Assignment) -> BoxFuture<'_, Result<(), Failure>>;
 }
 
-/// A claimed job as it is sent to a process. It holds what the SQL function `tailcar_claim` would return for the job.
+/// A claimed job as a worker sends it to the child process that runs its handler. It holds what the SQL function `tailcar_claim`
+/// would return for the job.
 #[derive(Serialize)]
 pub struct Assignment {
     /// The name of the job's type.
     pub job_type: String,
-    /// Whether the job may have harmed the process of its previous attempt, and so must not share a process with other jobs.
+    /// Whether the process that ran the job's previous attempt has died or stopped responding. The job may be the cause, so it
+    /// must not share a process with other jobs.
     #[serde(skip)]
     pub needs_own_process: bool,
     job_id: String,
@@ -47,8 +53,8 @@ pub struct Assignment {
     /// The time at which the job was enqueued, in seconds since the Unix epoch.
     enqueued_at: f64,
     trace_header: Option<String>,
-    /// Whether the worker expects the handler to have a transaction. The process checks this, because it may have been started
-    /// after the worker, and may have imported different code.
+    /// Whether the worker expects a handler that writes in the transaction which completes its job. The child process compares
+    /// this with its actual handler, because it may have been started after the worker, and may have imported different code.
     #[serde(skip_serializing_if = "Option::is_none")]
     has_transaction: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,10 +65,11 @@ pub struct Assignment {
 pub(super) struct Proxy {
     pub job_type: JobType,
     pub has_transaction: bool,
-    /// Whether the library accepts the field `has_transaction` in an assignment. Version 0.1.2 fails on any field that it does
-    /// not know.
+    /// Whether the Python library in the child processes accepts the field `has_transaction` of an `Assignment`. Its version
+    /// 0.1.2 fails on any field that it does not know.
     pub checks_kind: bool,
-    /// Whether the library accepts the field `death` in an assignment. Versions before 0.1.4 do not.
+    /// Whether the Python library in the child processes accepts the field `death` of an `Assignment`, which tells a handler why
+    /// the job whose failure it handles has died. Versions before 0.1.4 do not.
     pub reads_death: bool,
     pub processes: Arc<dyn Processes>,
 }
@@ -82,8 +89,8 @@ impl ExternalHandler for Proxy {
             return self.processes.run(assignment).await;
         }
         let claim = &job.claimed().claim;
-        // Record that the handler completes the job in its own transaction. Its process may die right after the commit, and then
-        // only the database knows whether the job is done.
+        // Taking the delegation records that the handler completes the job in its own transaction, so that the worker never does.
+        // The handler's process may die right after the commit, and then only the database knows whether the job is done.
         drop(Delegation::take(claim));
         self.processes.run(assignment).await.map(|()| claim.delegation().mark_committed())
     }

@@ -1,4 +1,5 @@
-//! The relay and the consumers of a local run, which work in batches and within a time limit, as those of a stack do.
+//! The loops of a *local run*, which is a whole pipeline in one process for development. The relay sends messages to queues in
+//! memory, and the consumers run their jobs in batches and within a time limit, as on AWS.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -38,8 +39,9 @@ pub(super) struct Components {
     upkeep: Upkeep,
     takes_over: bool,
     is_stopping: Cell<bool>,
-    /// How many consumers are in their first invocation of another language's handlers. Such a consumer holds a message while its
-    /// process may still be starting, so the message must not be taken for lost.
+    /// How many consumers are passing their first message to a handler in another language, whose process may still be starting.
+    ///
+    /// Such a message has left its queue, but its job is not claimed yet. `reconcile` must not take the message for lost.
     starting: Cell<usize>,
 }
 
@@ -56,8 +58,8 @@ impl Components {
         let lanes: Vec<_> =
             destinations.into_iter().map(str::to_owned).chain(pipeline.event_queues).collect();
         let settings = relay::Settings {
-            // The relay's runs and leases are short, because a shutdown waits for the current run to end, and a restart after a
-            // kill waits for the old lease to expire.
+            // The relay works in runs, and takes a lease on each destination that it sends to. Both are short here, because a
+            // shutdown waits for the current run to end, and a restart after a kill waits for the old lease to expire.
             linger: TICK,
             send_timeout: TICK,
             lease: 2 * TICK,
@@ -92,8 +94,10 @@ impl Components {
         })
     }
 
-    /// Runs until `stop` is ready, or until a stack or a worker takes over the outbox, which is an error. It then waits for the
-    /// running batches and the relay to finish, so that no claim and no lane is still held.
+    /// Runs until `stop` is ready, or until a deployment on AWS or a worker marks this database as production, which is an error.
+    ///
+    /// It then waits for the running batches and the relay to finish, so that no job or destination is left leased to this
+    /// process.
     pub async fn run_until<T>(&self, stop: impl Future<Output = T>) -> Result<T, Failed> {
         let until_stopped = async {
             let ended = tokio::select! {
@@ -142,8 +146,10 @@ impl Components {
         }
     }
 
-    /// Looks for jobs whose messages were lost. While no queue has a backlog, a job that is due and not running must have lost
-    /// its message, so it is repaired within seconds instead of minutes.
+    /// Looks for jobs whose messages were lost, and has those sent again.
+    ///
+    /// While no queue has messages waiting, a job that is due and not running must have lost its message. So this then looks
+    /// every second, and otherwise only once a minute.
     async fn reconcile(&self) -> Infallible {
         let pace = Pace { safe_delay: 2 * TICK, longest_delay: 2 * TICK, ..Pace::default() };
         let (position, mut last_run) = (Mutex::default(), Instant::now());
@@ -158,10 +164,11 @@ impl Components {
         }
     }
 
-    /// Runs the periodic maintenance.
+    /// Runs the background tasks: it repairs lost messages, enqueues periodic jobs, records throughput, renews the stored job
+    /// types and limits, and removes old rows.
     ///
-    /// A run that has taken over a stack's outbox neither rewrites the job types and limits nor removes old rows, since the
-    /// stack's retention may be longer than the default.
+    /// The last two are left out if `TAILCAR_TAKE_OVER` has let this process run on the database of a deployed pipeline. That
+    /// deployment may keep its rows for longer than the default.
     async fn keep_up(&self) -> Infallible {
         let upkeep = &self.upkeep;
         tokio::select! {

@@ -1,4 +1,4 @@
-//! The consumer of one destination in a local run.
+//! Runs the jobs of one destination from a queue in memory, when a pipeline runs locally for development.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::pipeline::{Pipeline, foreign};
 use crate::process::Failed;
 use crate::process::time_left::TimeLeft;
 
-/// The most messages in one batch, which is the same as in a stack.
+/// The most messages in one batch, which is the same as for a consumer in Lambda.
 const BATCH_SIZE: usize = 10;
 
 pub(super) enum Consumer {
@@ -42,8 +42,8 @@ impl Consumer {
     }
 
     pub fn receive(&self) -> Option<Value> {
-        // A consumer in another language runs the jobs of a batch one after another. It gets a single message, or jobs would wait
-        // in its batch while other consumers are idle.
+        // A consumer in another language runs the jobs of a batch one after another. So it gets a single message at a time.
+        // Otherwise jobs would wait in its batch while other consumers are idle.
         self.queue().receive(if matches!(self, Self::Rust(_)) { BATCH_SIZE } else { 1 })
     }
 

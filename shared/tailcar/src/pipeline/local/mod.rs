@@ -1,8 +1,9 @@
 //! The *local run*: a whole pipeline in one process, for development.
 //!
-//! `components` runs the real relay, consumers and reconciler, connected by the in-memory queues of `queue` instead of SQS.
-//! `pages` serves the web console, and `signals` handles Ctrl-C. The queues' messages are lost when the process ends. That is no
-//! different from SQS losing messages, and the reconciler repairs it.
+//! `components` runs the same code as on AWS: the relay sends a message for each job, the consumers run the jobs, and the
+//! reconciler has lost messages sent again. The in-memory queues of `queue` replace SQS. `pages` serves the web console, and
+//! `signals` handles Ctrl-C. The queues' messages are lost when the process ends. That is no different from SQS losing messages,
+//! and the reconciler repairs it.
 
 mod components;
 mod consumer;
@@ -47,7 +48,8 @@ pub(super) async fn run(pipeline: Pipeline, login: Option<Arc<dyn Source>>) -> R
     }
 }
 
-/// Serves the invocations that arrive under `cargo lambda watch`, and treats each as a request to the operator function.
+/// Serves the invocations that arrive under `cargo lambda watch`, and treats each as an operator's request, such as to cancel a
+/// job or to pause a destination.
 async fn answer_invocations(db: &PgPool) -> Result<(), Failed> {
     let answer = async |event: LambdaEvent<Value>| operator::answer(db, &event.payload).await.map_err(failed);
     Box::pin(lambda_runtime::run(service_fn(answer))).await

@@ -13,7 +13,8 @@ use tokio::net::TcpListener;
 use crate::api;
 use crate::process::Failed;
 
-/// One above 4780, which is left free because `tailcar open` uses it and a stack's alarms link to it.
+/// The default port of the web console in development. Port 4780 is left free for `tailcar open`, which shows the console of a
+/// deployed pipeline there, and to which that pipeline's alarms link.
 const DEFAULT_PORT: u16 = 4781;
 
 /// Binds the port, and returns the future that runs the server. If no `port` is given and the default is in use, any free port is

@@ -1,4 +1,5 @@
-//! The in-memory queues of a local run. They replace SQS, and the poller with which Lambda reads from SQS.
+//! The in-memory queues of a pipeline that runs locally for development. They replace SQS, and the poller with which Lambda reads
+//! from SQS.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,13 +11,13 @@ use crate::consumer::{Queue, VisibilityChange};
 use crate::process::Failed;
 use crate::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 
-/// The size limit of a message, which is the same as in a stack.
+/// The size limit of a message, which is the same as that of a deployed pipeline's SQS queues.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The queue of one destination. A message's body also serves as its receipt handle, so the queue holds each body only once.
 ///
-/// Receiving a message removes it. The message comes back only if its consumer changes its visibility timeout. If it is lost
-/// instead, the reconciler has a new one sent.
+/// Receiving a message removes it. The message comes back only if its consumer changes its visibility timeout. If the consumer
+/// fails without doing so, the message is lost, and the regular search for such jobs has a new one sent.
 #[derive(Clone, Default)]
 pub(super) struct MemoryQueue(Arc<Mutex<Messages>>);
 
@@ -77,8 +78,10 @@ impl Messages {
     }
 }
 
-/// Delivers the relay's messages to the in-memory queues, where a destination's name serves as its queue's URL. Any other name is
-/// taken for a queue of integration events, whose messages are only logged.
+/// Replaces SQS for the relay, which sends the outbox's messages. A destination's name serves as the URL of its in-memory queue.
+///
+/// Any other name is taken for another service's queue, to which the pipeline publishes integration events. Those messages are
+/// only logged.
 pub(super) struct MemorySender(pub BTreeMap<&'static str, MemoryQueue>);
 
 impl Sender for MemorySender {

@@ -1,4 +1,5 @@
-//! The settings of a local run. Only the database has to be configured, and everything else has a default.
+//! The settings of a pipeline that runs locally for development. Only the database has to be configured, and everything else has
+//! a default.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +16,10 @@ use crate::lambda::postgres::settings::{Database, Tls};
 use crate::process::Failed;
 use crate::process::settings::{self, Reader};
 
-/// How much longer than the function's timeout a lease lasts. It is short because, after a local run was killed, the jobs that it
-/// had claimed cannot run again until their leases have expired.
+/// How much longer the lease on a claimed job lasts than the consumer's time limit, `FUNCTION_TIMEOUT_SECONDS`.
+///
+/// It is short because, after the development process was killed, the jobs that it had claimed cannot run again until their
+/// leases have expired.
 const LEASE_MARGIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Settings {
@@ -27,15 +30,16 @@ pub(super) struct Settings {
     consumer: ConsumerSettings,
     /// `TAILCAR_PORT`: the port of the web console.
     pub port: Option<u16>,
-    /// `TAILCAR_TAKE_OVER`: whether to run the jobs even if the outbox belongs to a deployed stack or to workers.
+    /// `TAILCAR_TAKE_OVER`: whether to run the jobs even if the database is marked as production, because a deployment on AWS or
+    /// a worker has used it.
     pub takes_over: bool,
 }
 
 impl Settings {
     /// Reads the settings from the environment.
     ///
-    /// The command `tailcar` may pass a `login` of its own, which is then used instead of the login in `DATABASE_URL`. That
-    /// `login` is ignored if `DATABASE_TLS` overrides the URL's TLS settings.
+    /// The command `tailcar` may pass `login`, a source of connection options, which is then used instead of the options in
+    /// `DATABASE_URL`. `login` is ignored if `DATABASE_TLS` overrides the URL's TLS settings.
     pub fn from_environment(login: Option<Arc<dyn Source>>) -> Result<Self, Failed> {
         let ways = ["DATABASE_URL", "DATABASE_SECRET_ARN", "DATABASE_IAM_USER"];
         if ways.iter().all(|way| settings::environment(way).is_none_or(|value| value.is_empty())) {
@@ -46,10 +50,10 @@ impl Settings {
     }
 
     /// Returns default settings that connect with the same options as `db`. No startup options are added to those, since `db` may
-    /// connect through a pooler.
+    /// connect through a connection pooler, which can refuse them.
     pub fn of_pool(db: &PgPool) -> Result<Self, Failed> {
-        // This URL is only a placeholder. A URL built from the pool's options would lose the parameter `options`, and with it the
-        // search path.
+        // The reader of the settings needs a URL, but this one is only a placeholder, since `connect_options` overrides it. A URL
+        // built from the pool's options would lose the parameter `options`, and with it the search path.
         let variables = [("DATABASE_URL".to_owned(), "postgres://".to_owned())];
         let settings = Reader::run(variables.into(), Self::read)?;
         Ok(Self { connect_options: Some((*db.connect_options()).clone()), ..settings })
@@ -57,7 +61,8 @@ impl Settings {
 
     fn read(env: &mut Reader) -> Self {
         env.set_default("DATABASE_CONNECTIONS_MAX", "10");
-        // The default is the same as in a stack, so that a job which would time out there also fails in development.
+        // The default is the same as the timeout of a deployed consumer in Lambda, so that a job which would time out there also
+        // fails in development.
         env.set_default("FUNCTION_TIMEOUT_SECONDS", "45");
         let function_timeout = env.timeout();
         let allowed = Duration::from_secs(3)..=Duration::from_mins(15);
@@ -77,7 +82,8 @@ impl Settings {
         Self { database, connect_options: None, login: None, consumer, port, takes_over }
     }
 
-    /// Returns the [`Start`] from which handlers are built, and the keeper that renews the database login. Makes no network call.
+    /// Returns the [`Start`] from which handlers are built, and the `Keeper`, which gives the pools new database credentials when
+    /// they change. Makes no network call.
     pub async fn start(&self) -> Result<(Start, Keeper), Failed> {
         let aws = aws::load_without_calls().await;
         let postgres = Postgres::new(&self.database, &aws)?;

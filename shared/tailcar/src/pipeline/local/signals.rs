@@ -1,4 +1,5 @@
-//! Handles Ctrl-C and SIGTERM. The first signal asks a local run to stop gracefully, and the second ends the process at once.
+//! Handles Ctrl-C and SIGTERM. The first signal asks a pipeline that runs locally to stop after its running jobs, and the second
+//! ends the process at once.
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +29,8 @@ pub(super) fn interrupted() -> io::Result<impl Future<Output = ()>> {
 
 struct Seen(Arc<AtomicBool>);
 
-/// Sets the flag when the future is gone. Nothing waits for a signal any more, so the next one has to end the process as usual.
+/// Sets the flag when the future of `interrupted` is dropped, as if a first signal had arrived. The signal handlers stay
+/// installed, and without the flag they would swallow the next signal instead of ending the process.
 impl Drop for Seen {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
