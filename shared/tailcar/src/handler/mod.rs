@@ -91,8 +91,9 @@ use crate::job::JobType;
 /// Each job has a transaction of its own, unless its handler chooses another [`FinishMode`].
 ///
 /// To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every delivery, attempt and
-/// redrive of the job. If the receiver accepts no such key, let `apply` write a row that the next `prepare` checks. The effect is
-/// then repeated only if the attempt fails, crashes or loses its claim between the effect and the commit of that row.
+/// redrive of the job. If the receiver accepts no such key, the effect is repeated whenever an attempt fails, crashes or loses
+/// its claim between the effect and the commit. A row that `apply` writes cannot prevent that, but it can tell the `prepare` of
+/// another, later job that the work is done.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a `Handler`",
     note = "add a closure or a function with `.external(…)`, or with `.transaction(…)` if it takes a connection",

@@ -1,8 +1,8 @@
 //! Sends messages to SQS for the relay, which reads them from the outbox. Each batch takes one `SendMessageBatch` request.
 //!
-//! The SDK's own retries are off, because they would delay the invocation, and no report would show why. Instead the relay backs
-//! off from the failing queue, and stores that backoff in the database, so that it outlasts the invocation. Timeouts are short,
-//! so that a queue without a network route costs seconds and not the whole invocation.
+//! The SDK's own retries are off, because they would delay the invocation, and hide the failure from the relay's logs. Instead
+//! the relay backs off from the failing queue, and stores that backoff in the database, so that it outlasts the invocation.
+//! Timeouts are short, so that a queue without a network route costs seconds and not the whole invocation.
 
 use std::error::Error;
 use std::time::Duration;
