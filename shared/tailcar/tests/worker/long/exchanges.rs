@@ -136,7 +136,7 @@ async fn slow_rescan_and_slow_upkeep_leave_a_connection_to_the_jobs(db: PgPool) 
 async fn slow_down_rescans_from_the_start(db: &PgPool, reach: &str) {
     let replace = format!(
         "create sequence tailcar_outbox.from_start;
-         alter function tailcar_first_due rename to first_due;
+         alter function tailcar_outbox.tailcar_first_due rename to first_due;
          create function tailcar_outbox.tailcar_first_due(queues text[], starts timestamptz[], reach interval)
          returns table (queue text, due_at timestamptz, place bigint, next_start timestamptz) language plpgsql as $$ begin
              if queues <> '{{}}' and starts[1] is null then
@@ -150,7 +150,7 @@ async fn slow_down_rescans_from_the_start(db: &PgPool, reach: &str) {
          end $$"
     );
     execute(db, &replace).await;
-    until_true(db, "select last_value >= 3 from from_start").await;
+    until_true(db, "select last_value >= 3 from tailcar_outbox.from_start").await;
 }
 
 #[testkit::test(OwnSchema)]
