@@ -47,6 +47,8 @@ async fn page_that_fails_is_tried_first_by_the_next_run_and_then_no_longer_holds
     for _ in 0..2 {
         reconciler::run(&db, &pace, TimeLeft::lasting(Duration::from_mins(1)), &from).await.unwrap_err();
         starts_over.push(*from.lock().unwrap() == Position::default());
+        // PostgreSQL reports an error before it releases the statement's locks, and the next run would skip a locked row.
+        sqlx::query("select from job, outbox_event for update").execute(&db).await.unwrap();
     }
 
     assert_eq!(starts_over, [false, true]);
