@@ -165,7 +165,7 @@ class TestCertificates:
             ("", {"PGSSLMODE": "verify_full"}, "correct PGSSLMODE"),
             ("service=s", {}, "reads no service file"),
             ("", {"PGSERVICE": "s"}, "reads no service file"),
-            (f"requiressl=1&sslrootcert={self.files}/stranger.crt", {}, "not from a valid root"),
+            (f"requiressl=1&sslrootcert={self.files}/stranger.crt", {}, f"verified with {self.files}/stranger.crt"),
             ("sslmode=require&ssl_min_protocol_version=TLSv1.3", {}, "ssl_min_protocol_version"),
             ("sslmode=require&channel_binding=require", {}, "cannot honour channel_binding"),
             ("", {"PGGSSENCMODE": "require"}, "cannot honour gssencmode"),

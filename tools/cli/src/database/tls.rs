@@ -151,12 +151,12 @@ impl Tls {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } | CertificateError::Revoked => {
                 "the server's certificate has expired, is revoked or is not valid yet: renew it, or correct this machine's clock".to_owned()
             }
+            // rustls also reports this for a wrong root that has the issuer's name, but another type of key.
             CertificateError::UnsupportedSignatureAlgorithmContext { .. }
-            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-                "the signature of the server's certificate is of a kind that cannot be verified: have it signed with SHA-256 or \
-                 SHA-384, by a key of RSA (PKCS #1), P-256 or P-384"
-                    .to_owned()
-            }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => format!(
+                "the signature of the server's certificate cannot be verified with {roots}: if its authority is among those, \
+                 have it signed with SHA-256 or SHA-384, by a key of RSA (PKCS #1), P-256 or P-384"
+            ),
             other => format!(
                 "the server's certificate cannot be verified with {roots} ({other}): put the certificate of its direct issuer \
                  into sslrootcert, or give the server one of X.509 version 3"
