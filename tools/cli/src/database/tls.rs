@@ -154,8 +154,8 @@ impl Tls {
             // rustls also reports this for a wrong root that has the issuer's name, but another type of key.
             CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => format!(
-                "the signature of the server's certificate cannot be verified with {roots}: if its authority is among those, \
-                 have it signed with SHA-256 or SHA-384, by a key of RSA (PKCS #1), P-256 or P-384"
+                "the signature of the server's certificate cannot be verified with {roots}: give the file of its authority as \
+                 sslrootcert. If you have done that, have it signed with SHA-256 or SHA-384, by a key of RSA (PKCS #1), P-256 or P-384"
             ),
             other => format!(
                 "the server's certificate cannot be verified with {roots} ({other}): put the certificate of its direct issuer \
