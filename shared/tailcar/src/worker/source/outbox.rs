@@ -31,9 +31,10 @@ use crate::relay::admission::Gate;
 use crate::relay::outbox::{Cursor, EventKey};
 use crate::worker::context::Context;
 
-/// The most jobs that one statement claims. None of them starts before the statement has ended, so a larger batch would delay
-/// them noticeably.
-const TAKEN_MAX: usize = 500;
+/// The most jobs that one statement claims. None of them starts before the statement has ended, so a much larger batch would delay
+/// them noticeably. With a smaller one, the claim of a split exchange would often end long before the completions, and leave its
+/// core idle.
+const TAKEN_MAX: usize = 1_000;
 /// The fewest finished jobs that are worth a statement of their own, beside the one that claims the next jobs.
 const SPLIT_MIN: usize = 25;
 /// An exchange is split only while this many of the worker's connections are free: two for itself, and one that is left to the
