@@ -595,7 +595,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 0a8b81f515f99e3d
+      SchemaHash: 6633bb5da8ae5c56
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

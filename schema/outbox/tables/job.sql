@@ -141,10 +141,8 @@ CREATE TRIGGER job_died AFTER UPDATE OF dead_reason ON job FOR EACH ROW
 CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
     WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
 
-CREATE TRIGGER job_failed AFTER UPDATE ON job FOR EACH ROW
-    WHEN (old.claimed_by IS DISTINCT FROM new.claimed_by AND old.status = 'CLAIMED'::text
-    AND (new.status = ANY (ARRAY['CLAIMED'::text, 'RETRY'::text, 'DEAD'::text])) AND new.attempt_count >= old.attempt_count
-    AND new.dead_reason IS DISTINCT FROM 'STALE'::text) EXECUTE FUNCTION tailcar_keep_failure();
+CREATE TRIGGER job_failed AFTER UPDATE OF claimed_by ON job FOR EACH ROW
+    WHEN (old.claimed_by IS NOT NULL AND new.status <> 'SUCCEEDED'::text) EXECUTE FUNCTION tailcar_keep_failure();
 
 CREATE TRIGGER job_groups_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_line_up();
 

@@ -29,9 +29,6 @@ begin
             raise exception 'the job''s window does not exist in the job''s generation' using errcode = 'TC003';
         end if;
     end if;
-    if cardinality(tailcar_complete(array[job_id], array[token], array[held.attempt_count],
-        array[held.redrive_generation])) = 0 then
-        raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
-    end if;
+    perform tailcar_complete_or_fail(job_id, token, held.attempt_count, held.redrive_generation, null);
 end
 $function$;

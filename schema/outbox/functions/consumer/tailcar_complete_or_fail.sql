@@ -7,9 +7,7 @@ CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integ
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    if cardinality(tailcar_complete(array[job_id], array[holder], array[attempt], array[generation])) = 0 then
-        raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
-    end if;
+    perform tailcar_complete_or_fail(job_id, holder, attempt, generation, null);
 end
 $function$;
 
@@ -17,10 +15,31 @@ $function$;
 CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer, run_ms bigint)
  RETURNS void
  LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
  SET lock_timeout TO '50ms'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
+    -- This is a short cut: an update of one row is cheaper to start than tailcar_complete's statement for many. It applies only
+    -- if the destination's count of pauses needs no reset.
+    update job
+       set status      = 'SUCCEEDED',
+           claimed_by  = null,
+           lease_until = null,
+           finished_at = clock_timestamp(),
+           ran_ms      = coalesce(run_ms, tailcar_claim_age_ms(claimed_by))
+     where job.job_id = $1 collate "C"
+       and claimed_by = holder
+       and status = 'CLAIMED'
+       and attempt_count = attempt
+       and redrive_generation = generation
+       and not exists (select from lane where destination = job.destination and (paused_until <= now() or pause_count > 1));
+    if found then
+        return;
+    end if;
+
+    -- Now tailcar_complete either completes the job and resets the count of pauses, or finds that the claim is lost.
     if cardinality(tailcar_complete(array[job_id], array[holder], array[attempt], array[generation], array[run_ms])) = 0 then
         raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
     end if;

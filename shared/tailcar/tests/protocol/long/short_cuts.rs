@@ -167,6 +167,41 @@ async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
     assert_eq!(row(&db, &tied).await, before);
 }
 
+#[testkit::test(OwnSchema)]
+async fn job_is_completed_alone_exactly_as_among_others(db: PgPool) {
+    let job = queued_job(&db).await;
+    let token = testkit::jobs::claimed(&db, &job).await.claim.claimed_by();
+    let arguments = "from job, lateral (values (coalesce($1, gen_random_uuid()), $2, $3)) as given (holder, attempt, generation)";
+    let calls = [
+        "tailcar_complete(array[job_id], array[holder], array[attempt], array[generation], '{7}') <> '{}'",
+        "tailcar_complete_or_fail(job_id, holder, attempt, generation, 7) is not null",
+    ];
+    let pause = "insert into lane (destination, pause_count, paused_until)
+                 select $1, $2, now() + $3 * interval '1 hour' where $2 > 0";
+    let rows = "select jsonb_build_array(to_jsonb(job) - 'finished_at', pause_count, paused_until is null)
+                  from job left join lane using (destination)";
+
+    for (pauses, hours_left) in [(0, 0), (1, 1), (1, -1), (2, 1), (2, -1)] {
+        for claim in [(Some(token), 1, 0), (None, 1, 0), (Some(token), 2, 0), (Some(token), 1, 1)] {
+            let mut results: Vec<Option<Value>> = Vec::new();
+            for call in calls {
+                let mut tx = db.begin().await.unwrap();
+                let pause = sqlx::query(pause).bind(DESTINATION).bind(pauses).bind(hours_left);
+                pause.execute(&mut *tx).await.unwrap();
+                let call = sqlx::query_scalar(sqlx::AssertSqlSafe(format!("select {call} {arguments}")));
+                let is_done = call.bind(claim.0).bind(claim.1).bind(claim.2).fetch_one(&mut *tx).await;
+                results.push(match is_done {
+                    Ok(true) => Some(sqlx::query_scalar(rows).fetch_one(&mut *tx).await.unwrap()),
+                    Ok(false) | Err(_) => None,
+                });
+                tx.rollback().await.unwrap();
+            }
+            assert_eq!(results[0].is_some(), claim == (Some(token), 1, 0));
+            assert_eq!(results[0], results[1], "{claim:?} after {pauses} pauses, {hours_left} h");
+        }
+    }
+}
+
 /// Causes are in links and in the audit log.
 #[testkit::test(OwnSchema)]
 async fn cause_of_any_error_is_that_of_the_first_release(db: PgPool) {
