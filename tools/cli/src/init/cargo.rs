@@ -1,6 +1,5 @@
 //! Inspects the user's Cargo package: finds the binary that runs the pipeline, and asks it which AWS resources it needs.
 
-use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -8,12 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tailcar::deploy::Needs;
 
-use crate::{Error, output};
-
-const UNWIND: &str = "\
-# Cargo's default. cargo-lambda would choose \"abort\", and a job that panics would end its whole batch.
-panic = \"unwind\"
-";
+use crate::Error;
 
 pub(super) struct Package {
     pub name: String,
@@ -108,19 +102,9 @@ impl Package {
         self.manifest.with_file_name("")
     }
 
-    /// Adds `panic = "unwind"` to the release profile, unless the profile sets `panic` already.
-    pub fn keep_unwinding(&self) -> Result<(), Error> {
-        let path = self.workspace_root.join("Cargo.toml");
-        let manifest = fs::read_to_string(&path)?;
-        if let Some(changed) = with_unwinding(&manifest) {
-            super::write(&path, &changed)?;
-            output::line(format_args!("{} now sets panic = \"unwind\" for releases", path.display()))?;
-        } else if !manifest.contains("unwind") {
-            eprintln!(
-                "warning: without panic = \"unwind\" in [profile.release], a job that panics ends its whole batch"
-            );
-        }
-        Ok(())
+    /// Returns the manifest whose profiles apply to this package.
+    pub fn workspace_manifest(&self) -> PathBuf {
+        self.workspace_root.join("Cargo.toml")
     }
 }
 
@@ -131,34 +115,4 @@ fn cargo(command: &mut Command) -> Result<String, Error> {
         return Err("cargo failed, see above; nothing was written".into());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
-/// Returns the manifest with `panic = "unwind"` added, or `None` if the result would be invalid TOML, as it
-/// is when the profile has a `panic` already.
-fn with_unwinding(manifest: &str) -> Option<String> {
-    let changed = match manifest.split_inclusive('\n').find(|line| line.starts_with("[profile.release]")) {
-        Some(header) => manifest.replacen(header, &format!("{header}{UNWIND}"), 1),
-        None => format!("{manifest}\n[profile.release]\n{UNWIND}"),
-    };
-    changed.parse::<toml::Table>().is_ok().then_some(changed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unwinding_is_added_once_and_overrides_no_choice() {
-        for manifest in
-            ["[package]\nname = 'a'", "[profile.release] # fast\r\nlto = true\r\n[profile.dev]\r\n"]
-        {
-            let changed = with_unwinding(manifest).unwrap();
-            assert_eq!(
-                changed.parse::<toml::Table>().unwrap()["profile"]["release"]["panic"].as_str(),
-                Some("unwind")
-            );
-            assert_eq!(with_unwinding(&changed), None);
-        }
-        assert_eq!(with_unwinding("[profile.release]\npanic = 'abort'\n"), None);
-    }
 }

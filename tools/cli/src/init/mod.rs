@@ -10,6 +10,7 @@ mod cargo;
 mod check;
 mod next_steps;
 mod python;
+mod release_profile;
 mod render;
 mod requirements;
 mod template_file;
@@ -100,7 +101,7 @@ impl Init {
         }
         if let Some(package) = package {
             self.write_samconfig(stack, &package.name, &description)?;
-            package.keep_unwinding()?;
+            release_profile::complete(&package.workspace_manifest())?;
         } else if let Some(python) = &description.python {
             self.write_samconfig(stack, &description.name, &description)?;
             python.write_makefile(&self.template)?;
