@@ -37,7 +37,7 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test proofs proofs-quick test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
+test proofs test-own-schema test-shared-layout: export RUST_TEST_THREADS ?= 4
 
 .PHONY: test
 test: ## Run all but the long tests, with their own PostgreSQL and AWS emulator
@@ -64,9 +64,9 @@ test-python: ## Test the Python library, with kills at every statement, and the 
 	$(if $(ONLY),,$(E2E)/python --capture=no -m "not slow")
 
 # The longest come first, and those that mostly compile stand between those that mostly wait.
-ALL_TESTS := compat test-adoption chaos "faults POINTS_N=1" test-days rehearse proofs test-python-adoption test-postgres \
-	database-pooler test-shared-layout test-oldest-rust test-django-6 experiment test-extending test-model watch-test \
-	test-aws-tools test-wheels test-pages test-workflows test-deploy proofs-own-schema database-tls
+ALL_TESTS := compat test-adoption chaos "faults POINTS_N=1" test-days rehearse proofs test-python test-python-adoption \
+	test-postgres database-pooler test-shared-layout test-oldest-rust test-django-6 experiment test-extending test-model \
+	watch-test test-aws-tools test-wheels test-pages test-workflows test-deploy proofs-own-schema database-tls
 # Only the weekly workflow runs these. Each compiles all crates once more, or depends on what others have published.
 WEEKLY_TESTS := test-newest-crates test-newest-python fuzz-short bench-build "test-python-adoption ONLY=optimised"
 
@@ -124,9 +124,12 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 test-own-schema: ## Run only the store's part of `make test`
 	$(TOOL) test --test store -- --skip=long::
 
-.PHONY: proofs-quick
-proofs-quick: ## Run the part of `make proofs` that checks the protocol, its models, the consumer and the worker
-	$(TOOL) test -- model::long:: protocol::long:: consumer::long:: worker::long::
+# These files start, kill or freeze many processes.
+SLOW_PYTHON := any_handler crashes django_pool lifespan local_run node preload refused_logins threads
+
+.PHONY: test-python-quick
+test-python-quick: ## Run `make test-python` without its slowest files
+	python3 -m tools.stack.python test $(SLOW_PYTHON:%=--ignore=tests/test_%.py)
 
 .PHONY: proofs-own-schema
 proofs-own-schema: ## Try many more cases of the protocol's model and of ordered events than `make proofs` does

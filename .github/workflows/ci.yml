@@ -61,7 +61,7 @@ jobs:
         with:
           shared-key: ${{ startsWith(matrix.command, '.ci/run') && matrix.command || '.ci/run deploys' }}
           save-if: ${{ startsWith(matrix.command, '.ci/run') && github.ref == 'refs/heads/main' }}
-      - run: .ci/install chromium
+      - run: .ci/install chromium npm
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -35,12 +35,12 @@ def run(tmp_path):
 def test_run_begins_with_the_checks_and_says_what_it_skips(run):
     ended = run()
     assert ended.returncode == 0
-    assert ended.stdout.index("make check writes") < ended.stdout.index("make proofs-quick writes")
-    for words in ("== skipped: ", "make proofs-quick passed", "make compat-quick passed"):
+    assert ended.stdout.index("make check writes") < ended.stdout.index("make test-python-quick writes")
+    for words in ("== skipped: ", "make test-python-quick passed", "make compat-quick passed"):
         assert words in ended.stdout
 
 
-@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("proofs-quick", "none"), ("check", "demo")])
+@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("test-python-quick", "none"), ("check", "demo")])
 def test_failure_of_any_step_ends_the_run_and_its_output_comes_last(run, fails, hangs):
     ended = run(fails, hangs)
     assert ended.returncode == 1
