@@ -40,7 +40,7 @@ def test_run_begins_with_the_checks_and_says_what_it_skips(run):
         assert words in ended.stdout
 
 
-@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("test-python-quick", "none"), ("check", "demo")])
+@pytest.mark.parametrize(("fails", "hangs"), [("test", "check"), ("check", "test"), ("compat-quick", "none"), ("check", "demo")])
 def test_failure_of_any_step_ends_the_run_and_its_output_comes_last(run, fails, hangs):
     ended = run(fails, hangs)
     assert ended.returncode == 1
