@@ -595,7 +595,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 6633bb5da8ae5c56
+      SchemaHash: 34d8572f2b8f6993
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

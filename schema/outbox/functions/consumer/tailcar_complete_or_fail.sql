@@ -40,7 +40,8 @@ begin
     end if;
 
     -- Now tailcar_complete either completes the job and resets the count of pauses, or finds that the claim is lost.
-    if cardinality(tailcar_complete(array[job_id], array[holder], array[attempt], array[generation], array[run_ms])) = 0 then
+    if cardinality(tailcar_complete(array[job_id collate "C"], array[holder], array[attempt], array[generation],
+        array[run_ms])) = 0 then
         raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
     end if;
 end

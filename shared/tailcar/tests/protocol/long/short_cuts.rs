@@ -174,7 +174,8 @@ async fn job_is_completed_alone_exactly_as_among_others(db: PgPool) {
     let arguments = "from job, lateral (values (coalesce($1, gen_random_uuid()), $2, $3)) as given (holder, attempt, generation)";
     let calls = [
         "tailcar_complete(array[job_id], array[holder], array[attempt], array[generation], '{7}') <> '{}'",
-        "tailcar_complete_or_fail(job_id, holder, attempt, generation, 7) is not null",
+        // An id from a user's column brings that column's collation along.
+        r#"tailcar_complete_or_fail(job_id collate "POSIX", holder, attempt, generation, 7) is not null"#,
     ];
     let pause = "insert into lane (destination, pause_count, paused_until)
                  select $1, $2, now() + $3 * interval '1 hour' where $2 > 0";
