@@ -16,7 +16,8 @@ use crate::samconfig;
 const DEPLOY: &str = "sam deploy --no-confirm-changeset --parameter-overrides";
 const LOCAL: &str =
     ".\nThe present one is on this machine, so first export another, and give its name as DatabaseName";
-const FIRST_BUILD: &str = "The first build takes about 13 minutes on two slow cores, and shows no progress.";
+const FIRST_BUILD: &str =
+    "The first build takes 13 minutes or more on two slow cores, and shows no progress.";
 const RUST_THROUGHPUT: &str = "so it finishes about 20 jobs a second if each waits for a second.
 MaximumConcurrency=10 gives five times as many, and takes up to 40 connections for each destination";
 const PYTHON_THROUGHPUT: &str = "so it finishes about 2 jobs a second if each waits for a second.

@@ -193,7 +193,9 @@ async fn job_is_completed_alone_exactly_as_among_others(db: PgPool) {
                 let is_done = call.bind(claim.0).bind(claim.1).bind(claim.2).fetch_one(&mut *tx).await;
                 results.push(match is_done {
                     Ok(true) => Some(sqlx::query_scalar(rows).fetch_one(&mut *tx).await.unwrap()),
-                    Ok(false) | Err(_) => None,
+                    Ok(false) => None,
+                    Err(sqlx::Error::Database(lost)) if lost.code().as_deref() == Some("TC001") => None,
+                    Err(error) => panic!("{error}"),
                 });
                 tx.rollback().await.unwrap();
             }
