@@ -595,7 +595,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 34d8572f2b8f6993
+      SchemaHash: 8e49fd4c22125020
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- A window that may have bars with from_backfill.
+-- Each row marks a window to which a backfill may have added bars. Those bars have from_backfill set.
 CREATE TABLE backfilled_window (
     dataset text COLLATE "C" NOT NULL,
     window_start timestamp with time zone NOT NULL,

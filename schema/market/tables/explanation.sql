@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Why a trigger may have occurred, one per trigger; removed when its trigger is withdrawn or replaced.
+-- Each row says what may have caused one trigger. It is deleted when that trigger is withdrawn or replaced.
 CREATE TABLE explanation (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,

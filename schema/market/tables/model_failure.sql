@@ -1,7 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Why the last call of a language model was of no use, for the pages. Its next usable response removes the row. The row
--- (webhook) says the same of the webhook.
+-- Each row says why the last call of a language model gave no usable response, so that the pages can show it. The next
+-- usable response deletes the row. Failures of the webhook are stored here too, under the name (webhook).
 CREATE TABLE model_failure (
     model text COLLATE "C" NOT NULL,
     failed_at timestamp with time zone NOT NULL DEFAULT now(),

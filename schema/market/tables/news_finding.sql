@@ -1,6 +1,6 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- What a segment says about a symbol.
+-- Each row is an event that a passage of a news item reports about a symbol, such as earnings or a lawsuit.
 CREATE TABLE news_finding (
     item_id text NOT NULL,
     revision text NOT NULL,

@@ -1,10 +1,12 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The newest extracted revision of each item; only it counts in the statistics.
+-- Each row points to the newest revision of a news item that has been extracted. Only that revision counts in the
+-- statistics.
 CREATE TABLE news_item (
     item_id text NOT NULL,
     revision text NOT NULL,
-    -- That of the revision, so that a late extraction of an older text never replaces a newer one.
+    -- A copy of news_revision.sequence, which orders revisions by their arrival. It keeps a late extraction of an older
+    -- text from replacing a newer one.
     sequence bigint NOT NULL,
     title text NOT NULL,
     link text,

@@ -1,8 +1,9 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- One text of one news item, as collected; inserted in the transaction that enqueues its job.
+-- Each row is one version of the text of a news item, as it was collected. It is inserted in the same transaction as
+-- the job that extracts it.
 CREATE TABLE news_revision (
-    -- Feed-independent: the same item in two feeds is one item.
+    -- The id of the news item. It does not depend on the feed, so an item that appears in two feeds is stored once.
     item_id text NOT NULL,
     -- Digest of the text. An edit by the publisher is a new revision.
     revision text NOT NULL,
@@ -10,10 +11,10 @@ CREATE TABLE news_revision (
     feed text NOT NULL,
     title text NOT NULL,
     link text,
-    -- From the feed; if it has none, the time of collection.
+    -- The time of publication that the feed gives, or the time of collection if it gives none.
     published_at timestamp with time zone NOT NULL,
-    -- The object with the text, from artifact_offset on. One run of the collector writes all its new texts into one
-    -- object.
+    -- The S3 object that contains the text, starting at artifact_offset. Each run of the collector writes all its new
+    -- texts into one object.
     artifact_key text COLLATE "C" NOT NULL,
     artifact_offset bigint NOT NULL,
     artifact_length bigint NOT NULL,
@@ -24,8 +25,8 @@ CREATE TABLE news_revision (
     sender text,
     -- The tickers that its provider sent. Empty if an earlier release wrote the row.
     tags text[] NOT NULL DEFAULT '{}'::text[],
-    -- Digest of its link and guid, which tells an edit from another item with that link. Null if it lacks a link, a
-    -- guid or a date, or if an earlier release wrote the row.
+    -- A hash of the link and the guid of the item. It distinguishes an edit of this item from another item with the
+    -- same link. It is null if the item lacks a link, a guid or a date, or if an earlier release wrote the row.
     own_id text,
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
     CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The canonical bars of the window's current generation, with the digits exactly as in the source.
+-- Each row is the bar of one symbol for one minute, after all corrections so far. Its numbers have exactly the digits
+-- that the source gave.
 CREATE TABLE price_bar (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,
@@ -10,13 +11,14 @@ CREATE TABLE price_bar (
     low numeric NOT NULL,
     close numeric NOT NULL,
     volume numeric NOT NULL,
-    -- How often its values have changed.
+    -- How often a source has corrected the values of this bar.
     corrections smallint NOT NULL DEFAULT 0,
     -- The position of its source in the configuration, from 0; null if unknown.
     source_rank smallint,
     -- The source gave no volume, as for an index or a currency pair. The volume is then 0.
     volume_missing boolean NOT NULL DEFAULT false,
-    -- A backfill added it to a window that is not backfilled itself. Triggers ignore it, as they do backfilled windows.
+    -- True if a backfill added this bar to a window that was otherwise collected live. Triggers ignore such bars, as
+    -- they ignore windows that were wholly backfilled.
     from_backfill boolean NOT NULL DEFAULT false,
     CONSTRAINT price_bar_pkey PRIMARY KEY (dataset, window_start, symbol),
     CONSTRAINT price_bar_window_fkey FOREIGN KEY (dataset, window_start) REFERENCES collection_window(dataset, window_start),

@@ -1,11 +1,12 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Where the trigger rules stand for each symbol of a session. A cache: without it the next price job starts at the
--- open.
+-- Each row saves the state of the trigger rules for one trading day, so that the next price job can continue from it.
+-- It is only a cache: without it, that job computes the day again from the open.
 CREATE TABLE price_checkpoint (
     dataset text COLLATE "C" NOT NULL,
     session_date date NOT NULL,
-    -- Digest of the rules and of the format of state. Any other is discarded.
+    -- A hash of the trigger rules and of the format of the column state. A job ignores a checkpoint whose fingerprint
+    -- differs from its own.
     fingerprint text NOT NULL,
     state bytea NOT NULL,
     CONSTRAINT price_checkpoint_pkey PRIMARY KEY (dataset, session_date),

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The closes that a checkpoint has seen, by symbol. They tell which symbols a correction changed.
+-- Each row holds the closing prices of one window, as the checkpoint last saw them. Comparing them with the current
+-- bars shows which symbols a correction has changed.
 CREATE TABLE price_checkpoint_window (
     dataset text COLLATE "C" NOT NULL,
     session_date date NOT NULL,

@@ -9,7 +9,8 @@ CREATE TABLE price_trigger (
     direction text NOT NULL,
     window_start timestamp with time zone NOT NULL,
     session_date date NOT NULL,
-    -- Rises when the trigger is replaced or comes back; an explain job belongs to one revision.
+    -- This number rises when the trigger is replaced, or returns after a withdrawal. Each explain job is for one
+    -- revision.
     revision integer NOT NULL DEFAULT 1,
     reference_window timestamp with time zone NOT NULL,
     reference_close numeric NOT NULL,
@@ -22,21 +23,24 @@ CREATE TABLE price_trigger (
     created_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
     -- The threshold that was crossed and what the market did, for the explain job.
     context jsonb,
-    -- The revision that context belongs to. Earlier releases write neither.
+    -- The revision for which the column context was written. Earlier releases leave both columns as they are, so
+    -- context may be out of date.
     context_revision integer,
     -- How many integration events were published about the trigger.
     event_count integer NOT NULL DEFAULT 0,
-    -- The last of these events was an explanation, not a withdrawal.
+    -- True if the last integration event about the trigger was an explanation, and false if it was a withdrawal or
+    -- there was none.
     announced boolean NOT NULL DEFAULT false,
     -- How many notices were enqueued about the trigger.
     notice_count integer NOT NULL DEFAULT 0,
-    -- What the last of them told; null if there was none.
+    -- What the last notice about the trigger reported: the move, its cause or its withdrawal. It is null if no notice
+    -- was enqueued.
     notified text,
-    -- How often a model was asked for the cause, and its last answer. It outlasts revisions; null before the first
-    -- question.
+    -- How often a language model was asked to choose the cause of the move, and its last response. The value is kept
+    -- across revisions, and is null before the first request.
     choice jsonb,
-    -- Null for a move in the session. The bars of other moves are stored under the dataset's name with the ending
-    -- .extended.
+    -- Whether the move happened before the open or after the close, or null if it happened in the regular session. Bars
+    -- of extended hours are stored under the name of the dataset followed by .extended.
     extended_hours text,
     CONSTRAINT price_trigger_pkey PRIMARY KEY (dataset, symbol, rule, direction, window_start),
     CONSTRAINT price_trigger_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date),

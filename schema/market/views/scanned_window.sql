@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The windows that triggers are computed from: those with a bar that no backfill stored.
+-- This view lists the windows from which triggers are computed. A window is listed if at least one of its bars was
+-- collected live, and not by a backfill.
 CREATE VIEW scanned_window AS
 select dataset, window_start, session_date, generation, bar_count
   from collection_window as win
