@@ -1,5 +1,6 @@
--- Cancels a job in the caller's transaction, even a dead one; a running one loses its claim. The outcome is CANCELLED,
--- FINISHED or UNKNOWN, and comes with the state that the job was in.
+-- Cancels a job in the caller's transaction. A dead job can be cancelled too, and a running job loses its claim. The
+-- outcome is CANCELLED, FINISHED if there was nothing to cancel, or UNKNOWN if there is no such job. `was` is the state
+-- that the job was in.
 CREATE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
@@ -33,7 +34,7 @@ begin
        and was not in ('succeeded', 'cancelled')
        -- A stale job needs no cancelling, since nothing can run it again.
        and dead_reason is distinct from 'STALE'
-       -- The transaction that is about to complete the job cannot cancel it too.
+       -- A handler cannot cancel its own job from within the job's transaction, which is about to complete it.
        and (claimed_by::text = current_setting('tailcar.claim', true)) is not true;
     outcome := case when found then 'CANCELLED' else 'FINISHED' end;
 end

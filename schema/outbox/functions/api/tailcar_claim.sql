@@ -1,5 +1,6 @@
--- Claims the job of a message. The action is RUN, or else what to do with the message: DELETE or KEEP. docs/protocol.md
--- explains it.
+-- Claims the job that a message names, so that a consumer in any language can run it. `action` is RUN if the caller now
+-- holds the job. Otherwise it tells the caller to DELETE the message or to KEEP it in the queue. Further details of the
+-- job are returned in the setting tailcar.job. docs/protocol.md explains the protocol.
 CREATE FUNCTION tailcar_claim(
     destination text,
     message text,
@@ -37,9 +38,11 @@ begin
     age := now() - won.enqueued_at;
 
     if answered.answer = 'early' then
-        -- The job may not run yet, so its event goes back into the outbox. The smoke test's messages are kept instead, since it
-        -- purges them from the queue to simulate their loss. The event is never due before now, or the alarm on unsent events
-        -- would blame the relay for the time that an overdue job has spent in the queue.
+        -- The job may not run yet. So its event is queued to be sent again when the job is due, and this message can be
+        -- deleted. The smoke test's messages stay in the queue instead, since the test purges them to simulate a loss.
+        --
+        -- The event's new due time is never in the past. Otherwise the alarm on unsent events would blame the relay for
+        -- the time that an overdue job has spent in the queue.
         select case when job.job_type = 'tailcar-smoke' then 'KEEP'
                     when tailcar_resend(job.job_type, job.job_id, redrive_generation, greatest(next_attempt_at, now())) then 'DELETE'
                     else 'KEEP'

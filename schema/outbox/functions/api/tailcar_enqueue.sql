@@ -1,6 +1,7 @@
--- Enqueues jobs with their events in the caller's transaction. Returns, in order, CREATED, KNOWN (the same job exists;
--- nothing was done) or, with report_conflicts, CONFLICT for each. Without report_conflicts a conflict is an error and
--- rolls the transaction back. docs/extending.md lists the fields.
+-- Enqueues a JSON array of jobs in the caller's transaction, and returns a row for each, in the same order. The outcome
+-- is CREATED, or KNOWN if the same job exists already and nothing was written. If a job with the same id but other
+-- content exists, the function raises an error, unless report_conflicts is true: that job's outcome is then CONFLICT.
+-- docs/reference.md lists the fields of a job.
 CREATE FUNCTION tailcar_enqueue(jobs json, report_conflicts boolean DEFAULT false)
  RETURNS TABLE(job_id text, outcome text)
  LANGUAGE plpgsql

@@ -42,7 +42,8 @@ begin
 
     ending := case when kind = 'permanent' then 'bury'
                    when kind in ('later', 'busy', 'group_busy') then 'defer'
-                   -- A blocked job normally gets its attempt back. A job with a single attempt does not, since it must not start
+                   -- `blocked` means that the job was interrupted through no fault of its own, for example by a lock.
+                   -- That normally uses up no attempt. It does for a job with a single attempt, which must not start
                    -- twice.
                    when kind = 'blocked' and held.max_attempts > 1 then 'block'
                    else 'retry'

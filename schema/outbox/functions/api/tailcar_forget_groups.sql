@@ -1,5 +1,5 @@
--- For a rollback to a release without groups: takes every job out of its group, removes all limits, and returns how
--- many jobs were parked.
+-- Takes every job out of its group and removes all limits, so that parked jobs can run. Call it after a rollback to a
+-- release without groups, which would never admit them. Returns how many jobs were parked.
 CREATE FUNCTION tailcar_forget_groups()
  RETURNS bigint
  LANGUAGE plpgsql

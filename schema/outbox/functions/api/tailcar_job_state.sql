@@ -13,7 +13,7 @@ begin
 end
 $function$;
 
--- The state of the job with this type and key.
+-- Returns the state of the job with this type and key.
 CREATE FUNCTION tailcar_job_state(job_type text, key text)
  RETURNS text
  LANGUAGE sql

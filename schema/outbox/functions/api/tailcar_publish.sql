@@ -1,6 +1,8 @@
--- Writes an integration event in the caller's transaction and returns its id. A second call with the same `id` and destination
--- writes nothing. docs/events.md explains it. The event's trace header is passed in the setting tailcar.trace_header, since an
--- overload with a further argument would make the calls of released writers ambiguous.
+-- Writes an integration event in the caller's transaction and returns its id. A second call with the same `id` and
+-- destination writes nothing, and raises an error if its content differs. See docs/events.md.
+--
+-- The caller passes the event's trace header in the setting tailcar.trace_header. It is not an argument, because an
+-- overload with one more optional argument would make the calls of existing writers ambiguous.
 CREATE FUNCTION tailcar_publish(
     destination text,
     body text,

@@ -37,8 +37,9 @@ begin
     -- Neither of the two paths below locks the job's existing event, since the relay would then have to wait for the caller's
     -- commit.
     if known.status = 'PENDING' and due_at >= known.enqueued_at then
-        -- A job that is only postponed keeps its event. Its message will arrive too early, and the consumer will make it wait.
-        -- The unchanged status is assigned because that fires the trigger tailcar_fence on Citus.
+        -- A job that is only postponed keeps its event. Its message will arrive too early, and the consumer will make
+        -- it wait. The status does not change, but is assigned all the same: on Citus, that fires the trigger
+        -- tailcar_fence, which makes the caller's transaction commit in two phases.
         update job set status = 'PENDING', enqueued_at = due_at, next_attempt_at = due_at where job.job_id = $1;
         return;
     end if;

@@ -1,5 +1,6 @@
--- Returns the name of this installation's role for a component, such as "writer". Roles are shared by all databases of a server, so
--- an installation with its own schema puts its database's name into theirs.
+-- Returns the name of the database role for a component, such as "writer". Roles are shared by all databases of a
+-- server. So if Tailcar is installed in its own schema, tailcar_outbox, the role's name includes the name of the
+-- database, and each database gets separate roles.
 CREATE FUNCTION tailcar_role(component text, database name DEFAULT current_database())
  RETURNS text
  LANGUAGE sql

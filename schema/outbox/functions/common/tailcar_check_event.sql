@@ -27,8 +27,8 @@ declare
              and greatest(created_at, next_attempt_at) < '10000-01-01 00:00Z' then 'outbox_event_times_are_readable'
     end;
 begin
-    -- The remaining rules cannot be broken by most new rows. They stand behind `if` to make inserts cheaper, since each
-    -- transaction prepares only the expressions that it reaches.
+    -- Most new rows have nothing that could break the remaining rules. So those rules are guarded by `if`, which makes
+    -- inserts cheaper: each transaction prepares only the PL/pgSQL expressions that it reaches.
     if status <> 'NEW' or dead_reason is not null or published_at is not null then
         broken := least(broken, case false
             when (status = 'DEAD') = (dead_reason is not null) then 'outbox_event_dead_has_reason'

@@ -43,8 +43,8 @@ declare
         when job_type <> '' then 'job_type_not_empty'
     end;
 begin
-    -- The remaining rules cannot be broken by most new rows. They stand behind `if` to make inserts cheaper, since each
-    -- transaction prepares only the expressions that it reaches.
+    -- Most new rows have nothing that could break the remaining rules. So those rules are guarded by `if`, which makes
+    -- inserts cheaper: each transaction prepares only the PL/pgSQL expressions that it reaches.
     if status <> 'PENDING' or pg_catalog.num_nonnulls(claimed_by, lease_until, dead_reason, finished_at, dismissed_at) > 0 then
         broken := least(broken, case false
             when (status = 'CLAIMED') = (claimed_by is not null) then 'job_claimed_has_holder'

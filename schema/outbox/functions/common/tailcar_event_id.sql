@@ -1,4 +1,5 @@
--- The id of a job's event in this generation.
+-- Returns the id of a job's event in the given generation. A job of the type tailcar-event stands for an integration
+-- event that has died, and has the same id as that event.
 CREATE FUNCTION tailcar_event_id(job_type text, job_id text, redrive_generation integer)
  RETURNS text
  LANGUAGE sql

@@ -1,4 +1,4 @@
--- The ids of a job's events up to this generation.
+-- Returns the ids of a job's events in all generations, from 0 up to the given one.
 CREATE FUNCTION tailcar_event_ids(job_type text, job_id text, redrive_generation integer)
  RETURNS text[]
  LANGUAGE sql

@@ -1,5 +1,20 @@
--- Decides what to do with each of a batch of messages, which name a job and a generation, and claims the jobs that may run. A job
--- that must run by itself is claimed only if `alone` is true. If `lease` is null, no job is claimed.
+-- Decides what to do with each message of a batch, and claims the jobs that may run. A message names a job and a
+-- generation. The result has a row for each message, where `place` is its position in the arrays and `answer` is one of
+-- these:
+--
+--   won         The caller has claimed the job, which is returned in `claimed`.
+--   held        Another claim holds the job, or another transaction has locked it.
+--   early       The job is not due, or its destination is paused. `wait` says for how long.
+--   in_outbox   The job is early, and its event will be sent again, so the caller may delete this message.
+--   suspect     The job must not run beside others (see tailcar_needs). It is claimed only if `alone` is true.
+--   stale       The job was obsolete, and this call has made it DEAD.
+--   expired     The job was past its max_age, and this call has made it DEAD.
+--   exhausted   The job had no attempt left, and this call has made it DEAD.
+--   finished    The job had already succeeded or died, or an operator has deleted it.
+--   superseded  The message is of an older generation than the job.
+--   unmatched   This destination has no such job, or the job has not reached the message's generation.
+--
+-- If `lease` is null, no job is claimed, and a job that could have run is treated as early.
 CREATE FUNCTION tailcar_claim_jobs(queue text, job_ids text[], generations integer[], lease interval, alone boolean)
  RETURNS TABLE(place bigint, job_id text, answer text, wait interval, claimed job)
  LANGUAGE plpgsql
@@ -39,9 +54,10 @@ begin
         select asked.place, asked.job_id,
                case
                    when locked.job_id is null then
-                       -- Either another transaction has locked the job, or this destination has no such job. A read without a
-                       -- lock can tell which, since a job's destination never changes. tailcar_lapse is volatile, so PostgreSQL
-                       -- calls it even though its result is unused.
+                       -- Either another transaction has locked the job, or this destination has no such job. A read
+                       -- without a lock can tell which, since a job's destination never changes. A locked job cannot
+                       -- start, so tailcar_lapse tells a rate to stop waiting for it. That function is volatile, so
+                       -- PostgreSQL calls it even though its result is unused.
                        coalesce((select 'held'
                                    from (select case when group_name is not null and status <> 'CLAIMED'
                                                      then tailcar_lapse(job_id) end

@@ -4,8 +4,11 @@ CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts intege
  LANGUAGE sql
     return tailcar_complete(job_ids, holders, attempts, generations, null);
 
--- Marks as SUCCEEDED the jobs that the given claims still hold, and returns the tokens of those claims. It also resets the
--- destination's count of pauses, so that its next pause is a short one again.
+-- Marks as SUCCEEDED the jobs that the given claims still hold, and returns the tokens of those claims. `holders` has
+-- each claim's token.
+--
+-- It also resets lane.pause_count. That count doubles a destination's pause each time its handlers answer busy (see
+-- tailcar_pause), and a success shows that the next pause can be a short one again.
 CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[], runs_ms bigint[])
  RETURNS uuid[]
  LANGUAGE plpgsql

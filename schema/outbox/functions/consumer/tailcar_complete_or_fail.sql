@@ -11,7 +11,7 @@ begin
 end
 $function$;
 
--- The same, with the run time.
+-- This overload also records how many milliseconds the job ran. If run_ms is null, the time since the claim is used.
 CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer, run_ms bigint)
  RETURNS void
  LANGUAGE plpgsql

@@ -1,6 +1,6 @@
--- Calls tailcar_complete, but fails instead of waiting if another transaction has locked one of the jobs, for example to cancel it.
--- That transaction may itself be waiting for a row that the handler has locked, and PostgreSQL would abort it to resolve the
--- deadlock.
+-- Calls tailcar_complete, but fails after 50 ms if another transaction has locked one of the jobs, for example to
+-- cancel it. That transaction may itself be waiting for a row that the handler has locked. Waiting longer would then be
+-- a deadlock, which PostgreSQL might resolve by aborting the other transaction.
 CREATE FUNCTION tailcar_complete_unless_locked(job_ids text[], holders uuid[], attempts integer[], generations integer[])
  RETURNS uuid[]
  LANGUAGE plpgsql
@@ -12,7 +12,7 @@ begin
 end
 $function$;
 
--- The same, with run times.
+-- This overload also records how many milliseconds each job ran.
 CREATE FUNCTION tailcar_complete_unless_locked(
     job_ids text[],
     holders uuid[],

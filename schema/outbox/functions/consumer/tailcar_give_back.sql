@@ -1,7 +1,18 @@
--- Ends the claim of a job that has not succeeded. The ending `retry` uses up an attempt. The endings `block` (the job was
--- interrupted), `defer` (it was snoozed) and `skip` (it never started) do not. The ending `bury` makes the job DEAD, with `reason`
--- as its dead_reason. With retry, block and defer, `reason` may name the cause to record in last_ending. The outcome is dead, lost
--- if the claim no longer holds the job, in_outbox if its event will be sent again, or waiting if the caller must keep its message.
+-- Ends the claim of a job that has not succeeded. The job is due again after `delay`, unless it dies. `ending` says
+-- what has happened:
+--
+--   retry  The attempt failed. It counts, and the job dies if it was the last.
+--   block  The job was interrupted, for example by a lock or a shutdown. It normally gets its attempt back.
+--   defer  The job was snoozed, and gets its attempt back.
+--   skip   The job was claimed but never started, and gets its attempt back.
+--   bury   The job has failed permanently. It becomes DEAD, with `reason` as its dead_reason.
+--
+-- With retry, block and defer, `reason` may name the cause to record in job.last_ending. The outcome is one of these:
+--
+--   dead       The job has died.
+--   in_outbox  The job's event will be sent again, so the caller may delete its message.
+--   waiting    The caller must keep the message, which has to be delivered again at the time `due`.
+--   lost       The claim no longer held the job, and nothing was changed.
 CREATE FUNCTION tailcar_give_back(
     id text,
     holder uuid,

@@ -1,5 +1,6 @@
--- Takes the locks that completing a job needs, and keeps trying unless that risks a deadlock. No fixed timeout would be enough,
--- since a lease renewal keeps the job's row locked for as long as its commit stalls.
+-- Takes the locks that completing a job needs, and keeps trying unless that risks a deadlock. tailcar_finish calls this
+-- for a job with a single attempt, which would die of a lock timeout. A longer timeout would not be enough, since a
+-- worker that renews the job's lease keeps the row locked for as long as its commit stalls.
 CREATE FUNCTION tailcar_lock_job(id text, token uuid)
  RETURNS void
  LANGUAGE plpgsql

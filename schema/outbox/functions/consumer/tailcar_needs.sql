@@ -8,8 +8,8 @@ CREATE FUNCTION tailcar_needs(status text, attempts_left integer, blocked_count 
         -- A last attempt runs alone, so that no other job can make it fail. So does a job that ran out of time beside other jobs,
         -- to find out whether it is too slow by itself.
         when attempts_left = 1 or last_ending = 'deadline' and blocked_count > 0 then 'invocation'
-        -- A job whose attempt never ended may have killed its process, and one that was blocked twice may itself be the cause. A
-        -- large payload needs much memory.
+        -- A job that is still CLAIMED had an attempt that never ended, so it may have killed its process. A job that
+        -- was interrupted twice may be causing those interruptions itself. A large payload needs much memory.
         when status = 'CLAIMED' or blocked_count > 1 or payload_bytes is not null then 'process'
         else 'nothing'
     end;

@@ -1,5 +1,6 @@
--- Makes a job's event NEW again, so that a new message is sent at the time `due`. The caller may delete the current message only if
--- this returns true. It must have locked the job.
+-- Makes a job's event NEW again, so that a new message is sent at the time `due`. The caller must have locked the job,
+-- and may delete the current message only if this returns true. It returns false if the event is locked, dead or
+-- missing.
 CREATE FUNCTION tailcar_resend(job_type text, job_id text, generation integer, due timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql

@@ -1,5 +1,7 @@
--- Tells a consumer in Lambda in which order to start the jobs of its messages, and what each job needs. It returns a row for each
--- message, where place is its position in the array and turn its position in that order. It changes and locks nothing.
+-- Tells a consumer in Lambda in which order to start the jobs of its messages. It changes and locks nothing, and
+-- returns a row for each message. `place` is the message's position in the array, and `turn` is its position in the
+-- starting order, which has nothing to do with a group's turns. `needs` says how far the job must be isolated from
+-- others (see tailcar_needs).
 --
 -- The oldest job goes first, so a job that was handed back for lack of time cannot starve. A job that has crashed is sorted by the
 -- end of its lease instead, which moves it back. Otherwise it would crash each invocation before the jobs behind it could run.

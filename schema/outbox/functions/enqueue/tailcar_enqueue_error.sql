@@ -1,4 +1,5 @@
--- The first error in these jobs, with the job's position and field; null if tailcar_enqueue would accept them.
+-- Validates the argument of tailcar_enqueue. Returns a message for the first error, which names the job's position in
+-- the array and the field, or null if it finds none.
 CREATE FUNCTION tailcar_enqueue_error(jobs json)
  RETURNS text
  LANGUAGE sql

@@ -1,6 +1,10 @@
--- Inserts one job with its event, and returns CREATED, KNOWN or CONFLICT. Unlike tailcar_write_jobs, it takes no window or
--- artifact. The caller validates the job and computes its id. A null destination or max_attempts gets its default from the job
--- type. For a job with a group, the caller needs the permission to insert into the tables.
+-- Inserts one job with its event. Returns CREATED, KNOWN if the same job exists already, or CONFLICT if a job with this
+-- id has other content. The caller validates the job and computes its id. A null destination or max_attempts gets its
+-- default from the job type.
+--
+-- A job that refers to an artifact, or to a window of collected data (see collection_window), has to go through
+-- tailcar_write_jobs instead. A caller that may not insert into the tables is passed on to tailcar_write_job_as_owner,
+-- but only for a job without a group.
 CREATE FUNCTION tailcar_write_rows(
     job_id text,
     job_type text,
@@ -41,7 +45,9 @@ begin
         end if;
     end if;
     if run_at is not null then
-        due_at := tailcar_due_at(run_at); -- only after the check above, since a writer may lack the permission to call it
+        -- This call must come after the check of permissions at the top, since a writer that is passed on to
+        -- tailcar_write_job_as_owner may not be allowed to call tailcar_due_at itself.
+        due_at := tailcar_due_at(run_at);
     end if;
     if group_name is not null then
         ready_at := coalesce(due_at, now());

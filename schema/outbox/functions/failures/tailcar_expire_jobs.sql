@@ -1,5 +1,6 @@
--- Makes one batch of a destination's jobs DEAD that are past their max_age, and lists them for the log. It skips locked jobs,
--- and claimed ones unless their lease has ended before `abandoned_before`.
+-- Finds a batch of a destination's jobs that are past their max_age, makes them DEAD, and returns them in `dead` for
+-- the caller to log. It skips locked jobs. It also skips claimed ones, unless their lease ended before
+-- `abandoned_before`.
 --
 -- No index has the time of expiry, since that would slow down every job. So this reads the unfinished jobs that were enqueued from
 -- `since` on. `resume_at` is the `since` of the next call, or null if all were read.

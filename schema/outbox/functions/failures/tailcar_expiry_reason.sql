@@ -1,5 +1,9 @@
--- The dead_reason of a job that is past its max_age. It is STALE if newer work has superseded the job: a later generation of its
--- window, or under the limit `latest` a later job of its group. Nobody misses such a job, so it gets no failure job and no alarm.
+-- Returns the dead_reason for a job that is past its max_age. That is EXPIRED, or STALE if newer work has superseded
+-- the job. Nobody misses a stale job, so it gets no failure job and fires no alarm.
+--
+-- A job is superseded if the data that it works on (its row in collection_window) has been corrected since it was
+-- enqueued. It is also superseded if its destination is debounced (the limit `latest`, which sets `quiet`), and a later
+-- job of the same type and group is waiting.
 CREATE FUNCTION tailcar_expiry_reason(overdue job)
  RETURNS text
  LANGUAGE plpgsql

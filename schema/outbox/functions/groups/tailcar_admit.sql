@@ -67,13 +67,15 @@ begin
         mark := tailcar_blank_bookmark(queue);
         mark.bookmark_id := stored.bookmark_id;
     end if;
-    -- Dead index entries also have times in the future, such as the expiry of each job that has run. So while a bookmark is
-    -- needed, the searches below look only one second ahead.
+    -- A bookmark skips only dead index entries with times in the past. Others have times in the future: a job that has
+    -- run leaves one at the time when it would have expired. So while a bookmark is needed, the searches below look
+    -- only one second ahead.
     until := case when mark.bookmark_id is null then 'infinity' else moment + interval '1 second' end;
 
     if has_rate then
-        -- First park the due jobs that have not been admitted under the rate. Their events are older than those of the jobs that
-        -- are admitted below, and would delay those.
+        -- A job without a group is not parked when it is enqueued, so its event can be due although the rate has not
+        -- admitted it. Park such jobs first. Their events are older than those of the jobs that are admitted below, and
+        -- would be in their way.
         may_send := cardinality(tailcar_hold_back(array(
             select event_id
               from (select event_id, send_round, created_at, next_attempt_at

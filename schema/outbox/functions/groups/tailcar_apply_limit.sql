@@ -8,8 +8,9 @@ declare
     most constant integer := 1000;
     page record;
 begin
-    -- A page cannot begin in the middle of the jobs with the same enqueued_at, since the index does not order them. So each page
-    -- reads all of those, and only the jobs that need a change count towards its size.
+    -- The index orders jobs by enqueued_at but not by job_id, so `oldest` has to read all the jobs that tie with its
+    -- last one. `asked` then keeps at most 1,000 that need work: each job that has to be parked, and one parked job for
+    -- each group and time, so that the group gets a note.
     with oldest as materialized (
         select job_id, enqueued_at, group_name, ready_at is not null as is_parked
           from job
@@ -37,8 +38,9 @@ begin
      limit 1;
     perform tailcar_park_jobs(page.limited);
 
-    -- A counter's time is rounded up by a fiftieth of the rate's period. If the old period was longer, some counters lie further
-    -- in the future than the new one allows, and would block it for too long. The first page deletes those.
+    -- A rate counts its admissions in tailcar_admission, under times that are rounded up to a fiftieth of its period.
+    -- If the old period was longer, some of those times are further in the future than the new period allows, and would
+    -- hold jobs back for too long. The first call after a change deletes those rows.
     delete from tailcar_admission
      where rule.applied_until = '-infinity'
        and destination = rule.destination

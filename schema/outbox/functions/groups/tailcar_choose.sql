@@ -24,7 +24,8 @@ begin
         -- Some due jobs have not been woken. Either there were too many for one call, or other transactions have locked them.
         look_at := case when is_full then moment else again end;
         if is_full and name <> '' and (rule.in_order or rule.quiet is not null) then
-            -- Admit nothing yet, since one of the jobs that are still to be woken may be the first in order, or the latest.
+            -- Admit nothing yet. A job that is still to be woken may be the one that has to run: the first of an
+            -- ordered group, or the newest of a debounced one.
             return;
         elsif rule.in_order and name <> '' then
             -- In an ordered group, the chosen job must not overtake a due job that is locked.

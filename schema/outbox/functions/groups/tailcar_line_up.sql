@@ -43,8 +43,9 @@ begin
     end if;
     if found then
         if coalesce(counted, group_counted) is not null then
-            -- An admission is unused if its job never started. Either the job was not claimed, or its consumer has released it
-            -- unstarted. Only that kind of release takes the attempt back without raising blocked_count or deferred_count.
+            -- A rate gets an admission back (see tailcar_refund) if the job never started. Either the job was not
+            -- claimed, or its consumer has given it back with the ending `skip`. That is the only ending which lowers
+            -- attempt_count without raising blocked_count or deferred_count.
             unused := old.status <> 'CLAIMED'
                       or (new.status, new.attempt_count + 1, new.blocked_count, new.deferred_count)
                          is not distinct from ('RETRY', old.attempt_count, old.blocked_count, old.deferred_count);

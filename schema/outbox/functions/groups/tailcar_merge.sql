@@ -17,8 +17,9 @@ begin
     if not found then
         return false;
     end if;
-    -- The oldest jobs are replaced last. The limit's at_most counts from the oldest, so the group stays due if this takes several
-    -- calls.
+    -- If there are too many jobs for one call, the oldest are left for last. A debounced group is due at the latest
+    -- when its oldest job has waited for the limit's at_most. So keeping that job keeps the group due for the next
+    -- call.
     older := array(select earlier.job_id
                      from tailcar_turn as turn
                     cross join tailcar_catch_up(turn.destination, turn.group_name) as live

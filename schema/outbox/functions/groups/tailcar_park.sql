@@ -11,7 +11,8 @@ begin
         new.ready_at := null;
     elsif new.next_attempt_at = tailcar_parked() then
         new.ready_at := coalesce(new.ready_at, new.next_attempt_at);
-    -- This condition leaves out a job that is being admitted, and one that is admitted already and stays due.
+    -- Park a job that was parked and has a new time, has changed its status, or is now due in the future. That leaves
+    -- out a job that tailcar_let_in is admitting, and one that is admitted already and stays due.
     elsif new.ready_at is not null or new.status <> old.status or new.next_attempt_at > clock_timestamp() then
         new.ready_at := new.next_attempt_at;
         new.next_attempt_at := tailcar_parked();

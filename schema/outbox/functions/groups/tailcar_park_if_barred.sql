@@ -7,8 +7,8 @@ CREATE FUNCTION tailcar_park_if_barred(id text, queue text, name text)
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- Only an admitted job can be barred. The test kits claim jobs that were never admitted, and those run even in a paused
-    -- group.
+    -- Only an admitted job is held back here. The test kits, with which users test their handlers, claim jobs that were
+    -- never admitted, and those run even in a paused group.
     perform from tailcar_turn
       where job_id = id collate "C"
         -- "is true" keeps the planner from choosing an index by state, which would read the admitted turns of all groups.

@@ -1,6 +1,7 @@
--- Updates tailcar_group_look, the queue of groups that have to be evaluated. Each group in `served` has just been evaluated, and
--- gets its entry of `times`, or leaves the queue if that is null. Each other group in `noted` has changed, and is added to the
--- queue unless it is due there already.
+-- Updates tailcar_group_look, the queue of groups that have to be evaluated. `served` has the groups that have just
+-- been evaluated, and `times` says when each has to be evaluated next. A group whose time is null leaves the queue.
+-- `noted` has the groups that have changed. Each of those that was not served is queued too, unless it is due there
+-- already.
 CREATE FUNCTION tailcar_queue_looks(
     mark tailcar_bookmark,
     served text[],

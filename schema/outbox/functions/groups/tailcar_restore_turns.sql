@@ -10,7 +10,7 @@ AS $function$
 #variable_conflict use_column
 begin
     return query
-    -- Assigning next_attempt_at to itself fires the trigger tailcar_line_up, which writes the turn.
+    -- Assigning next_attempt_at to itself fires the trigger job_lines_up, which writes the turn.
     update job
        set next_attempt_at = next_attempt_at, last_requeued_at = now(), requeue_count = requeue_count + 1
      where ctid = any(array(

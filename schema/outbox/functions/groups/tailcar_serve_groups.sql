@@ -86,8 +86,8 @@ begin
                                from (select unnest(chosen) except select unnest(let_in)) as locked (id)
                               group by 1
         loop
-            -- A job that was deleted meanwhile has no turn, and so no group name here. Its deletion has its group evaluated again
-            -- anyway.
+            -- A job that was deleted meanwhile has no turn, and so no group name here. It can be skipped, since its
+            -- deletion leaves a note, which makes tailcar_admit evaluate the group again.
             continue when array_position(names, name) is null;
             -- If the limit does not prescribe which job runs, the group's next jobs are admitted in place of those that are
             -- locked.

@@ -16,8 +16,8 @@ CREATE FUNCTION tailcar_turn_state(
                 when status = 'DEAD' then 'dead'
                 when ready_at is null then 'admitted'
                 when greatest(ready_at, enqueued_at) <= moment then 'waiting'
-                -- A redrive at a limited rate gives a job an enqueued_at in the future. Such a job counts as retrying, so that
-                -- later jobs of an ordered group wait for it.
+                -- An operator can spread a redrive over time, which gives its jobs an enqueued_at in the future. Such a
+                -- job counts as retrying and not as scheduled, so that later jobs of an ordered group wait for it.
                 when status = 'RETRY' or ready_at < enqueued_at then 'retrying'
                 else 'scheduled'
            end;

@@ -11,7 +11,8 @@ declare
     bytes_max constant integer := 33554432;
     woken     integer;
 begin
-    -- Even an update that changes no value fires the trigger tailcar_line_up, which gives the turn its new state.
+    -- For a job that has not expired, this update changes no value. It still fires the trigger job_lines_up, which
+    -- gives the turn its new state.
     with written as (
         update job
            set (status, dead_reason, finished_at) = (

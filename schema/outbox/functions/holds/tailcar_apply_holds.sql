@@ -2,9 +2,10 @@
 -- all other statements read them. They stay there after the last host has gone. Returns the digests (hashes) of the limits that
 -- have changed.
 --
--- Releases before 0.1.5 do not use tailcar_hold. They write to the two tables directly, unless their digest is listed in `replaced`
--- and held_until has not passed. What such a release has written is left alone, until a host brings a new declaration or the
--- release stops renewing its row.
+-- Releases before 0.1.5 do not use tailcar_hold, and write to the two tables directly. Such a release leaves a row
+-- alone if its own digest is in the row's list `replaced` and held_until has not passed, so this function maintains
+-- both columns. In turn, this function leaves alone what such a release has written, until a host brings a new
+-- declaration or the release stops renewing its row.
 --
 -- `has_contact` is true if the caller can rule out a database outage as the reason why another host has stopped renewing.
 -- held_until is rewritten only once it is off by more than `slack`, so that more hosts do not cause more writes.

@@ -1,9 +1,11 @@
 -- Returns, for each job type in tailcar_hold, the declaration that applies, the schedules whose jobs are to be enqueued, and the
 -- type of its failure job.
 --
--- The failure job may come from another release's declaration, since during a deploy a job may die in either release. A type is
--- *unhandled* if hosts run its destination, but none of them has the type. Such a type gets no ticks and is not used as a failure
--- job, since its jobs could only die.
+-- The failure job may come from another release's declaration, since during a deploy a job may die in either release.
+--
+-- is_handled is false for a declaration whose host does not run the destination while other hosts do. If a type has
+-- only such declarations, no host has a handler for it, and its jobs could only die. So it gets no periodic jobs, and
+-- is not used as a failure job.
 CREATE FUNCTION tailcar_held_types()
  RETURNS TABLE(job_type text, declaration jsonb, schedules jsonb, failure_job_type text, runs boolean,
                began_at timestamp with time zone, held_until timestamp with time zone)

@@ -1,6 +1,10 @@
--- Records a host's declarations in tailcar_hold, or renews them, for the time `lasting`. It then deletes those of dead hosts, and
--- applies the remaining ones with tailcar_apply_holds. A host that is shutting down passes an empty `declared`. `worker_retention`
--- is null unless the host is a worker.
+-- A *host* is a process that declares a pipeline's job types, limits and schedules: a worker, a local run, or the
+-- reconciler of a stack. Its declarations for one destination are a *hold*, which is a row in tailcar_hold. Hosts can
+-- disagree, for example during a deploy, so each calls this function regularly to settle whose declarations apply.
+--
+-- The function records or renews the host's holds for the time `lasting`. It then deletes those of dead hosts, and
+-- applies the remaining ones with tailcar_apply_holds. A host that is shutting down passes an empty `declared`.
+-- `worker_retention` is how long a worker keeps finished jobs, and is null for any other host.
 --
 -- Returns the destinations that a relay serves, how long ago a relay last ran, the job types whose periodic jobs this host is to
 -- enqueue, and the digests (hashes) of the limits that have changed.
@@ -81,17 +85,18 @@ begin
             on conflict (destination) do update set (retention, seen_at) = (excluded.retention, now());
     end if;
 
-    -- A host that declares a job type without running it may have outdated payloads for its schedules. So it enqueues the type's
-    -- ticks only while no host runs the type.
+    -- A host that declares a job type without running it may have outdated payloads for its schedules. So it enqueues
+    -- the type's periodic jobs only while no host runs the type.
     scheduled := array(select job_type
                          from tailcar_held_types() as held
                         where schedules <> '[]'
                           and (job_type, schedules) in (select its ->> 'job_type', its -> 'schedules'
                                                           from tailcar_hold as hold, jsonb_array_elements(job_types) as its
                                                          where host_id = host and (hold.runs or not held.runs)));
-    -- Delete the progress of removed schedules, so that one which is added again does not catch up on the ticks in between. A
-    -- schedule counts as removed once hosts run its destination and none of them declares it. A row whose time is in the future
-    -- stays, because a release before 0.1.5 may be advancing it.
+    -- tailcar_schedule records up to what time each type's periodic jobs have been enqueued. Delete the rows of removed
+    -- schedules, so that one which is added again gets no jobs for the time in between. A schedule counts as removed
+    -- once hosts run its destination and none of them declares it. A row whose time is in the future stays, because a
+    -- release before 0.1.5 may be advancing it.
     delete from tailcar_schedule
      where has_lock and enqueued_until < now()
        and job_type in (select job_type from tailcar_job_type join tailcar_hold using (destination) where host_id = host and runs)

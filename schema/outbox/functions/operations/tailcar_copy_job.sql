@@ -1,5 +1,6 @@
--- Copies a job in two steps. A call with `id` only records a preview. A call with that preview's action_id in `preview`, and the
--- same payload, enqueues the copy; repeating it enqueues no second one. If `payload` is null, the copy gets the original's.
+-- Enqueues a copy of a job for an operator, in two steps. A call with `id` only records a preview of the action in the
+-- audit log, operator_action. A second call, with that preview's action_id in `preview` and the same payload, enqueues
+-- the copy. Repeating the second call enqueues no further copy. If `payload` is null, the copy gets the original's.
 CREATE FUNCTION tailcar_copy_job(
     id text,
     payload jsonb,
@@ -66,8 +67,9 @@ begin
     end;
 
     if outcome = 'copied' and preview is not null then
-        -- The copy of a schedule's tick keeps a key of the form cron:<time>#<number>, from which every release reads the tick's
-        -- time. The number normally identifies the schedule, so copies count from a million, where they cannot clash with one.
+        -- A periodic job's scheduled time is stored only in its key, which has the form cron:<time>#<number>. The
+        -- copy's key keeps that form, so that every release can read the time from it. The number normally says which
+        -- of the type's schedules the job is from, so copies count from a million, where they cannot clash with one.
         key := coalesce(substring(original.job_key from '^(cron:[0-9-]{10}T[0-9:]{8}Z)(?:#[0-9]+)?$') || '#' || (1000000 + preview),
                         concat_ws(':', left(original.job_key, 230), 'copy-' || preview));
         copy_id := tailcar_id_of_key(original.job_type, key);
@@ -88,8 +90,9 @@ begin
                (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation),
                death = original.death
          where job_id = copy_id collate "C" and num_nonnulls(original.artifact_key, original.dataset, original.death) > 0;
-        -- Under the limit `latest`, a copy of old work must not replace a newer job, such as a real tick. So the copy's turn gets
-        -- a negative place, which makes it older than every job that was enqueued normally. tailcar_line_up keeps that place.
+        -- In a debounced destination (the limit `latest`), a group's newest job replaces the older ones. A copy of old
+        -- work must not replace a newer job. So the copy's turn gets a negative place, which puts it before every job
+        -- that was enqueued normally. tailcar_line_up keeps that place.
         if rule.quiet is not null then
             insert into tailcar_turn (job_id, destination, group_name, job_type, place, state, enqueued_at)
             values (copy_id, original.destination, original.group_name, original.job_type, preview - (1::bigint << 62), 'waiting',

@@ -1,6 +1,8 @@
--- Returns how many more jobs a rate should admit, so that admission stays only a little ahead of the workers. Otherwise one
--- group's backlog would use up the quota long before workers could run it. This does not slow a relay down, since a relay takes
--- every event that is due.
+-- Returns how many more jobs a rate should admit, so that only a few admitted jobs wait for a worker to take them.
+-- Otherwise one group's backlog would use up all that the rate allows in a period, long before workers could run it.
+-- This does not slow a relay down, since a relay takes every event that is due, and so leaves none waiting.
+--
+-- `admitted` is the number of admitted jobs that have not ended, and `ended` the number that have just ended.
 CREATE FUNCTION tailcar_lead_room(queue text, admitted integer, ended integer, since timestamp with time zone)
  RETURNS integer
  LANGUAGE plpgsql
@@ -17,7 +19,8 @@ begin
                and event_type <> 'tailcar-event'
              order by next_attempt_at, sequence
              limit least(admitted, 1000)) as due;
-    -- Stay ahead by as many jobs as the workers are running or have just finished.
+    -- `lead` is how many admitted jobs should be waiting: as many as the workers are running or have just finished.
+    -- More are admitted once no more than half of that number are left, and twice that number if none is left.
     lead := least(greatest(admitted - untaken + ended, 10), 1000);
     return case when untaken = 0 then 2 * lead when untaken <= lead / 2 then lead - untaken else 0 end;
 end

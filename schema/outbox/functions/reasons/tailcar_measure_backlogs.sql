@@ -20,7 +20,8 @@ begin
     loop
         select destination into queue from job where finished_at is null and destination > queue order by destination limit 1;
         exit when not found;
-        -- A larger backlog takes longer to measure, so it is measured less often: a million jobs every 50 seconds.
+        -- A larger backlog takes longer to measure, so it is measured less often. The interval is at least 10 seconds,
+        -- and is 50 seconds for a million jobs.
         continue when (select measured_at + greatest(10, jobs / 20000) * interval '1 second' > now()
                          from tailcar_backlog
                         where destination = queue

@@ -1,6 +1,8 @@
--- Sorts a destination's oldest unfinished jobs, up to the number `most`, into classes of jobs that are in the same situation, and
--- names the oldest of each class. Jobs that have started at least three times, and jobs that block an ordered group, get separate
--- classes, so that no older job hides them. Scheduled jobs are left out.
+-- Sorts a destination's oldest unfinished jobs, up to the number `most`, into classes of jobs that are in the same
+-- situation, and names the oldest of each class. Scheduled jobs are left out.
+--
+-- The console explains why a class waits by examining only its oldest job. So jobs that have started at least three
+-- times, and jobs that block an ordered group, get separate classes, or an older and harmless job could hide them.
 CREATE FUNCTION tailcar_survey(queue text, most bigint)
  RETURNS TABLE(
     job_type text,
@@ -26,7 +28,7 @@ declare
 begin
     return query
     select job_type, phase, ending, count(*), count(*) filter (where since < now() - interval '15 minutes'), min(since),
-           -- With its time in front of each id, min finds the oldest job, and no backlog has to be sorted.
+           -- Each id is prefixed with its job's time, so that min finds the oldest job's id without a sort.
            split_part(min((date_part('epoch', coalesce(started_at, since)) * 1000)::bigint || ' ' || job_id), ' ', 2)
       from (select job_id, job_type, ending, attempt_count + blocked_count >= 3 as has_many_starts,
                    case when lease_until > now() then 'running'

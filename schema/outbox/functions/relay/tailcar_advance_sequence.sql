@@ -1,5 +1,7 @@
--- Raises the sequence of events to the current time, in microseconds since 1970, if it is more than a second behind. It never
--- lowers it. This keeps a key's events in order after a restore or logical replication has left the sequence behind.
+-- Raises the sequence behind outbox_event.sequence to the current time, in microseconds since 1970, if it is more than
+-- a second behind. It never lowers it. Events with the same ordering key are sent to a FIFO queue in the order of that
+-- column. A restore or logical replication can leave the sequence below the stored numbers, and new events would then
+-- overtake older ones.
 CREATE FUNCTION tailcar_advance_sequence()
  RETURNS void
  LANGUAGE plpgsql

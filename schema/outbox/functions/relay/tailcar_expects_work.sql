@@ -1,5 +1,7 @@
--- Returns whether the relay may have something to send or admit in the time `within`, even if nothing more is enqueued. All
--- checks read the same snapshot, so a job that changes its state meanwhile cannot slip between two of them.
+-- Returns whether the relay may have something to send or admit in the time `within`, even if nothing more is enqueued.
+-- A relay that runs only on demand asks this before it exits. `for_workers` has the destinations whose jobs run in
+-- workers. All checks read the same snapshot, so a job that changes its state meanwhile cannot slip between two of
+-- them.
 CREATE FUNCTION tailcar_expects_work(queues text[], for_workers text[], within interval)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -41,8 +43,8 @@ begin
                             where destination = queue and status = 'NEW' and next_attempt_at <= horizon
                             order by next_attempt_at, sequence
                             limit 1)
-           -- Groups stay due while their destination's rate is used up. So a due group counts only if the rate may have room
-           -- before the horizon.
+           -- While a destination's rate is used up, its waiting groups stay due for a look, although no job can be
+           -- admitted. So such a group counts as work only if the rate may allow a job before the horizon.
            or is_open and tailcar_next_look(queue, mark.looks_from, horizon) is not null
                       and ((tailcar_destination_room(rule, 0, now(), mark)).look_at > horizon) is not true
            or tailcar_has_job_in_flight(queue, queue = any(for_workers), is_open, horizon)

@@ -1,9 +1,11 @@
--- Returns, for each destination, the position of its first due event, if there is one. Integration events count only for a relay,
--- since no worker can send them. The search begins at the destination's entry in `starts`. If that is null, it has to pass all
--- the dead rows at the start of the index.
+-- Returns the next_attempt_at (`due_at`) and sequence (`place`) of each destination's first due event. Both are null if
+-- it has none, or is paused. Integration events count only if for_relay is true, since no worker can send them. The
+-- search begins at the time that `starts` has for the destination. If that is null, the search has to pass all the dead
+-- rows at the start of the index.
 --
--- Pass next_start as the start of the next call. That call can miss only the events of a transaction that is open now, and has
--- been for longer than `reach`.
+-- Pass next_start as the start of the next call. It lies at least `reach` in the past, because a new event is due from
+-- the start of its transaction, but becomes visible only at the commit. So the next call can miss only the events of a
+-- transaction that is open now, and has been for longer than `reach`.
 CREATE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval, for_relay boolean)
  RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint, next_start timestamp with time zone)
  LANGUAGE plpgsql
@@ -19,7 +21,8 @@ AS $function$
 begin
     return query
     select name, case when is_open then first.next_attempt_at end, case when is_open then first.sequence end,
-           -- The events of a paused destination count here too, so that a rescan finds them as soon as it is resumed.
+           -- next_start does not move past the first event of a paused destination either, so that a later call finds
+           -- that event as soon as the destination is resumed.
            least(first.next_attempt_at, now() - reach)
       from unnest(queues, starts) as asked (name, start)
      cross join lateral (select (select paused_until > now() from lane where destination = name collate "C") is not true)

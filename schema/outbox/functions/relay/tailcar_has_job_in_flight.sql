@@ -1,5 +1,8 @@
--- Returns whether a job is running, or will run before `horizon`, that may leave work for the relay when it ends. A worker wakes
--- the relay itself for its follow-up jobs and retries, so a worker's job counts only if it is in a group.
+-- Returns whether a job is running, or will run before `horizon`, that may leave work for the relay when it ends, such
+-- as a retry. is_open is false if the destination stays paused, or its queue is not tried again, until after `horizon`.
+--
+-- is_for_workers says that workers run the destination's jobs. A worker wakes the relay itself for its follow-up jobs
+-- and retries, so a worker's job counts only if it is in a group.
 CREATE FUNCTION tailcar_has_job_in_flight(queue text, is_for_workers boolean, is_open boolean, horizon timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql

@@ -30,8 +30,9 @@ begin
         loop
             if event.next_attempt_at > now() then
                 exit when event.attempt_count > 0;
-                -- This event has not failed, so only the rate of a redrive delays it. If the key's newest event is due, this one
-                -- is sent early, since a redrive must not hold up the key's live events.
+                -- This event has never failed, so it is in the future only because an operator's redrive has spread its
+                -- events over time. If the key's newest event is due, this one is sent early, since a redrive must not
+                -- hold up the newer events with the same key.
                 exit when (select next_attempt_at > now()
                              from outbox_event
                             where destination = queue and destination like '%.fifo' and status = 'NEW'

@@ -1,6 +1,9 @@
--- Ends many claims without waiting for any job's row lock. Each ending is one that tailcar_give_back accepts, or pause_group,
--- complete or confirm. The ending confirm changes nothing, and only asks whether the claim has completed its job. Each outcome is
--- one that tailcar_give_back returns, or `done` if the job has succeeded, or `locked` if it was locked and is unchanged.
+-- Ends many claims of a worker without waiting for any job's row lock, and returns a row for each, in order. Each
+-- ending is one that tailcar_give_back accepts, or pause_group (see tailcar_pause_group), complete or confirm. The
+-- ending confirm changes nothing: it only asks whether the handler has completed the job in its own transaction.
+--
+-- Each outcome is one that tailcar_give_back returns, or `done` if the job has succeeded, or `locked` if another
+-- transaction has locked the job, which is then left unchanged.
 CREATE FUNCTION tailcar_end_claims(
     job_ids text[],
     holders uuid[],

@@ -1,9 +1,13 @@
--- Does a worker's routine work in one round trip. It completes the given jobs, and marks each given event as PUBLISHED, or hides
--- it if it has an entry in `waits`. It then receives due events as tailcar_receive does, but only those after the cursor
--- (after_time, after_sequence).
+-- Does a worker's routine work in one round trip:
 --
--- The first row has the outcomes of the completions and the next cursor. Each further row has an event, together with its job if
--- that had never run and is now claimed.
+-- 1. It completes the jobs in job_ids, whose handlers have written no rows.
+-- 2. It marks each event in event_ids as PUBLISHED. An event with an entry in `waits` stays NEW instead, and is due
+--    again after that wait.
+-- 3. It takes up to `most` due events that come after the cursor (after_time, after_sequence). It makes them due again
+--    only after `lease`, which hides them from other workers.
+--
+-- The first row has the outcomes of the completions and the next cursor. Each further row has an event. If may_claim is
+-- true and tailcar_claim_new could claim the event's job, the row has that job in place of the event's body.
 CREATE FUNCTION tailcar_exchange(
     queue text,
     job_ids text[],

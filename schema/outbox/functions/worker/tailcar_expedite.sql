@@ -1,6 +1,9 @@
--- Moves the events of crashed workers' jobs to the front of a backlog. A live worker keeps the event of its claimed job hidden,
--- so if such an event is due, the worker has probably died. An index of these events would slow down every job. So this function
--- instead reads each event of the backlog once, when it has been due for the time `lag`.
+-- Moves the events of crashed workers' jobs to the front of a backlog, so that those jobs need not wait behind it. A
+-- live worker keeps postponing the event of a job that it has claimed. So if an event is due while its job is CLAIMED,
+-- the worker has probably died.
+--
+-- An index of these events would slow down every job. Instead, this function reads each event of the backlog once, when
+-- it has been due for the time `lag`, and records in the destination's lane how far it has read.
 CREATE FUNCTION tailcar_expedite(queue text, lag interval, OUT expedited bigint, OUT has_more boolean)
  RETURNS record
  LANGUAGE plpgsql
