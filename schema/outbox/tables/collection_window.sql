@@ -1,13 +1,16 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- One closed minute of one dataset. A correction raises its generation; jobs of an older generation are stale.
+-- Each row is a window: one past minute of a dataset, for a pipeline that collects data by the minute, as the market
+-- does. Other pipelines leave the table empty. A correction of the data raises the generation of the window, which
+-- makes the jobs of its older generations stale.
 CREATE TABLE collection_window (
     dataset text COLLATE "C" NOT NULL,
     window_start timestamp with time zone NOT NULL,
     generation integer NOT NULL DEFAULT 1,
     -- The trading day the window belongs to, in the dataset's time zone.
     session_date date NOT NULL,
-    -- SHA-256 of the canonical bars, not of the bytes fetched: collecting the same content again changes nothing.
+    -- The SHA-256 of the price bars of the window, after parsing. It does not depend on how the source formatted them,
+    -- so collecting the same bars again is no correction.
     content_digest text NOT NULL,
     bar_count integer NOT NULL,
     -- The raw input of this generation; null for a minute without data.
@@ -15,7 +18,7 @@ CREATE TABLE collection_window (
     -- Makes the foreign key refuse an artifact that is PENDING or RECLAIMED, whoever writes the row.
     artifact_state text COLLATE "C"
         GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
-    -- Stored by a backfill, without jobs.
+    -- True if a backfill stored the window. A backfill loads history, and enqueues no jobs for it.
     backfilled boolean NOT NULL DEFAULT false,
     -- When the first generation was committed.
     collected_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),

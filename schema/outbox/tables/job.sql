@@ -68,9 +68,9 @@ CREATE TABLE job (
     -- When the job became SUCCEEDED or DEAD, and null in every other status. Indexes test this column instead of the
     -- status, so that a claim has no index to update.
     finished_at timestamp with time zone,
-    -- If the job starts a workflow, the workflow's id ends in this number. It is the last redrive generation in which a
-    -- start may have succeeded. A redrive normally keeps it, so that the workflow is not started twice (see
-    -- tailcar_carry_workflow).
+    -- A job can start a workflow in another service, such as Temporal. The id of that workflow ends in this number,
+    -- which is the last redrive generation in which the job may have started it. A redrive normally keeps the number,
+    -- so that the workflow is not started twice (see tailcar_carry_workflow).
     workflow_generation integer NOT NULL DEFAULT 0,
     -- True if the first claim after a redrive came from a consumer that knows workflow_generation. Consumers of older
     -- releases leave it false, and build the workflow's id from redrive_generation. Once one of them has tried the job,

@@ -2,8 +2,8 @@
 
 -- Each row is a message to deliver. Most tell a consumer to run a job, and are written in the same transaction as that
 -- job. The others are integration events, which tailcar_publish writes for other services. The relay sends an event to
--- SQS, or a worker takes it directly from here. docs/decisions/0001-outbox-shape.md has the measurements behind this
--- table's design.
+-- SQS, or a worker takes it directly from here. docs/decisions/0001-outbox-shape.md gives the reasons for the design of
+-- this table.
 CREATE TABLE outbox_event (
     -- The id of a job's event consists of the job's type, id and redrive generation, so the primary key allows only one
     -- event for each generation. An integration event has a random id.

@@ -12,9 +12,9 @@ CREATE TABLE tailcar_admission (
     -- whenever they were admitted.
     admitted_at timestamp with time zone NOT NULL,
     jobs integer NOT NULL,
-    -- This number comes from the same sequence as tailcar_group_bookmark.bookmark_id. The group's live rows all have a
-    -- higher number than its bookmark, so a search can start there and skip older dead rows. Although it is part of the
-    -- primary key, tailcar_add_counts keeps only one row for each group and time.
+    -- This number comes from the same sequence as tailcar_group_bookmark.bookmark_id. The live rows of a group all have
+    -- a higher number than its bookmark, so a search of the primary key can start there and skip older dead rows. The
+    -- key would therefore allow several rows for one group and time, but tailcar_add_counts keeps only one.
     version bigint NOT NULL DEFAULT nextval('tailcar_group_bookmark_bookmark_id_seq'::regclass),
     CONSTRAINT tailcar_admission_pkey PRIMARY KEY (destination, group_name, version, admitted_at)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);

@@ -7,9 +7,9 @@ CREATE TABLE tailcar_group_look (
     destination text COLLATE "C" NOT NULL,
     group_name text COLLATE "C" NOT NULL,
     look_at timestamp with time zone NOT NULL,
-    -- This number comes from the same sequence as tailcar_group_bookmark.bookmark_id. The group's live row has a higher
-    -- number than its bookmark, so a search can start there and skip older dead rows. Although it is part of the
-    -- primary key, tailcar_admit, the only writer, keeps only one row for each group.
+    -- This number comes from the same sequence as tailcar_group_bookmark.bookmark_id. The live row of a group has a
+    -- higher number than its bookmark, so a search of the primary key can start there and skip older dead rows. The key
+    -- would therefore allow several rows for one group, but tailcar_admit, the only writer, keeps only one.
     version bigint NOT NULL DEFAULT nextval('tailcar_group_bookmark_bookmark_id_seq'::regclass),
     CONSTRAINT tailcar_group_look_pkey PRIMARY KEY (destination, group_name, version)
 ) WITH (autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);

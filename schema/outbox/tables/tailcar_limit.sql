@@ -8,8 +8,9 @@ CREATE TABLE tailcar_limit (
     -- How many jobs of each group may run at once. It is 1 if in_order is true or quiet is set.
     concurrency integer,
     in_order boolean NOT NULL,
-    -- If this is set, jobs are debounced: of a group's waiting jobs of one type, only the newest runs. It runs once no
-    -- further job has been enqueued for this long, or at_most after the first was enqueued, whichever comes first.
+    -- This is set for the limit called latest, which debounces jobs: of the waiting jobs of one type in a group, only
+    -- the newest runs. It runs once no further job has been enqueued for this long, or at_most after the first was
+    -- enqueued, whichever comes first.
     quiet interval,
     at_most interval,
     group_rate integer,

@@ -6,7 +6,7 @@ CREATE TABLE tailcar_throughput (
     minute timestamp with time zone NOT NULL,
     -- Jobs that succeeded and integration events that were sent, by destination.
     succeeded jsonb NOT NULL,
-    -- Failed attempts, by destination.
+    -- How many attempts failed in this minute, for each destination.
     failed jsonb NOT NULL,
     counted_at timestamp with time zone NOT NULL DEFAULT now(),
     -- For each destination, how long the jobs that succeeded took from enqueued_at until they finished. An entry has

@@ -6,7 +6,7 @@ CREATE TABLE tailcar_type_throughput (
     job_type text COLLATE "C" NOT NULL,
     start timestamp with time zone NOT NULL,
     succeeded bigint NOT NULL,
-    -- Failed attempts.
+    -- How many attempts failed in the period. A job that failed several times counts each time.
     failed bigint NOT NULL,
     -- How many of the jobs that succeeded have a known run time (job.ran_ms). The columns of waiting and run times
     -- cover only these jobs.

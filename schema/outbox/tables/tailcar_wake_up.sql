@@ -5,8 +5,8 @@
 -- empty until one has run.
 CREATE TABLE tailcar_wake_up (
     only_row boolean NOT NULL DEFAULT true,
-    -- The invocation that is on duty, or null if it has left. The value is the id of the wake-up message that started
-    -- it, or a random id if a schedule did.
+    -- The invocation of the relay that is on duty, or null if none is. The value is the id of the wake-up message that
+    -- started the invocation, or a random id if a schedule did.
     holder text,
     lease_until timestamp with time zone NOT NULL,
     -- How many invocations wake-ups have started. The invocation on duty may leave only if this count has not changed

@@ -25,7 +25,8 @@ CREATE TABLE tailcar_worker (
     started_at timestamp with time zone NOT NULL,
     seen_at timestamp with time zone NOT NULL,
     has_stopped boolean NOT NULL,
-    -- starting, running, stopping or in_trouble. Workers before 0.1.4 leave it null.
+    -- The state that the worker last reported: starting, running, stopping or in_trouble. Workers before 0.1.4 leave it
+    -- null.
     state text,
     -- What the worker's health check says.
     health text,
