@@ -33,6 +33,9 @@ comment on column tailcar_group_look.version is
 comment on column tailcar_wake_up.holder is
     'The invocation of the relay that is on duty, or null if none is. The value is the id of the wake-up message that started '
     'the invocation, or a random id if a schedule did.';
+comment on column tailcar_wake_up.received is
+    'This count rises whenever a wake-up starts an invocation of the relay. The invocation on duty may exit only if the count '
+    'has not changed since it began its last check for work. Otherwise it could miss the job that a new wake-up announced.';
 
 comment on column tailcar_worker.state is
     'The state that the worker last reported: starting, running, stopping or in_trouble. Workers before 0.1.4 leave it null.';

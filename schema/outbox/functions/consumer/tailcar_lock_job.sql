@@ -16,8 +16,8 @@ begin
             perform from job where job_id = id collate "C" and claimed_by = token for no key update;
             return;
         exception when lock_not_available then
-            -- Give up if another transaction has changed or locked a job and is waiting for this one. It may hold the lock that
-            -- is needed here, and PostgreSQL would abort it to resolve the deadlock.
+            -- Give up if our transaction blocks another one that has changed or locked some job. That other transaction may hold
+            -- the lock that we want, so trying on could be a deadlock, which PostgreSQL would resolve by aborting the other one.
             if exists (select from pg_locks
                         where relation = 'job'::regclass and granted and mode <> 'AccessShareLock'
                           and pg_backend_pid() = any(pg_blocking_pids(pid))) then

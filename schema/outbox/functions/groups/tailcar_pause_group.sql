@@ -27,6 +27,8 @@ begin
         -- The group is locked only after the job's row. Waiting for that row can take long, and must not hold up the group's
         -- other jobs.
         perform pg_advisory_xact_lock(hashtext('tailcar_pause_group'), hashtext(turn.destination || ' ' || turn.group_name));
+        -- Neither of the next two updates needs to set changed_by. The trigger job_lines_up has just set it for this job's turn,
+        -- and a bookmark that covers a pausing turn also covers it as a retrying one.
         update tailcar_turn set state = 'pausing' where job_id = id and state = 'retrying';
         -- If several jobs have paused the group, only the one with the longest wait stays pausing. An operator can then end the
         -- pause by running that one job.

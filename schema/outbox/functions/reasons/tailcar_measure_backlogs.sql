@@ -1,5 +1,5 @@
--- Counts and classifies up to `most` due jobs of each destination, and stores the result in tailcar_backlog. It skips a
--- destination that was measured recently, or has fewer than 20 due jobs.
+-- Records each destination's backlog in tailcar_backlog, from which the console tells whether it grows and why its jobs wait.
+-- It reads up to `most` due jobs of each, and skips a destination that was measured recently or has fewer than 20.
 CREATE FUNCTION tailcar_measure_backlogs(most bigint)
  RETURNS void
  LANGUAGE plpgsql
