@@ -595,7 +595,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 5c4482e1f62edfd4
+      SchemaHash: d4201ca8de78689c
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

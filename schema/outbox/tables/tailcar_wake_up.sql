@@ -9,8 +9,9 @@ CREATE TABLE tailcar_wake_up (
     -- started the invocation, or a random id if a schedule did.
     holder text,
     lease_until timestamp with time zone NOT NULL,
-    -- How many invocations wake-ups have started. The invocation on duty may leave only if this count has not changed
-    -- since it began its last check for work. Otherwise it could miss the job that a new wake-up announced.
+    -- This count rises whenever a wake-up starts an invocation of the relay. The invocation on duty may exit only if
+    -- the count has not changed since it began its last check for work. Otherwise it could miss the job that a new
+    -- wake-up announced.
     received bigint NOT NULL,
     -- After sending a wake-up, a writer sends no other for a while, and relies on the relay to keep running. So the
     -- relay stays on duty at least until this time.
