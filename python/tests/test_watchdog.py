@@ -1,8 +1,6 @@
 """A large write waits for a server that is slow, and fails if the server has vanished. The server here is a bare socket."""
 
-import ctypes
 import socket
-import struct
 import sys
 from contextlib import suppress
 
@@ -12,13 +10,12 @@ from tailcar import _watchdog
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the watchdog reads the state of Linux's TCP")
 
-SO_ATTACH_FILTER, BPF_RETURN = 26, 6
+IP_MINTTL = 21
 
 
 def vanish(own):
-    """The socket drops all that arrives, before TCP can acknowledge it."""
-    program = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RETURN, 0, 0, 0))
-    own.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+    """The socket drops all that arrives, before TCP can acknowledge it, since no packet has so high a time to live."""
+    own.setsockopt(socket.IPPROTO_IP, IP_MINTTL, 255)
 
 
 def can_write(client):
