@@ -595,7 +595,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: d4201ca8de78689c
+      SchemaHash: 3688cd66e978d26f
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

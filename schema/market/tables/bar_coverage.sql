@@ -1,20 +1,24 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row tracks which minutes of one instrument the collector still has to request from one source of bars.
+-- Each row tracks which minutes of prices the collector still has to request for one instrument, such as a stock, from
+-- one source. The prices of one minute are called a bar (see price_bar).
 CREATE TABLE bar_coverage (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,
     source text COLLATE "C" NOT NULL,
-    -- The minutes that have no bar, unless this source has shown that nothing was traded in them. The collector records
-    -- a gap before it opens the window, and removes the gap after the bar is committed, so that a crash hides none.
+    -- The minutes for which a bar is still missing. A minute is no gap if this source has shown that nothing was traded
+    -- in it. The collector records a gap before it inserts the minute's row in collection_window, and removes the gap
+    -- only after the bar is committed. So a crash can cause a needless request, but cannot hide a missing bar.
     gaps tstzmultirange NOT NULL DEFAULT '{}'::tstzmultirange,
-    -- When the instrument joined the dataset. Scheduled runs do not try to fill gaps from before that time, and such
-    -- gaps do not count against the dataset.
+    -- The time from which this source is expected to have bars for the instrument. It is set to an hour before the
+    -- collector first saw the instrument. Scheduled runs ignore earlier gaps, so they neither request those minutes nor
+    -- report them as missing.
     since timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-    -- The minute of the last scheduled request. The instruments that have waited longest are requested first.
+    -- The minute in which a scheduled run last requested this instrument from this source. The instruments that have
+    -- waited longest are requested first.
     asked_at timestamp with time zone,
-    -- The minute of the last request that went back over all minutes that were still missing or could still be
-    -- corrected.
+    -- The last minute in which a scheduled run requested all of this instrument's unsettled minutes, and not only the
+    -- newest. A minute is unsettled if it is in gaps, or if the source could still correct its bar (see final_until).
     checked_at timestamp with time zone,
     -- Bars before this time count as final: they were compared with the source again when they were at least an hour
     -- old.

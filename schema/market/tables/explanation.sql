@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row says what may have caused one trigger. It is deleted when that trigger is withdrawn or replaced.
+-- Each row says what may have caused one large price move, which is a row in price_trigger. The explanation is deleted
+-- when corrected prices change that move, or show that there was none.
 CREATE TABLE explanation (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,
@@ -9,7 +10,7 @@ CREATE TABLE explanation (
     window_start timestamp with time zone NOT NULL,
     trigger_revision integer NOT NULL,
     verdict text NOT NULL,
-    -- Text that cites its evidence, or says that no cause was found.
+    -- The explanation as people read it. It cites the evidence for the cause, or says that no cause was found.
     body text NOT NULL,
     evidence jsonb NOT NULL,
     written_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- The number of items that mention a symbol, by hour of publication. Only an item's newest extracted revision counts.
+-- Each row counts the news items that mention one symbol and were published in the hour that begins at bucket_start. An
+-- item that was edited counts only once, with the version that news_item points to.
 CREATE TABLE mention_bucket (
     symbol text COLLATE "C" NOT NULL,
     bucket_start timestamp with time zone NOT NULL,

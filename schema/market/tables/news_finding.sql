@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row is an event that a passage of a news item reports about a symbol, such as earnings or a lawsuit.
+-- Each row records what one passage of a news item (see news_segment) says about one symbol. That is either an event,
+-- such as earnings or a lawsuit, or a mere mention.
 CREATE TABLE news_finding (
     item_id text NOT NULL,
     revision text NOT NULL,
@@ -11,7 +12,8 @@ CREATE TABLE news_finding (
     confidence numeric NOT NULL,
     -- The words that the finding is based on.
     matched text NOT NULL,
-    -- "rules", or the id of a language model. Null if an earlier release wrote the row.
+    -- What made this finding: "rules" for the built-in matching of names and keywords, or else the id of a language
+    -- model. It is null if an earlier release wrote the row.
     read_by text,
     CONSTRAINT news_finding_pkey PRIMARY KEY (item_id, revision, segment_index, finding_index),
     CONSTRAINT news_finding_segment_fkey FOREIGN KEY (item_id, revision, segment_index)

@@ -1,12 +1,13 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row points to the newest revision of a news item that has been extracted. Only that revision counts in the
--- statistics.
+-- A news item gets a new row in news_revision each time its text is edited, and a job then searches that text for
+-- symbols and events. Each row here points to the newest revision of one item that such a job has processed. Only that
+-- revision counts in mention_bucket.
 CREATE TABLE news_item (
     item_id text NOT NULL,
     revision text NOT NULL,
-    -- A copy of news_revision.sequence, which orders revisions by their arrival. It keeps a late extraction of an older
-    -- text from replacing a newer one.
+    -- A copy of news_revision.sequence, which orders revisions by their arrival. Jobs can finish in any order, so a job
+    -- compares this number to avoid replacing a newer revision with an older one.
     sequence bigint NOT NULL,
     title text NOT NULL,
     link text,

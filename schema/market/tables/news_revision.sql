@@ -1,11 +1,12 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row is one version of the text of a news item, as it was collected. It is inserted in the same transaction as
--- the job that extracts it.
+-- Each row is one version of the text of a news item, as it was collected. The same transaction enqueues the job that
+-- splits the text into passages (news_segment) and searches them for symbols and events (news_finding).
 CREATE TABLE news_revision (
     -- The id of the news item. It does not depend on the feed, so an item that appears in two feeds is stored once.
     item_id text NOT NULL,
-    -- Digest of the text. An edit by the publisher is a new revision.
+    -- The id of this version of the item. For the first version it is a hash of the text. After an edit it is a hash of
+    -- the text's hash and the previous revision, so that a text which is changed back still gets a new revision.
     revision text NOT NULL,
     dataset text COLLATE "C" NOT NULL,
     feed text NOT NULL,
@@ -21,12 +22,15 @@ CREATE TABLE news_revision (
     artifact_state text COLLATE "C" GENERATED ALWAYS AS ('REFERENCED'::text) STORED,
     sequence bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
     collected_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
-    -- The IAM user or role that sent it to the inbox. Null if it was collected, or if an earlier release wrote the row.
+    -- The IAM user or role that submitted the item through POST /v1/news. Other senders may not revise the item. It is
+    -- null if the collector fetched the item from a feed, or if an earlier release wrote the row.
     sender text,
-    -- The tickers that its provider sent. Empty if an earlier release wrote the row.
+    -- The ticker symbols with which the news provider tagged the item. The array is empty if it sent none, or if an
+    -- earlier release wrote the row.
     tags text[] NOT NULL DEFAULT '{}'::text[],
-    -- A hash of the link and the guid of the item. It distinguishes an edit of this item from another item with the
-    -- same link. It is null if the item lacks a link, a guid or a date, or if an earlier release wrote the row.
+    -- A hash of the item's link and its guid, which is the id that the feed gives it. Different items can share a link,
+    -- such as a company's page, and this value tells such an item from an edit of this one. It is null if the item
+    -- lacks a link, a guid or a date, if the guid only repeats the link, or if an earlier release wrote the row.
     own_id text,
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
     CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- A passage of one revision, short enough to be read by itself.
+-- Each row is one passage of a news item's text (see news_revision): its title, or a few sentences. Passages are
+-- searched for symbols and events, and are kept short so that an event is matched with a symbol near it.
 CREATE TABLE news_segment (
     item_id text NOT NULL,
     revision text NOT NULL,

@@ -1,7 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row is the bar of one symbol for one minute, after all corrections so far. Its numbers have exactly the digits
--- that the source gave.
+-- Each row is a bar: the opening, highest, lowest and closing price and the traded volume of one symbol in one minute.
+-- A correction overwrites the row. The numbers have exactly the digits that the source gave.
 CREATE TABLE price_bar (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,
@@ -13,12 +13,15 @@ CREATE TABLE price_bar (
     volume numeric NOT NULL,
     -- How often a source has corrected the values of this bar.
     corrections smallint NOT NULL DEFAULT 0,
-    -- The position of its source in the configuration, from 0; null if unknown.
+    -- Which source delivered this bar, as its position in the dataset's configured list of sources, counted from 0. If
+    -- several sources have the bar, the last in that list wins. It is null if the source is unknown.
     source_rank smallint,
-    -- The source gave no volume, as for an index or a currency pair. The volume is then 0.
+    -- True if the source gave no volume, as for an index or a currency pair. The column volume is then 0.
     volume_missing boolean NOT NULL DEFAULT false,
-    -- True if a backfill added this bar to a window that was otherwise collected live. Triggers ignore such bars, as
-    -- they ignore windows that were wholly backfilled.
+    -- True if a backfill, which loads past prices, added this bar to a minute that was otherwise collected live. The
+    -- search for large price moves (see price_trigger) ignores all backfilled bars, because a backfill enqueues no job
+    -- that would compute the moves again. If the whole minute was backfilled, collection_window.backfilled says so
+    -- instead.
     from_backfill boolean NOT NULL DEFAULT false,
     CONSTRAINT price_bar_pkey PRIMARY KEY (dataset, window_start, symbol),
     CONSTRAINT price_bar_window_fkey FOREIGN KEY (dataset, window_start) REFERENCES collection_window(dataset, window_start),

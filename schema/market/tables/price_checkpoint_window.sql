@@ -1,7 +1,8 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- Each row holds the closing prices of one window, as the checkpoint last saw them. Comparing them with the current
--- bars shows which symbols a correction has changed.
+-- Each row holds the closing prices of one minute, as they were when the day's row in price_checkpoint was computed
+-- from them. After a correction, a job compares them with price_bar to find the symbols that it has to search again for
+-- large moves.
 CREATE TABLE price_checkpoint_window (
     dataset text COLLATE "C" NOT NULL,
     session_date date NOT NULL,

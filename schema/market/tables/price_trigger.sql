@@ -1,7 +1,8 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- A price move worth explaining, computed only from the committed bars. If they no longer justify it, it is withdrawn,
--- never deleted.
+-- Each row is a price trigger: a move of a stock, or of the whole market, that is large enough to need an explanation.
+-- It has nothing to do with database triggers. Price triggers are computed only from the committed rows of price_bar.
+-- If corrected prices no longer show the move, the row is not deleted, but is withdrawn by setting withdrawn_at.
 CREATE TABLE price_trigger (
     dataset text COLLATE "C" NOT NULL,
     symbol text COLLATE "C" NOT NULL,
@@ -9,38 +10,47 @@ CREATE TABLE price_trigger (
     direction text NOT NULL,
     window_start timestamp with time zone NOT NULL,
     session_date date NOT NULL,
-    -- This number rises when the trigger is replaced, or returns after a withdrawal. Each explain job is for one
-    -- revision.
+    -- This number rises when a correction changes the prices of the move, or brings the move back after it was
+    -- withdrawn. A job that explains the move names one revision, so that it cannot store an explanation of outdated
+    -- prices.
     revision integer NOT NULL DEFAULT 1,
     reference_window timestamp with time zone NOT NULL,
     reference_close numeric NOT NULL,
     close numeric NOT NULL,
     move numeric NOT NULL,
-    -- The window whose job wrote this revision; its explain job is tied to it.
+    -- This column and cause_window_generation name the minute of prices (see collection_window) whose job wrote the
+    -- current revision of this row. That can be another minute than the move's own, for example after a correction.
+    -- Both values go into the id of the first job that explains the revision.
     cause_window_start timestamp with time zone NOT NULL,
     cause_window_generation integer NOT NULL,
     withdrawn_at timestamp with time zone,
     created_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
-    -- The threshold that was crossed and what the market did, for the explain job.
+    -- Further facts for the job that explains the move, such as the threshold that the move crossed, and how the other
+    -- symbols moved in the same time. When they change, the explanation is revised.
     context jsonb,
-    -- The revision for which the column context was written. Earlier releases leave both columns as they are, so
-    -- context may be out of date.
+    -- The value that revision had when the column context was written. Earlier releases raise revision without updating
+    -- context, so context is ignored unless the two numbers are equal.
     context_revision integer,
-    -- How many integration events were published about the trigger.
+    -- How many integration events have been published about this price move. Each event carries the new count as its
+    -- sequence, so that a receiver can tell which is the newest.
     event_count integer NOT NULL DEFAULT 0,
-    -- True if the last integration event about the trigger was an explanation, and false if it was a withdrawal or
-    -- there was none.
+    -- True if the last integration event about this price move was an explanation, and false if it was a withdrawal or
+    -- there was none. A withdrawal is published only if this is true, since other services have nothing to take back
+    -- otherwise.
     announced boolean NOT NULL DEFAULT false,
-    -- How many notices were enqueued about the trigger.
+    -- How many notices have been enqueued about this price move. A notice is a message to people, for example through a
+    -- webhook. The count numbers the notices, so that they are sent in order.
     notice_count integer NOT NULL DEFAULT 0,
-    -- What the last notice about the trigger reported: the move, its cause or its withdrawal. It is null if no notice
-    -- was enqueued.
+    -- What the last notice (a message to people) about this price move reported: the MOVE itself, its CAUSE or its
+    -- WITHDRAWAL. This keeps people from being told the same thing twice. It is null if no notice was enqueued.
     notified text,
-    -- How often a language model was asked to choose the cause of the move, and its last response. The value is kept
-    -- across revisions, and is null before the first request.
+    -- A language model can be asked to choose the cause of the move from news headlines. This records how often and
+    -- when it was asked, so that the calls can be limited, and its last response. The value is kept when revision
+    -- rises, and is null before the first request.
     choice jsonb,
-    -- Whether the move happened before the open or after the close, or null if it happened in the regular session. Bars
-    -- of extended hours are stored under the name of the dataset followed by .extended.
+    -- BEFORE_OPEN or AFTER_CLOSE if the move happened outside the exchange's regular trading hours, and otherwise null.
+    -- The prices of those hours are stored in price_bar as a separate dataset, whose name is that of this one followed
+    -- by ".extended".
     extended_hours text,
     CONSTRAINT price_trigger_pkey PRIMARY KEY (dataset, symbol, rule, direction, window_start),
     CONSTRAINT price_trigger_session_fkey FOREIGN KEY (dataset, session_date) REFERENCES trading_session(dataset, session_date),

@@ -8,13 +8,15 @@ CREATE TABLE source_status (
     -- The time of the newest bar or news item from this source. If it has delivered none yet, this is the time from
     -- which one was expected.
     newest_at timestamp with time zone NOT NULL,
-    -- Why the fetch failed, wholly or in part.
+    -- Why the last fetch failed, wholly or in part, or null if it succeeded.
     failure text,
-    -- A news source that takes its symbols in batches may reach a limit before all are requested. This counter says
-    -- with which batch the next fetch begins. It runs on through several passes over all symbols, since some passes
-    -- look further back than others.
+    -- Some news sources are asked about a batch of symbols at a time, and a limit can end a fetch before all batches
+    -- were requested. This counter says with which batch the next fetch begins. It does not start again at 0 after each
+    -- pass over the symbols, because it also tells which pass this is: some passes look further back, to find items
+    -- that were listed late.
     next_batch integer NOT NULL,
-    -- Why news may be missing even without a failure. The pages show it, and no alarm fires.
+    -- Why news may be missing although the fetch did not fail, for example because the source had more pages than could
+    -- be requested. The market's web pages show this text, and it fires no alarm.
     warning text,
     CONSTRAINT source_status_pkey PRIMARY KEY (dataset, source)
 );

@@ -1,6 +1,7 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- One row per dataset and trading day. It is locked while the triggers of that day are computed.
+-- Each row is one trading day of one dataset. A job locks the row while it computes that day's large price moves (see
+-- price_trigger), so that two jobs never do so at once.
 CREATE TABLE trading_session (
     dataset text COLLATE "C" NOT NULL,
     session_date date NOT NULL,

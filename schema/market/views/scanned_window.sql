@@ -1,7 +1,8 @@
 -- Written by `make prepare`. To change it, add a migration.
 
--- This view lists the windows from which triggers are computed. A window is listed if at least one of its bars was
--- collected live, and not by a backfill.
+-- This view lists the windows (minutes of prices, see collection_window) that are searched for large price moves (see
+-- price_trigger). A window is listed if at least one of its rows in price_bar was collected live, and was not loaded
+-- later by a backfill.
 CREATE VIEW scanned_window AS
 select dataset, window_start, session_date, generation, bar_count
   from collection_window as win

@@ -15,7 +15,8 @@ CREATE TABLE artifact (
     created_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
     -- When the sweeper will next delete the object.
     delete_at timestamp with time zone,
-    -- When S3 confirmed the first deletion.
+    -- When the sweeper first deleted the object from S3, or null if it has not yet. The row stays after that, because
+    -- the sweeper deletes the object a second time in case an upload finished late.
     deleted_at timestamp with time zone,
     CONSTRAINT artifact_pkey PRIMARY KEY (key),
     CONSTRAINT artifact_key_and_state UNIQUE (key, state),

@@ -13,9 +13,11 @@ CREATE TABLE collection_window (
     -- so collecting the same bars again is no correction.
     content_digest text NOT NULL,
     bar_count integer NOT NULL,
-    -- The raw input of this generation; null for a minute without data.
+    -- The S3 object that holds the raw input from which the window's current generation was parsed. It is null if the
+    -- minute has no data.
     artifact_key text COLLATE "C",
-    -- Makes the foreign key refuse an artifact that is PENDING or RECLAIMED, whoever writes the row.
+    -- This column exists only for the foreign key to artifact. It is REFERENCED whenever artifact_key is set, so no
+    -- writer can point a window at an object that is still being written (PENDING) or is being deleted (RECLAIMED).
     artifact_state text COLLATE "C"
         GENERATED ALWAYS AS (CASE WHEN artifact_key IS NOT NULL THEN 'REFERENCED'::text ELSE NULL::text END) STORED,
     -- True if a backfill stored the window. A backfill loads history, and enqueues no jobs for it.

@@ -3,8 +3,9 @@
 -- Each row is one job. This table alone decides what state a job is in, while a message only tells a consumer to look
 -- here.
 CREATE TABLE job (
-    -- For a job with a key or an identity, the id is the SHA-256 of its type and identity as canonical JSON. So the
-    -- same work gets the same id from every writer. Any other job gets a random id from tailcar_random_id.
+    -- If the job was enqueued with a key, or with an identity (a key made of several named fields), its id is the
+    -- SHA-256 of its type and that key or identity, as canonical JSON. So the same work gets the same id from every
+    -- writer. Any other job gets a random id from tailcar_random_id.
     job_id text COLLATE "C" NOT NULL,
     job_type text NOT NULL,
     destination text COLLATE "C" NOT NULL,
@@ -19,14 +20,14 @@ CREATE TABLE job (
     -- of time. The 20th interruption does use up an attempt, so that the job cannot repeat forever. Each attempt that
     -- is used up resets this count.
     blocked_count integer NOT NULL DEFAULT 0,
-    -- How often the job was snoozed in this redrive generation, for example because its handler answered later or busy.
-    -- A snooze uses up no attempt.
+    -- How often the job was snoozed in this redrive generation, for example because its handler returned the answer
+    -- "later" or "busy". A snooze uses up no attempt.
     deferred_count integer NOT NULL DEFAULT 0,
     -- No claim succeeds before this time.
     next_attempt_at timestamp with time zone NOT NULL DEFAULT now(),
     -- The token of the current claim, or null if the job is not claimed. Each claim gets a new token, so a consumer
-    -- that has lost its claim cannot end the job. The token also contains the time of the claim (see
-    -- tailcar_claim_token).
+    -- that has lost its claim cannot end the job. The token normally comes from tailcar_claim_token and contains the
+    -- time of the claim. Consumers of 0.1.0, and claims from before migration 0054, use a random token without a time.
     claimed_by uuid,
     -- When the current claim runs out, by the database's clock. Until then no other consumer can take the job over.
     lease_until timestamp with time zone,
@@ -68,19 +69,23 @@ CREATE TABLE job (
     -- When the job became SUCCEEDED or DEAD, and null in every other status. Indexes test this column instead of the
     -- status, so that a claim has no index to update.
     finished_at timestamp with time zone,
-    -- A job can start a workflow in another service, such as Temporal. The id of that workflow ends in this number,
-    -- which is the last redrive generation in which the job may have started it. A redrive normally keeps the number,
-    -- so that the workflow is not started twice (see tailcar_carry_workflow).
+    -- A job can start a workflow in another service, such as Temporal, and the workflow's id ends in this number. A
+    -- redrive normally leaves the number unchanged, so that the job cannot start a second workflow under a new id. The
+    -- number is set to the new redrive_generation only if the job certainly started none: it died of WORKFLOW_CONFLICT,
+    -- or of WORKFLOW_REFUSED at its only try with that id. A redrive also updates the number if an older release has
+    -- used another id (see keeps_workflow and tailcar_carry_workflow).
     workflow_generation integer NOT NULL DEFAULT 0,
-    -- True if the first claim after a redrive came from a consumer that knows workflow_generation. Consumers of older
-    -- releases leave it false, and build the workflow's id from redrive_generation. Once one of them has tried the job,
-    -- all others must use that id too, or the workflow could start twice.
+    -- This says which number ends the id of the workflow that a redriven job starts in another service:
+    -- workflow_generation if true, and redrive_generation if false. Each redrive resets it to false, and the first
+    -- claim after that sets it to true. Older releases do not set it, and always use redrive_generation. If one of them
+    -- claims the job first, later consumers must use the same id, or the workflow could start twice.
     keeps_workflow boolean NOT NULL DEFAULT false,
     -- The first 256 characters of the key from which the job's id was computed, so that people can search by key. A
     -- failure job has a random id, and its key is "failure:" followed by the id of the job that died.
     job_key text COLLATE "C",
-    -- When a job is cancelled, expires or dies while parked, its unsent event is deleted. That event's ordering_key is
-    -- saved here, so that a later event of the job can have the same one.
+    -- A job's ordering_key, which the relay sends as the SQS message group, is normally stored only in its row of
+    -- outbox_event. That row is deleted if it is still unsent when the job is cancelled, expires or dies while parked.
+    -- The key is then saved here, so that a redrive or a reschedule can give the new event the same one.
     kept_ordering_key text COLLATE "C",
     -- The group whose limit the job has to wait for (see tailcar_turn), or null if it has no group. It is the empty
     -- string for a job that has no group, but has been parked to wait for its destination's rate.
@@ -91,17 +96,18 @@ CREATE TABLE job (
     -- How many milliseconds the successful attempt took. The consumer reports this, or else it is measured from the
     -- claim. It is null if neither is possible.
     ran_ms bigint,
-    -- How the attempt that wrote last_error ended. The values are failed, snoozed and no_handler, and for an
-    -- interruption that used up no attempt, its cause: lock, connection, shutdown, deadline or other. After deadline,
-    -- the next attempt in Lambda gets an invocation to itself. The value process means that a worker's child process
-    -- died or stalled, and the next attempt then gets a process to itself. Read this column through
-    -- tailcar_last_ending, which also understands rows of older releases.
+    -- How the attempt that wrote last_error ended: failed, snoozed, or no_handler if the consumer did not know the
+    -- job's type. If the attempt was interrupted and did not count, the value is the cause: lock, connection, shutdown,
+    -- deadline (it ran out of time) or other. The value process means that a worker's child process died or stalled.
+    -- Two values isolate the next attempt from other jobs: after deadline it gets a Lambda invocation to itself, and
+    -- after process a child process. Read this column through tailcar_last_ending, which also understands rows of older
+    -- releases.
     last_ending text,
     -- The size of the payload as the text that a consumer receives, if that is above 128 KiB, and otherwise null. A job
     -- with such a large payload is never claimed in a batch, since it needs much memory.
     payload_bytes integer,
-    -- A failure job is enqueued when another job dies. This column then has that job's job_id and redrive_generation,
-    -- and the reason and error of its death. It is null for all other jobs.
+    -- This is set only for a failure job, which is enqueued when another job dies. It holds the job_id and
+    -- redrive_generation of the job that died, with the reason and the error of its death.
     death jsonb,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),

@@ -24,8 +24,9 @@ CREATE TABLE lane (
     -- Until when the most recently started relay will poll this destination. An older relay that is still running sees
     -- this, and polls less often.
     watched_until timestamp with time zone,
-    -- tailcar_expedite searches the due events for those of crashed workers. This column and expedited_sequence record
-    -- how far it has read, so that the next call, by any worker, continues from there.
+    -- tailcar_expedite moves the jobs of crashed workers to the front of a backlog, and reads through the due events to
+    -- find them. This column and expedited_sequence are the next_attempt_at and sequence up to which it has read, so
+    -- that the next call, by any worker, continues from there.
     expedited_until timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
     expedited_sequence bigint NOT NULL DEFAULT 0,
     CONSTRAINT lane_pkey PRIMARY KEY (destination),

@@ -5,7 +5,7 @@
 -- stored as a payload is kept here too, under the id of the dead job that stands for it.
 CREATE TABLE quarantined_message (
     message_id text COLLATE "C" NOT NULL,
-    -- The ARN of its dead-letter queue; empty if the record had none.
+    -- The ARN of the queue from which the message was read, or the empty string if the SQS record named none.
     queue text NOT NULL,
     -- The message's body as it was received, or null if the SQS record had none.
     body text,

@@ -14,8 +14,9 @@ CREATE TABLE tailcar_backlog (
     -- from a sample.
     group_name text,
     group_share double precision,
-    -- The result of tailcar_survey, which sorts the backlog's jobs by their situation. It is stored only for a backlog
-    -- of 2,000 jobs or more, which is too large to read for each console page or request for metrics.
+    -- The result of tailcar_survey, which counts the backlog's jobs by type and by what they are doing or waiting for.
+    -- It is stored only for a backlog of 2,000 jobs or more, which is too large to read again for each console page or
+    -- request for metrics.
     survey jsonb,
     CONSTRAINT tailcar_backlog_pkey PRIMARY KEY (destination, measured_at)
 );

@@ -15,8 +15,8 @@ CREATE TABLE tailcar_runner (
     -- The ids of the CloudFormation stacks that were deployed on this outbox. There are several only if they share it.
     -- Deleting a stack does not remove its id.
     stacks text[] NOT NULL DEFAULT '{}'::text[],
-    -- When stacks last changed. A stack that was added in the last few minutes may still be being created, so it is not
-    -- taken for deleted just because its relay has not run.
+    -- When the column stacks last changed. A stack whose relay has not run could be mistaken for a deleted one. For a
+    -- few minutes after this time it is not, because CloudFormation may still be creating it.
     stacks_changed_at timestamp with time zone,
     CONSTRAINT tailcar_runner_pkey PRIMARY KEY (only_row),
     CONSTRAINT tailcar_runner_has_one_row CHECK (only_row)

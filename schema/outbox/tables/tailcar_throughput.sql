@@ -4,7 +4,8 @@
 -- rows from other tables, and computes a missing row again.
 CREATE TABLE tailcar_throughput (
     minute timestamp with time zone NOT NULL,
-    -- Jobs that succeeded and integration events that were sent, by destination.
+    -- How many jobs succeeded and how many integration events were sent in this minute, added together for each
+    -- destination.
     succeeded jsonb NOT NULL,
     -- How many attempts failed in this minute, for each destination.
     failed jsonb NOT NULL,

@@ -9,8 +9,8 @@ CREATE TABLE tailcar_turn (
     destination text COLLATE "C" NOT NULL,
     group_name text COLLATE "C" NOT NULL,
     job_type text COLLATE "C" NOT NULL,
-    -- The job's position in its group, where lower numbers go first. It is normally the sequence of the job's first
-    -- event, and a redrive does not change it.
+    -- The job's position in its group, where lower numbers go first. It is normally copied from outbox_event.sequence
+    -- of the job's first event, and a redrive does not change it.
     place bigint NOT NULL,
     -- The state is scheduled, waiting, admitted, retrying, pausing, dead or left, which schema/README.md explains.
     -- tailcar_turn_state derives it from the job's row, except for pausing. That marks a retrying job that has paused
