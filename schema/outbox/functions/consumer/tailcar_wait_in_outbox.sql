@@ -9,7 +9,7 @@ CREATE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation in
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- The smoke test's jobs wait in the queue unless it is paused, since the test purges their messages to simulate a loss.
+    -- The smoke test purges its jobs' messages to simulate a loss. So those jobs wait in the queue, unless it is paused.
     if (due <= clock_timestamp() + interval '1 minute' or job_type = 'tailcar-smoke')
        and not exists (select from lane where destination = queue and paused_until > now())
        and (job_type = 'tailcar-smoke'

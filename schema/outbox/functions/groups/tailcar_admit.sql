@@ -67,9 +67,9 @@ begin
         mark := tailcar_blank_bookmark(queue);
         mark.bookmark_id := stored.bookmark_id;
     end if;
-    -- A bookmark skips only dead index entries with times in the past. Others have times in the future: a job that has
-    -- run leaves one at the time when it would have expired. So while a bookmark is needed, the searches below look
-    -- only one second ahead.
+    -- A bookmark lets the searches by time skip the dead index entries of the past, but some dead entries lie in the
+    -- future. For example, tailcar_turn.wake_at of a waiting job is the time at which it would expire, and that entry
+    -- stays behind once the job has run. So while a bookmark is needed, the searches below look only one second ahead.
     until := case when mark.bookmark_id is null then 'infinity' else moment + interval '1 second' end;
 
     if has_rate then
