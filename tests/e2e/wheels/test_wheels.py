@@ -72,8 +72,12 @@ class TestMore(Steps):
         files = {name: text.replace("from django.tasks", "from django_tasks") for name, text in pages.files(DJANGO).items()}
         files["shop/settings.py"] = (project.folder / "shop/settings.py").read_text() + TASKS
         files["shop/pipeline.py"] += "pipeline.leave_to_workers('mail')\npipeline.leave_to_workers('bulk')\n"
-        pages.write(project.folder, files)
+        # The example's own tests need its own pipeline, so the page's files replace that only afterwards.
         self.follow("python/example/README.md")
+        pages.write(project.folder, files)
+        for generated in ("template.yaml", "samconfig.toml"):
+            (project.folder / generated).unlink()
+        project.run("tailcar", "init", "shop.pipeline", f"--stack={STACK}")
         project.run("python", "manage.py", "shell", "--command", ENQUEUE)
         environment = dict(project.environment)
         self.deploy()
