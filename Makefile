@@ -125,7 +125,8 @@ test-own-schema: ## Run only the store's part of `make test`
 	$(TOOL) test --test store -- --skip=long::
 
 # These files start, kill or freeze many processes.
-SLOW_PYTHON := any_handler crashes django_pool lifespan local_run node preload refused_logins threads
+SLOW_PYTHON := any_handler connections crashes django_logs django_pool django_tasks lifespan local_run node preload \
+	refused_logins threads worker
 
 .PHONY: test-python-quick
 test-python-quick: ## Run `make test-python` without its slowest files
