@@ -17,7 +17,7 @@ begin
             return;
         exception when lock_not_available then
             -- Give up if our transaction blocks another one that has changed or locked some job. That other transaction may hold
-            -- the lock that we want, so trying on could be a deadlock, which PostgreSQL would resolve by aborting the other one.
+            -- the lock that we want. Waiting longer would then be a deadlock, and PostgreSQL would abort the other transaction.
             if exists (select from pg_locks
                         where relation = 'job'::regclass and granted and mode <> 'AccessShareLock'
                           and pg_backend_pid() = any(pg_blocking_pids(pid))) then
