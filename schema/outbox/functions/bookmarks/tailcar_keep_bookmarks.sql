@@ -25,8 +25,9 @@ begin
             perform tailcar_bookmark_group(mark.destination, name);
         end loop;
     end if;
-    -- The bookmark is also replaced if a turn has committed late with a wake_at before wakes_from, or later calls would skip that
-    -- turn.
+    -- The destination's bookmark is also replaced, whatever that costs, if tailcar_admit has moved wakes_from back. That happens
+    -- when a turn commits late, with a wake_at before the stored wakes_from. Later calls start their search at the stored time,
+    -- so with the old bookmark they would miss that turn.
     if is_worth or mark.wakes_from < stored.wakes_from then
         perform tailcar_bookmark_destination(rule, mark, moment);
         if date_trunc('minute', stored.taken_at) is distinct from date_trunc('minute', moment) then

@@ -8,9 +8,12 @@ declare
     most constant integer := 1000;
     page record;
 begin
-    -- The index orders jobs by enqueued_at but not by job_id, so `oldest` has to read all the jobs that tie with its
-    -- last one. `asked` then keeps at most 1,000 that need work: each job that has to be parked, and one parked job for
-    -- each group and time, so that the group gets a note.
+    -- A call continues after the enqueued_at and job_id at which the previous call stopped. The index orders jobs only by
+    -- enqueued_at, so `oldest` has to include every job with the same enqueued_at as its last one, and can exceed 1,000 jobs.
+    --
+    -- `asked` therefore picks at most 1,000 of those jobs to work on. It takes the jobs that the limit applies to and that are
+    -- not parked, in order to park them. A job that is parked already only needs a note, which makes tailcar_admit evaluate its
+    -- group. So one such job stands for all those with the same group and enqueued_at.
     with oldest as materialized (
         select job_id, enqueued_at, group_name, ready_at is not null as is_parked
           from job

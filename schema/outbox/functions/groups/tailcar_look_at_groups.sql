@@ -35,8 +35,9 @@ begin
         marks := array(select (select tailcar_catch_up(queue, name) from tailcar_group_bookmark_of(queue, name))
                          from unnest(names) as name);
     end if;
-    -- One statement reads all groups, since starting a statement costs more than reading a group. The case expressions and the
-    -- conditions on earlier results only save reads that the rules below would not use.
+    -- One statement reads all groups, since starting a statement costs more than reading a group. The statement gathers the
+    -- facts, and the body of the loop decides from them. Some conditions in the statement only avoid reading facts that the loop
+    -- would not use. For example, a group's waiting jobs are not read if the group has reached its concurrency.
     for facts in
         select name, mark, pause.job_id as paused_by, pause.wake_at as paused_until, running.free, running.job_id as full_by,
                next.job_ids, next.quiet_at,
@@ -52,7 +53,8 @@ begin
                            limit 1)
                end as held_by
           from (select name, marks[number] as mark from unnest(names) with ordinality as asked (name, number) offset 0) as asked
-          -- The end of a pause is checked here by its time, since a locked job cannot be woken and would stay pausing too long.
+          -- A group is paused by a turn in the state pausing, but only until that turn's wake_at. The state alone is not enough:
+          -- tailcar_wake, which changes it, skips locked jobs, so a lock on the job would prolong the pause.
           left join lateral (select job_id, wake_at
                                from tailcar_turns(queue, name, 'pausing', (mark).pausing)
                               where (wake_at > moment) is true

@@ -1,5 +1,6 @@
--- Implements the limit `latest`, under which only the newest job of each type in a group runs. It makes the older jobs that
--- `newest` replaces STALE. Returns true if none of them is left, so that the newest may be admitted.
+-- Implements the limit `latest`, under which only the newest job of each type in a group runs. `newest` is that job's id. The
+-- function marks the group's earlier waiting and retrying jobs of the same type as STALE. It returns true if none of them is
+-- left, so that the newest job may be admitted.
 CREATE FUNCTION tailcar_merge(newest text, moment timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -17,9 +18,9 @@ begin
     if not found then
         return false;
     end if;
-    -- If there are too many jobs for one call, the oldest are left for last. A debounced group is due at the latest
-    -- when its oldest job has waited for the limit's at_most. So keeping that job keeps the group due for the next
-    -- call.
+    -- If there are too many jobs for one call, the oldest are left for last. The limit lets the newest job run early, while more
+    -- jobs keep arriving, once the oldest waiting job has waited for tailcar_limit.at_most. Marking that oldest job as STALE
+    -- first would move this deadline, and could put off the rest of the work.
     older := array(select earlier.job_id
                      from tailcar_turn as turn
                     cross join tailcar_catch_up(turn.destination, turn.group_name) as live

@@ -11,8 +11,9 @@ begin
         new.ready_at := null;
     elsif new.next_attempt_at = tailcar_parked() then
         new.ready_at := coalesce(new.ready_at, new.next_attempt_at);
-    -- Park a job that was parked and has a new time, has changed its status, or is now due in the future. That leaves
-    -- out a job that tailcar_let_in is admitting, and one that is admitted already and stays due.
+    -- The job is parked in three cases: it was parked already and has been given a new time, its status has changed (as when it
+    -- is given back or redriven), or its new time is in the future. None of these applies to a job that tailcar_let_in is
+    -- admitting, since that function clears ready_at, or to an admitted job that stays due.
     elsif new.ready_at is not null or new.status <> old.status or new.next_attempt_at > clock_timestamp() then
         new.ready_at := new.next_attempt_at;
         new.next_attempt_at := tailcar_parked();

@@ -27,8 +27,10 @@ begin
         -- The group is locked only after the job's row. Waiting for that row can take long, and must not hold up the group's
         -- other jobs.
         perform pg_advisory_xact_lock(hashtext('tailcar_pause_group'), hashtext(turn.destination || ' ' || turn.group_name));
-        -- Neither of the next two updates needs to set changed_by. The trigger job_lines_up has just set it for this job's turn,
-        -- and a bookmark that covers a pausing turn also covers it as a retrying one.
+        -- A statement that changes a turn's state must normally set changed_by, or a scan that uses the group's bookmark could
+        -- miss the turn. The next two updates are exceptions. The first changes this job's turn, whose changed_by the trigger
+        -- job_lines_up has just set. The second changes pausing turns to retrying, and a bookmark covers both of these states
+        -- with the same ranges, in tailcar_group_bookmark.held.
         update tailcar_turn set state = 'pausing' where job_id = id and state = 'retrying';
         -- If several jobs have paused the group, only the one with the longest wait stays pausing. An operator can then end the
         -- pause by running that one job.

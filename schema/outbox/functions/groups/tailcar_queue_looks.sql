@@ -29,8 +29,9 @@ begin
     ), replaced as (
         delete from tailcar_group_look where ctid = any(array(select row_id from changed where row_id is not null))
     )
-    -- A change that has committed late can have a time before the bookmark's looks_from, where searches start. Its look_at is
-    -- raised to that time, or no search would find it.
+    -- Searches of this queue start at the bookmark's looks_from. A changed group's look_at is the time at which the change was
+    -- recorded, which can be before looks_from if its transaction committed late. Such a look_at is raised to looks_from, since
+    -- no search would find the group otherwise.
     insert into tailcar_group_look (destination, group_name, look_at)
     select mark.destination, group_name, greatest(look_at, mark.looks_from) from changed where look_at is not null;
 end

@@ -40,9 +40,12 @@ begin
         room := least(room, rated.room);
         look_at := case when room <= 0 then rated.look_at end;
         -- A relay sends whatever is admitted. One group's backlog could thus take the whole quota of a long period, and a group
-        -- that came later would wait for the next period. So for each job that is admitted and unfinished, room for one more is
-        -- kept in reserve. Nothing is reserved if the relay runs only once a minute, since the consumers would be idle until its
-        -- next run.
+        -- that came later would wait for the next period. So part of the quota is kept in reserve: room for one more job for each
+        -- job that is admitted and unfinished. A newly admitted job both uses quota and adds to the reserve, which is why `spare`
+        -- is halved. Once nothing is spare, each call may admit half of the remaining quota, and at least one job.
+        --
+        -- The reserve needs a relay that polls continuously. If the relay ran only once a minute, the consumers would finish the
+        -- admitted jobs and then be idle until its next run.
         if room > 0 and is_watched and rule.period > '1 minute' then
             spare := (rated.room - tailcar_admitted(rule.destination, counts)) / 2;
             is_scarce := spare <= 0;

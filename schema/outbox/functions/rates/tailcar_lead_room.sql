@@ -19,8 +19,9 @@ begin
                and event_type <> 'tailcar-event'
              order by next_attempt_at, sequence
              limit least(admitted, 1000)) as due;
-    -- `lead` is how many admitted jobs should be waiting: as many as the workers are running or have just finished.
-    -- More are admitted once no more than half of that number are left, and twice that number if none is left.
+    -- `untaken` is how many admitted jobs are waiting for a worker, and `lead` is how many should be: as many as the workers are
+    -- running or have just finished, but between 10 and 1,000. Once `untaken` has fallen to half of `lead`, it is topped up to
+    -- `lead` again. If no job is waiting at all, the workers may be able to do more, so twice `lead` may be admitted.
     lead := least(greatest(admitted - untaken + ended, 10), 1000);
     return case when untaken = 0 then 2 * lead when untaken <= lead / 2 then lead - untaken else 0 end;
 end

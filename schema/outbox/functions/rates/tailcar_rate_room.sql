@@ -27,13 +27,15 @@ begin
       into room, look_at, admitted
       from tailcar_admission
      where destination = queue and group_name = name and version >= coalesce(mark.bookmark_id, 0);
-    -- The jobs that are admitted but have not started must not exceed the rate either. Otherwise the messages of many periods
-    -- would gather while the consumer is unavailable, and then start together. They are counted only if they could exceed it.
+    -- The number of jobs that are admitted but have not started must not exceed the rate either. Otherwise the messages of many
+    -- periods would gather while the consumer is unavailable, and their jobs would then start together. Counting those jobs means
+    -- reading their rows. So the count is skipped if the rate would hold even if no admitted job had started.
     if room <= 0 or admitted is null or admitted + room <= rate then
         return;
     end if;
-    -- The count stops at 20 jobs that have not started, since the consumers then have enough to do. To be safe, all admitted jobs
-    -- that it has not read are taken as not started.
+    -- This query reads the admitted jobs until it has found 20 that have not started, since the consumers then have enough to do.
+    -- If it stops there, it assumes that none of the remaining admitted jobs has started either. That can only make `room` too
+    -- small, and so cannot break the rate.
     select count(*) + case when count(*) = most then greatest(admitted - max(jobs_read), 0) else 0 end, min(since)
       into unstarted, oldest
       from (select jobs_read, since
