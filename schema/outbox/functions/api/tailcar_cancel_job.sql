@@ -8,8 +8,8 @@ CREATE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- A job of the type tailcar-event only stands for an integration event that has died. It is treated as unknown, since
-    -- cancelling it would not stop the relay from sending the redriven event.
+    -- When an integration event dies, it gets a job of the type tailcar-event, through which an operator can redrive it. Such a
+    -- job is reported as UNKNOWN, since cancelling it would not stop the relay from sending the redriven event.
     select tailcar_state(status, tailcar_due_at(enqueued_at), dead_reason, dismissed_at) into was
       from job
      where job.job_id = $1 and job_type <> 'tailcar-event'
@@ -32,7 +32,8 @@ begin
            dismissed_at = clock_timestamp()
      where job.job_id = $1
        and was not in ('succeeded', 'cancelled')
-       -- A stale job needs no cancelling, since nothing can run it again.
+       -- A job that died as STALE was obsolete, for example because a newer job replaced it. Nothing can run such a job again, so
+       -- it needs no cancelling.
        and dead_reason is distinct from 'STALE'
        -- A handler cannot cancel its own job from within the job's transaction, which is about to complete it.
        and (claimed_by::text = current_setting('tailcar.claim', true)) is not true;

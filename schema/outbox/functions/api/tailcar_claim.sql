@@ -38,11 +38,13 @@ begin
     age := now() - won.enqueued_at;
 
     if answered.answer = 'early' then
-        -- The job may not run yet. So its event is queued to be sent again when the job is due, and this message can be
-        -- deleted. The smoke test's messages stay in the queue instead, since the test purges them to simulate a loss.
+        -- The job is not allowed to run now. So tailcar_resend has its event sent again when the job is due, and this message can
+        -- be deleted. A message of the smoke test stays in the queue instead, because that test purges the queue to simulate a
+        -- lost message.
         --
-        -- The event's new due time is never in the past. Otherwise the alarm on unsent events would blame the relay for
-        -- the time that an overdue job has spent in the queue.
+        -- An early job can already be overdue, for example if the caller has passed a null lease because it has no time left. Its
+        -- event is then made due now, and not at the job's time in the past. Otherwise the alarm on unsent events would count the
+        -- time that the message has spent in the queue as a delay of the relay.
         select case when job.job_type = 'tailcar-smoke' then 'KEEP'
                     when tailcar_resend(job.job_type, job.job_id, redrive_generation, greatest(next_attempt_at, now())) then 'DELETE'
                     else 'KEEP'

@@ -49,7 +49,8 @@ begin
                    else 'retry'
               end;
     if kind = 'busy' then
-        -- The cap of 24 hours is long enough to wait out a daily quota, and limits the harm of a wrong Retry-After header.
+        -- The wait that the handler asks for is limited to 24 hours. That is long enough to wait out a daily quota, and limits
+        -- the harm if the handler passes on a wrong Retry-After header.
         wait := least(greatest(wait, base), interval '24 hours');
         perform tailcar_pause(held.destination, wait, greatest(wait, cap));
     elsif kind = 'group_busy' then

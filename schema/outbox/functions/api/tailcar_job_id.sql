@@ -1,5 +1,8 @@
--- Returns the id of the job with this type and identity. The id is the SHA-256 of canonical JSON that has the job type first, and
--- then the identity's fields in the order in which they are written. The argument is json, since jsonb would lose that order.
+-- Returns the id of the job with this type and identity. An identity is a key made of named fields: a JSON object of texts and
+-- whole numbers, such as {"order": 17}.
+--
+-- The id is the SHA-256 of canonical JSON that has the job type first, and then the identity's fields in the order in which the
+-- caller wrote them. `identity` has the type json, since jsonb would lose that order.
 CREATE FUNCTION tailcar_job_id(job_type text, identity json)
  RETURNS text
  LANGUAGE plpgsql

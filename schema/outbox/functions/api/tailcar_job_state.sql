@@ -7,8 +7,9 @@ CREATE FUNCTION tailcar_job_state(job_id text)
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- tailcar_state compares enqueued_at with the start of the statement, so a job that this same statement has enqueued would
-    -- seem scheduled. tailcar_due_at prevents that by comparing with the current time.
+    -- tailcar_state reports a job as scheduled if its enqueued_at is later than the start of the current statement. That would
+    -- wrongly include a job that this same statement has enqueued. So enqueued_at goes through tailcar_due_at, which returns null
+    -- for a time that has already come, and tailcar_state then reports the job as queued.
     return (select tailcar_state(status, tailcar_due_at(enqueued_at), dead_reason, dismissed_at) from job where job.job_id = $1);
 end
 $function$;

@@ -26,8 +26,8 @@ begin
     end if;
     was := tailcar_state(known.status, tailcar_due_at(known.enqueued_at), known.dead_reason, known.dismissed_at);
     due_at := coalesce(tailcar_due_at(run_at), clock_timestamp());
-    -- It is also too late for a job that was cancelled during its only attempt. Its handler may have run on regardless, and such
-    -- a job must not start twice.
+    -- A job that is running, has succeeded or is dead cannot be rescheduled. Neither can a job that was cancelled during its only
+    -- attempt: its handler may have kept running, and a job with a single attempt must not start twice.
     if was in ('running', 'succeeded', 'dead') or (known.max_attempts, known.attempt_count) = (1, 1) then
         outcome := 'TOO_LATE';
         return;
@@ -37,9 +37,12 @@ begin
     -- Neither of the two paths below locks the job's existing event, since the relay would then have to wait for the caller's
     -- commit.
     if known.status = 'PENDING' and due_at >= known.enqueued_at then
-        -- A job that is only postponed keeps its event. Its message will arrive too early, and the consumer will make
-        -- it wait. The status does not change, but is assigned all the same: on Citus, that fires the trigger
-        -- tailcar_fence, which makes the caller's transaction commit in two phases.
+        -- A job that is only postponed keeps its event. Its message will arrive too early, and the consumer will make the job
+        -- wait.
+        --
+        -- The update assigns the status although it does not change. On a Citus cluster, that assignment fires the trigger
+        -- tailcar_fence, which forces two-phase commit. Without the trigger, a crash could commit the caller's rows on another
+        -- node and lose the job's new time.
         update job set status = 'PENDING', enqueued_at = due_at, next_attempt_at = due_at where job.job_id = $1;
         return;
     end if;

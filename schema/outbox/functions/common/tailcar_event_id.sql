@@ -1,5 +1,5 @@
--- Returns the id of a job's event in the given generation. A job of the type tailcar-event stands for an integration
--- event that has died, and has the same id as that event.
+-- Returns the id of a job's event in the given generation. The type tailcar-event is a special case: an integration event that
+-- dies gets a job of that type, so that it can be redriven, and that job has the same id as the event.
 CREATE FUNCTION tailcar_event_id(job_type text, job_id text, redrive_generation integer)
  RETURNS text
  LANGUAGE sql

@@ -3,11 +3,14 @@
 -- these:
 --
 --   won         The caller has claimed the job, which is returned in `claimed`.
---   held        Another claim holds the job, or another transaction has locked it.
+--   held        Another claim holds the job, or another transaction has locked it. If the batch has the same message
+--               twice and the first one wins, the second is held too.
 --   early       The job is not due, or its destination is paused. `wait` says for how long.
 --   in_outbox   The job is early, and its event will be sent again, so the caller may delete this message.
---   suspect     The job must not run beside others (see tailcar_needs). It is claimed only if `alone` is true.
---   stale       The job was obsolete, and this call has made it DEAD.
+--   suspect     The job must not run beside others (see tailcar_needs), and was not claimed. To claim it, call again
+--               with `alone` set to true, by which the caller says that it will give the job that isolation.
+--   stale       The job was obsolete, and this call has made it DEAD. Either the window of collected data that it
+--               belongs to has a newer generation, or it is the failure job of a job that has since been redriven.
 --   expired     The job was past its max_age, and this call has made it DEAD.
 --   exhausted   The job had no attempt left, and this call has made it DEAD.
 --   finished    The job had already succeeded or died, or an operator has deleted it.
@@ -54,10 +57,12 @@ begin
         select asked.place, asked.job_id,
                case
                    when locked.job_id is null then
-                       -- Either another transaction has locked the job, or this destination has no such job. A read
-                       -- without a lock can tell which, since a job's destination never changes. A locked job cannot
-                       -- start, so tailcar_lapse tells a rate to stop waiting for it. That function is volatile, so
-                       -- PostgreSQL calls it even though its result is unused.
+                       -- The job was not locked above. Either another transaction has locked it, or this destination has no such
+                       -- job. A read without a lock can tell which, since a job's destination never changes.
+                       --
+                       -- If a rate limit has admitted the job, other jobs may be waiting for it to start, which it cannot do
+                       -- while it is locked. tailcar_lapse lets them stop waiting. That function is volatile, so PostgreSQL calls
+                       -- it even though its result is unused.
                        coalesce((select 'held'
                                    from (select case when group_name is not null and status <> 'CLAIMED'
                                                      then tailcar_lapse(job_id) end
@@ -68,8 +73,9 @@ begin
                    when locked.status in ('SUCCEEDED', 'DEAD') then 'finished'
                    when locked.status = 'CLAIMED' and locked.lease_until > now() then 'held'
                    when locked.status <> 'CLAIMED' and locked.next_attempt_at > now() then 'early'
-                   -- A job with a large payload must be handled alone even if it is about to die, since its payload is then still
-                   -- returned, and copied for a failure job. So this check precedes those that end a job.
+                   -- A large payload (payload_bytes is set) needs much memory even if this call only makes the job DEAD: the row
+                   -- is still returned with its payload, and a failure job gets a copy of that. So this check precedes those that
+                   -- end a job.
                    when locked.payload_bytes is not null and not alone then 'suspect'
                    when collection_window.generation > locked.window_generation or tailcar_was_redriven(locked.death) then 'stale'
                    when locked.expires_at <= now() then 'expired'
@@ -103,8 +109,10 @@ begin
     ), moved as (
         update job
            set status        = case when answer = 'won' then 'CLAIMED' else 'DEAD' end,
-               -- PostgreSQL may first compute and check the new row from an older version than the one that was locked. `least`
-               -- keeps that row from breaking the constraint on attempt_count.
+               -- If another transaction has changed the job since this statement began, PostgreSQL first computes the new row
+               -- from the old version and checks its constraints, and only then repeats that with the version that was locked.
+               -- The old version may have no attempt left, so `least` keeps the discarded first row from exceeding max_attempts
+               -- and failing the statement.
                attempt_count = least(attempt_count + (answer = 'won')::integer, max_attempts),
                claimed_by    = case when answer = 'won' then tailcar_claim_token() end,
                lease_until   = case when answer = 'won' then now() + lease end,

@@ -1,5 +1,6 @@
--- Completes one job as tailcar_complete_unless_locked does, but raises an error if the claim is lost. The caller can therefore
--- send its commit in the same round trip, without reading the result first.
+-- Marks one job as SUCCEEDED. It raises an error if the claim no longer holds the job, or after waiting 50 ms for a lock
+-- (tailcar_complete_unless_locked says why). An error aborts the transaction, so the handler's rows cannot commit without the
+-- completion. The caller can therefore send its commit in the same round trip, without reading the result first.
 CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer)
  RETURNS void
  LANGUAGE plpgsql
@@ -21,8 +22,9 @@ CREATE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integ
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- This is a short cut: an update of one row is cheaper to start than tailcar_complete's statement for many. It applies only
-    -- if the destination's count of pauses needs no reset.
+    -- This is a short cut: an update of one row is cheaper to start than tailcar_complete's statement for many. After a
+    -- destination has been paused, a success must also reset lane.pause_count, which makes repeated pauses longer. The short cut
+    -- does not do that, so it updates nothing if such a reset is due.
     update job
        set status      = 'SUCCEEDED',
            claimed_by  = null,
@@ -39,7 +41,8 @@ begin
         return;
     end if;
 
-    -- Now tailcar_complete either completes the job and resets the count of pauses, or finds that the claim is lost.
+    -- The update matched no row, so either lane.pause_count needs a reset or the claim is lost. In the first case
+    -- tailcar_complete completes the job and does the reset. In the second it returns an empty array.
     if cardinality(tailcar_complete(array[job_id collate "C"], array[holder], array[attempt], array[generation],
         array[run_ms])) = 0 then
         raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';

@@ -1,5 +1,6 @@
--- Completes jobs whose handlers have written no rows. Unlike tailcar_complete, it skips a locked job instead of waiting. For each
--- claim it returns done, locked, or lost if the claim no longer holds its job.
+-- Completes jobs whose handlers have written no rows. Unlike tailcar_complete, it skips a locked job instead of waiting. It
+-- returns one word for each claim: 'done' if the job has succeeded, 'locked' if the job was skipped and the claim still holds it,
+-- or 'lost' if the claim no longer holds it.
 CREATE FUNCTION tailcar_complete_unlocked(queue text, job_ids text[], holders uuid[], attempts integer[], generations integer[])
  RETURNS text[]
  LANGUAGE plpgsql
@@ -31,8 +32,8 @@ begin
              from unnest(job_ids, holders, attempts, generations) as held (id, holder, attempt, generation)));
     get diagnostics completed = row_count;
 
-    -- A success resets the destination's count of pauses. The `exists` checks first whether there is anything to reset, since a
-    -- select is cheaper to start than an update.
+    -- A success resets lane.pause_count, which makes a destination's repeated pauses longer (see tailcar_pause). The `exists`
+    -- checks first whether there is anything to reset, since a select is cheaper to start than an update.
     if completed > 0 and exists (select from lane where destination = queue and (paused_until <= now() or pause_count > 1)) then
         update lane
            set pause_count  = (paused_until > now())::integer,

@@ -1,6 +1,8 @@
--- Takes the locks that completing a job needs, and keeps trying unless that risks a deadlock. tailcar_finish calls this
--- for a job with a single attempt, which would die of a lock timeout. A longer timeout would not be enough, since a
--- worker that renews the job's lease keeps the row locked for as long as its commit stalls.
+-- Takes the locks that completing a job needs, and keeps trying unless that risks a deadlock.
+--
+-- tailcar_finish normally fails after waiting 50 ms for a lock, and the job is retried. A job with a single attempt cannot be
+-- retried and would die, so for such a job tailcar_finish calls this function first. A longer timeout would not be enough: a
+-- worker locks the job's row to renew its lease, and if that commit stalls, the row can stay locked for any length of time.
 CREATE FUNCTION tailcar_lock_job(id text, token uuid)
  RETURNS void
  LANGUAGE plpgsql

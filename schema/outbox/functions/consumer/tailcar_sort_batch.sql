@@ -3,8 +3,9 @@
 -- starting order, which has nothing to do with a group's turns. `needs` says how far the job must be isolated from
 -- others (see tailcar_needs).
 --
--- The oldest job goes first, so a job that was handed back for lack of time cannot starve. A job that has crashed is sorted by the
--- end of its lease instead, which moves it back. Otherwise it would crash each invocation before the jobs behind it could run.
+-- The oldest job goes first, so a job that an earlier invocation had no time to start cannot starve. A job that is still claimed,
+-- as it is after a crash, is sorted by the end of its lease instead, which puts it behind the jobs enqueued before then.
+-- Otherwise a job that crashes its process would go first in each invocation, and the jobs behind it could not run.
 CREATE FUNCTION tailcar_sort_batch(messages text[])
  RETURNS TABLE(place bigint, turn bigint, needs text, job_type text)
  LANGUAGE plpgsql

@@ -1,6 +1,8 @@
--- Decides whether a job that cannot run yet waits in the outbox instead of in the queue. It does if it has more than a minute to
--- wait, or if its destination is paused or has a rate. Returns true if tailcar_resend has then made its event NEW again, so that
--- the caller may delete the message.
+-- Decides where a job that cannot run yet will wait. Either its message stays in the queue and is delivered again, or the job
+-- waits in the outbox: its message is deleted, and its event is sent again at the time `due`.
+--
+-- The outbox is chosen if the wait is longer than a minute, or if the destination is paused or has a rate limit. The function
+-- returns true only if tailcar_resend has then made the event NEW again, so that the caller may delete the message.
 CREATE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation integer, queue text, due timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -9,7 +11,8 @@ CREATE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation in
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- The smoke test purges its jobs' messages to simulate a loss. So those jobs wait in the queue, unless it is paused.
+    -- The smoke test purges a queue to simulate lost messages, so the messages of its jobs have to stay in the queue. Those jobs
+    -- wait in the outbox only if their destination is paused.
     if (due <= clock_timestamp() + interval '1 minute' or job_type = 'tailcar-smoke')
        and not exists (select from lane where destination = queue and paused_until > now())
        and (job_type = 'tailcar-smoke'

@@ -19,8 +19,10 @@ begin
     if bytes > 1048576 then
         bare := regexp_replace(written, E'"(?:[^"\\\\]|\\\\.)*"', '', 'g');
         bytes := bytes - octet_length(bare) + octet_length(
-            -- PostgreSQL writes a number such as 1e300 out in full, although the writer may have sent only a few bytes. So the
-            -- zeros of a very large or very small number are counted as a short exponent.
+            -- The limit is on compact JSON, so what PostgreSQL has added to the text must not count. `bare` is the text without
+            -- its strings, and is measured without its spaces. PostgreSQL also writes a number such as 1e300 out in full,
+            -- although the writer may have sent only a few bytes. So the zeros of a very large or very small number are counted
+            -- as a short exponent.
             regexp_replace(regexp_replace(replace(bare, ' ', ''),
                                           '(?<![.0-9])(?=[0-9]{17})([0-9]*[1-9])0{4,}(?:[.]0)?(?![.0-9])', E'\\1e16', 'g'),
                            '(?<![0-9])0[.]0{5,}', 'e-6', 'g'));

@@ -1,6 +1,9 @@
--- Stores the messages of another service's queue as jobs, in order, and returns the ids of the jobs that are new. Each of `jobs` is
--- an element for tailcar_insert_jobs. `copies` has the messages that cannot be stored as a payload. Such a message is kept in
--- quarantined_message under the id of its job, and that job is dead from the start.
+-- Stores the messages of another service's queue as jobs, in order, and returns the ids of the jobs that are new. `jobs` has each
+-- job as a JSON object in the form that tailcar_insert_jobs takes, and `job_ids` has their ids in the same order.
+--
+-- A message that cannot be stored as a payload, for example because it has a NUL character, still gets a job. The caller passes
+-- the message itself in the JSON array `copies`. This function saves it in quarantined_message under the id of its job, and makes
+-- that job DEAD at once.
 CREATE FUNCTION tailcar_store_messages(job_ids text[], jobs text[], copies json)
  RETURNS text[]
  LANGUAGE plpgsql

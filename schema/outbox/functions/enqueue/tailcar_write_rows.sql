@@ -2,9 +2,11 @@
 -- id has other content. The caller validates the job and computes its id. A null destination or max_attempts gets its
 -- default from the job type.
 --
--- A job that refers to an artifact, or to a window of collected data (see collection_window), has to go through
--- tailcar_write_jobs instead. A caller that may not insert into the tables is passed on to tailcar_write_job_as_owner,
--- but only for a job without a group.
+-- This function has no arguments for an artifact or for a window of collected data (see collection_window), so a job with either
+-- has to go through tailcar_write_jobs instead.
+--
+-- If the caller may not insert into the table job, this function calls tailcar_write_job_as_owner, which inserts with its owner's
+-- permissions. That function takes no group, so for a job with a group the caller needs the permissions itself.
 CREATE FUNCTION tailcar_write_rows(
     job_id text,
     job_type text,
