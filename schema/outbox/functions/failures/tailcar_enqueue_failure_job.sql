@@ -8,7 +8,9 @@ CREATE FUNCTION tailcar_enqueue_failure_job()
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- The id is random and no foreign key is set, so these inserts can meet neither a conflict nor a locked row.
+    -- These inserts are part of the statement that makes the job DEAD, so an error or a wait here would affect that statement too.
+    -- They cannot conflict with an existing row, because the new job's id is random. They wait for no row lock, because they fill
+    -- in no column that has a foreign key.
     with failure_job as (
         insert into job (job_id, job_type, destination, max_attempts, payload, payload_bytes, trace_header, job_key, death)
         select tailcar_random_id(), failure.job_type, failure.destination, failure.max_attempts, new.payload, new.payload_bytes,

@@ -39,8 +39,9 @@ begin
                    and enqueued_at between coalesce(since, '-infinity') and now()
                  order by enqueued_at
     loop
-        -- The next call can resume only at a time, and not among jobs with the same enqueued_at. So reads_max applies only once
-        -- this call has got past `since`, or every call would read the same jobs again.
+        -- resume_at is only a timestamp, so the next call starts again at the first job with that enqueued_at. If more than
+        -- reads_max jobs had the same enqueued_at, every call would read the same ones and stop. So reads_max applies only once
+        -- this call has reached a job that was enqueued after `since`.
         if cardinality(job_ids) >= jobs_max or bytes >= bytes_max
            or reads >= reads_max and seen.enqueued_at is distinct from since then
             resume_at := seen.enqueued_at;
@@ -63,7 +64,8 @@ begin
         return;
     end if;
 
-    -- Unsent messages are deleted, as for a cancelled job. Otherwise they would all be delivered ahead of the jobs that can still run.
+    -- The expired jobs' unsent events are deleted, as they are when a job is cancelled. Otherwise they would all be delivered ahead
+    -- of the events of jobs that can still run.
     with unsent as (
         delete from outbox_event
          where ctid = any(array(

@@ -1,14 +1,22 @@
--- Chooses among the hosts' declarations in tailcar_hold, and copies the chosen ones to tailcar_job_type and tailcar_limit, where
--- all other statements read them. They stay there after the last host has gone. Returns the digests (hashes) of the limits that
--- have changed.
+-- Puts the declared job types and limits into force. Each host (a worker, a local run or a stack's reconciler) records what its
+-- code declares in tailcar_hold, and hosts can disagree. This function takes the declarations that have precedence, and copies them
+-- to tailcar_job_type and tailcar_limit, where all other statements read them. The copies stay after the last host has gone.
+-- Returns the digests (hashes) of the limits that have changed.
 --
--- Releases before 0.1.5 do not use tailcar_hold, and write to the two tables directly. Such a release leaves a row
--- alone if its own digest is in the row's list `replaced` and held_until has not passed, so this function maintains
--- both columns. In turn, this function leaves alone what such a release has written, until a host brings a new
--- declaration or the release stops renewing its row.
+-- Releases before 0.1.5 do not use tailcar_hold, and write to the two tables directly. Two rules keep such a release and this
+-- function from overwriting each other over and over:
 --
--- `has_contact` is true if the caller can rule out a database outage as the reason why another host has stopped renewing.
--- held_until is rewritten only once it is off by more than `slack`, so that more hosts do not cause more writes.
+-- - The old release leaves a row alone if its own digest is in the row's list `replaced` and the row's held_until has not passed.
+--   This function keeps both columns up to date for that purpose.
+-- - This function does not replace a different declaration that the old release has written, which it recognises because the row's
+--   digest differs from its held_digest. It makes an exception if a host has only just made its declaration (began_at = now()), or
+--   if the old release has stopped renewing the row, so that held_until has passed.
+--
+-- During a database outage nobody can renew a row. So a held_until in the past shows that the old release has stopped only if the
+-- caller can rule out a recent outage, which it says with `has_contact`.
+--
+-- If a declaration is unchanged, its row is rewritten only once held_until is off by more than `slack`. Otherwise each renewal by
+-- each host would write every row.
 CREATE FUNCTION tailcar_apply_holds(has_contact boolean, slack interval)
  RETURNS text[]
  LANGUAGE sql

@@ -1,6 +1,9 @@
--- Returns the distinct declarations in tailcar_hold for each destination. The one with rank 1 applies. Those of hosts that run the
--- destination rank first, and among them the one that began last. A worker's declaration does not count while a relay serves its
--- destination.
+-- Returns the distinct declarations that hosts have recorded in tailcar_hold for each destination, ranked by precedence. (A host is
+-- a process that declares a pipeline; see tailcar_renew_holds.) The declaration with rank 1 applies.
+--
+-- Declarations from hosts that run the destination's jobs rank above those from hosts that only declare it. Within each of those
+-- two kinds, the newest declaration, by began_at, ranks first. A worker's declaration is left out while a stack's relay serves the
+-- destination, since the worker then leaves those jobs to the stack.
 CREATE FUNCTION tailcar_held_destinations()
  RETURNS TABLE(destination text, rank bigint, runs boolean, digest text, limits jsonb, job_types jsonb,
                began_at timestamp with time zone, held_until timestamp with time zone)

@@ -1,11 +1,13 @@
 -- Returns, for each job type in tailcar_hold, the declaration that applies, the schedules whose jobs are to be enqueued, and the
 -- type of its failure job.
 --
--- The failure job may come from another release's declaration, since during a deploy a job may die in either release.
+-- During a deploy, two releases can declare the same type, and a job may die in either of them. So if the declaration that applies
+-- names no failure job, the failure job is taken from the next declaration in order of precedence that names one.
 --
--- is_handled is false for a declaration whose host does not run the destination while other hosts do. If a type has
--- only such declarations, no host has a handler for it, and its jobs could only die. So it gets no periodic jobs, and
--- is not used as a failure job.
+-- is_handled is false for a declaration that comes from a host (a process that declares a pipeline) which does not run the
+-- destination, while other hosts do. If a type has only such declarations, the hosts that run its destination have no handler for
+-- it, and its jobs could only die. So the type gets no periodic jobs. Nor is it used as the failure job of another type, unless a
+-- host that runs that other type names it.
 CREATE FUNCTION tailcar_held_types()
  RETURNS TABLE(job_type text, declaration jsonb, schedules jsonb, failure_job_type text, runs boolean,
                began_at timestamp with time zone, held_until timestamp with time zone)

@@ -1,9 +1,12 @@
 -- Makes a host's rows in tailcar_hold, its holds, match what it has `declared`. It leaves out the destinations in `ceded`, which a
 -- relay serves instead. Returns whether any row has changed.
 --
--- A hold inherits began_at from any live hold with the same declarations, so that an old release which is scaled up or restarted
--- during a deploy does not count as the newest. For the same reason, a stalled worker whose row in tailcar_host was deleted gets
--- back its original began_at, which it passes in `declared`.
+-- When hosts disagree, the declarations with the latest began_at take precedence. An old release that is scaled up or restarted
+-- during a deploy must not win that way, so a hold inherits began_at from any live hold with the same declarations.
+--
+-- A worker may also stall for so long that another host deletes its row in tailcar_host, and with it its holds. When the worker
+-- comes back, it must not count as the newest either. So if it has no live hold to inherit from, it gets back its original
+-- began_at, which it passes in `declared`.
 CREATE FUNCTION tailcar_record_holds(host uuid, declared jsonb, ceded text[])
  RETURNS boolean
  LANGUAGE sql

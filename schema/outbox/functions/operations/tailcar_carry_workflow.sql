@@ -1,6 +1,9 @@
--- A job can start a workflow in another service, such as Step Functions or Temporal. The workflow's id ends in the job's
--- workflow_generation, which this trigger sets at a redrive. It normally keeps the id that was last used, so that the workflow does
--- not start twice. It is a trigger so that it also covers redrives by an older release.
+-- A job can start a workflow in another service, such as Step Functions or Temporal. That service recognises a repeated start by
+-- the workflow's id, which ends in the job's workflow_generation. This trigger sets that number when the job is redriven.
+--
+-- Normally the job keeps the id that it last used, so that the workflow does not start twice. It gets a new id only if it has
+-- certainly started no workflow: either the id belongs to a workflow with different input (WORKFLOW_CONFLICT), or the service
+-- refused the job's only try (WORKFLOW_REFUSED). This is a trigger so that it also covers redrives by an older release.
 CREATE FUNCTION tailcar_carry_workflow()
  RETURNS trigger
  LANGUAGE plpgsql

@@ -2,8 +2,9 @@
 -- or null if there are none. A service may have created them there by accident: up to 0.1.4, an upgrade through a pooler could
 -- leave that schema in the search path of its sessions.
 --
--- Every object that a later release adds must have a name that begins with tailcar_. A table must also be listed here, since a
--- service's own table may have such a name too, and uninstalling would drop its rows.
+-- This function tells Tailcar's objects from others by their names, so every object that a later release adds must have a name that
+-- begins with tailcar_. For a table the prefix is not enough, and its name must also be added to the list below. A service's own
+-- table may have the same prefix, and if it were taken for Tailcar's, uninstalling would drop it with its rows.
 CREATE FUNCTION tailcar_foreign_objects()
  RETURNS text
  LANGUAGE sql

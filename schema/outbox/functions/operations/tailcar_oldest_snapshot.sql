@@ -7,7 +7,10 @@ CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp wit
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
     with holders (holder, xid, is_cause) as (
-        -- A transaction that has written holds back every snapshot that is taken meanwhile, in any database.
+        -- A session can hold back vacuum in two ways. Its snapshot (backend_xmin) does so in its own database, or in all if the
+        -- session has none. Once it has written, its transaction id (backend_xid) does so in every database, because each snapshot
+        -- that is taken while it is open has an xmin no newer than that id. Those snapshots then look just as old as the writer, so
+        -- is_cause breaks the tie in favour of the writer.
         select concat('process ', pid, ' of the user ' || usename, ' in the database ' || datname), xid, is_cause
           from pg_stat_activity
          cross join lateral (values (backend_xid, true), (backend_xmin, false)) as held (xid, is_cause)

@@ -1,7 +1,9 @@
--- Raises the sequence behind outbox_event.sequence to the current time, in microseconds since 1970, if it is more than
--- a second behind. It never lowers it. Events with the same ordering key are sent to a FIFO queue in the order of that
--- column. A restore or logical replication can leave the sequence below the stored numbers, and new events would then
--- overtake older ones.
+-- Raises the sequence behind outbox_event.sequence to the current time, in microseconds since 1970, if it is more than a second
+-- behind. It never lowers the sequence.
+--
+-- Events with the same ordering key are sent to a FIFO queue in the order of that column. A restore or logical replication can
+-- leave the sequence below the numbers that are already stored, and new events would then overtake older ones. The clock advances
+-- faster than inserts draw numbers, so the current time is above the stored numbers, and no row has to be read to find the highest.
 CREATE FUNCTION tailcar_advance_sequence()
  RETURNS void
  LANGUAGE plpgsql

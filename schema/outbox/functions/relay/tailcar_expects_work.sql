@@ -43,8 +43,9 @@ begin
                             where destination = queue and status = 'NEW' and next_attempt_at <= horizon
                             order by next_attempt_at, sequence
                             limit 1)
-           -- While a destination's rate is used up, its waiting groups stay due for a look, although no job can be
-           -- admitted. So such a group counts as work only if the rate may allow a job before the horizon.
+           -- tailcar_next_look finds a group whose limit is due to be evaluated. While the destination's rate is used up, its
+           -- waiting groups stay due, although none of their jobs can be admitted. So such a group counts as work only if the rate
+           -- may allow another job before the horizon.
            or is_open and tailcar_next_look(queue, mark.looks_from, horizon) is not null
                       and ((tailcar_destination_room(rule, 0, now(), mark)).look_at > horizon) is not true
            or tailcar_has_job_in_flight(queue, queue = any(for_workers), is_open, horizon)

@@ -1,5 +1,6 @@
--- When a redriven integration event has been sent, this completes the job that stood for it while it was dead. It is a trigger so
--- that the relay needs no permission on jobs.
+-- An integration event normally has no job. If the event dies, tailcar_bury gives it one, so that an operator can redrive it like
+-- any dead job. Once the redriven event has been sent, this function marks that job as SUCCEEDED. It is a trigger so that the relay
+-- needs no permission on jobs.
 CREATE FUNCTION tailcar_finish_event()
  RETURNS trigger
  LANGUAGE plpgsql

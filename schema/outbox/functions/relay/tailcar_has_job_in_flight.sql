@@ -1,5 +1,8 @@
--- Returns whether a job is running, or will run before `horizon`, that may leave work for the relay when it ends, such
--- as a retry. is_open is false if the destination stays paused, or its queue is not tried again, until after `horizon`.
+-- Returns whether the destination has a job that is running, or that may start before `horizon`. The relay needs to know, because
+-- such a job may leave work for it when it ends, such as a retry to send.
+--
+-- is_open is false if the destination is paused until after `horizon`, or if sending to its queue has failed and is not tried again
+-- until after `horizon`. Only running jobs count then.
 --
 -- is_for_workers says that workers run the destination's jobs. A worker wakes the relay itself for its follow-up jobs
 -- and retries, so a worker's job counts only if it is in a group.

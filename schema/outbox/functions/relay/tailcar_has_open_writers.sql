@@ -1,5 +1,8 @@
--- Returns whether an open transaction may have written a job or an event. A transaction's rows become visible before it releases
--- its locks, so once it is no longer reported here, a later statement sees what it has committed.
+-- Returns whether an open transaction may have written a job or an event. A relay that runs only on demand calls this before it
+-- exits, because it cannot see such rows until they are committed.
+--
+-- If the result is false, the relay then checks for work in a separate statement. That check misses no transaction that was just
+-- committing, because PostgreSQL makes a transaction's rows visible before it releases the locks that this function looks for.
 CREATE FUNCTION tailcar_has_open_writers()
  RETURNS boolean
  LANGUAGE plpgsql

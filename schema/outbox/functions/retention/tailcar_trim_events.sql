@@ -1,5 +1,9 @@
--- Deletes the sent events of the next batch of succeeded jobs, resuming at trimmed_until. The newest 10,000 jobs keep theirs. An
--- event can be missed if it was still NEW or its job committed late, and is then deleted later together with its job.
+-- Deletes the sent events of the next batch of succeeded jobs, but not the jobs themselves. It goes through the jobs in the order
+-- in which they finished, and records in tailcar_retention.trimmed_until where the next call is to continue. The newest 10,000
+-- succeeded jobs keep their events.
+--
+-- No job is visited twice. So an event is missed if it is still NEW at the time, or if its job's success commits after
+-- trimmed_until has passed the job's finished_at. Such an event is deleted later, together with its job.
 CREATE FUNCTION tailcar_trim_events(most bigint, OUT jobs bigint, OUT events bigint)
  RETURNS record
  LANGUAGE plpgsql
