@@ -43,8 +43,8 @@ begin
         -- lost message.
         --
         -- An early job can already be overdue, for example if the caller has passed a null lease because it has no time left. Its
-        -- event is then made due now, and not at the job's time in the past. Otherwise the alarm on unsent events would count the
-        -- time that the message has spent in the queue as a delay of the relay.
+        -- event is then made due now, and not at the job's time in the past. Events are sent in the order in which they are due,
+        -- so it goes behind those that are already waiting.
         select case when job.job_type = 'tailcar-smoke' then 'KEEP'
                     when tailcar_resend(job.job_type, job.job_id, redrive_generation, greatest(next_attempt_at, now())) then 'DELETE'
                     else 'KEEP'
