@@ -1,6 +1,6 @@
 -- Finds the session, replication slot or prepared transaction that keeps vacuum from removing dead rows. `since` says approximately
--- when it began to do so, but at most a day ago. `jobs` is how many jobs have succeeded and integration events have been sent since
--- then.
+-- when it began to do so, but at most a day ago. `jobs` is the work done since then: the number of jobs that have succeeded, plus
+-- the number of integration events that have been sent.
 CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp with time zone, OUT jobs bigint)
  RETURNS SETOF record
  LANGUAGE sql
