@@ -445,7 +445,7 @@ def test_worker_that_cannot_start_says_why_and_claims_nothing(site, outbox, flag
 
 
 @pytest.mark.skipif("JOBS" not in os.environ, reason="slow: `make chaos` runs it")
-def test_chaos_among_workers_leaves_each_effect_once(outbox, start, tmp_path_factory):
+def test_chaos_among_workers_leaves_each_effect_once(outbox, start, tmp_path, tmp_path_factory):
     """`make chaos` sets JOBS and SEED. Two workers run at a time, with each driver in turn.
 
     With THREADS, two jobs in three are calls, of which each must happen at least once.
@@ -470,6 +470,10 @@ def test_chaos_among_workers_leaves_each_effect_once(outbox, start, tmp_path_fac
         until(lambda number=number: outbox.value(SUCCEEDED) >= jobs * 0.5 * number / len(faults))
         draw.shuffle(workers)
         until(lambda: workers[0].net_connections() and workers[0].children())
+        if "kill" in fault:
+            # A worker rightly exits if its first process dies while starting. So a kill waits until every worker has started.
+            started = len(workers) + faults[: number - 1].count("kill parent")
+            until(lambda started=started: (tmp_path / "log").read_text().count("the worker runs") == started)
         with suppress(psutil.NoSuchProcess, IndexError):
             parent = workers[0].children()[0] if PRELOAD and "parent" not in fault else workers[0]
             victim = draw.choice(parent.children()) if "child" in fault else parent
