@@ -66,7 +66,9 @@ def test_server_that_vanishes_while_it_does_not_read_is_noticed_without_the_prob
     until(lambda: not can_write(client))
 
 
-def test_dropped_connection_is_noticed_although_its_address_still_responds(sockets):
+def test_dropped_connection_is_noticed_although_its_address_still_responds(sockets, monkeypatch):
+    # The listener would stop responding once the watchdog's own connections had filled its backlog.
+    monkeypatch.setattr(_watchdog, "_is_reachable", lambda address: True)
     _, server, client = sockets
 
     vanish(server)
