@@ -65,7 +65,10 @@ impl Real {
         Outcome::Expired(slots)
     }
 
+    /// The reconciler waits longer for a message if recent attempts show that it may still be in a backlog. That estimate has its
+    /// own tests and is no part of the reference, so all attempts are made to look old while the reconciler runs.
     pub(super) async fn reconcile(&self) -> Outcome {
+        self.move_attempts(-SAFE_DELAY).await;
         let pace =
             Pace { safe_delay: hours(SAFE_DELAY), longest_delay: hours(LONGEST_DELAY), ..Pace::default() };
         let (mut slots, mut next) = (Vec::new(), Some(Position::default()));
@@ -74,8 +77,19 @@ impl Real {
             slots.extend(page.requeued.iter().map(|requeued| Slot::of(&requeued.job_id)));
             next = page.next;
         }
+        self.move_attempts(SAFE_DELAY).await;
         slots.sort();
         Outcome::Requeued(slots)
+    }
+
+    /// Adds `hours` to the time at which each attempt ended.
+    async fn move_attempts(&self, hours: i64) {
+        for statement in [
+            "update job set finished_at = finished_at + $1 * interval '1 hour' where status = 'SUCCEEDED'",
+            "update job_failure set failed_at = failed_at + $1 * interval '1 hour'",
+        ] {
+            sqlx::query(statement).bind(hours).execute(&self.db).await.unwrap();
+        }
     }
 }
 
