@@ -16,7 +16,10 @@ import threading
 import time
 from concurrent.futures import Future, wait
 from contextlib import suppress
+from functools import partial
 from typing import Any
+
+from ._call_in_thread import call_in_thread
 
 log = logging.getLogger("tailcar")
 
@@ -79,12 +82,10 @@ class _Waker:
         """
         with self._lock:
             if not self._lacks_boto3 and not _is_within(self._began_at, LASTS_S):
-                self._began_at, self._sending = time.time(), Future()
-                arguments = (self._sending, self._began_at, self.patience())
+                self._began_at = time.time()
                 try:
-                    threading.Thread(target=self._send, args=arguments, name="tailcar-wake", daemon=True).start()
+                    self._sending = call_in_thread(partial(self._send, self._began_at, self.patience()), "tailcar-wake")
                 except RuntimeError as error:
-                    self._sending.set_result(None)
                     self._fail(str(error))
             return self._sending if self.patience() and not self._sending.done() else None
 
@@ -122,7 +123,7 @@ class _Waker:
             self._client = boto3.Session().client("sqs", region_name=region and region[1], config=config)
         return self._client
 
-    def _send(self, sending: Future[None], began_at: float, patience: float) -> None:
+    def _send(self, began_at: float, patience: float) -> None:
         try:
             self.client().send_message(QueueUrl=self._url, MessageBody="wake")
         except ModuleNotFoundError as error:
@@ -136,7 +137,6 @@ class _Waker:
             # waited: the sandbox may have been frozen meanwhile, so the duration says nothing about SQS.
             if took >= SLOW_S and (took <= patience or not _is_lambda()):
                 self._last_slow_call = (time.time(), patience - took)
-            sending.set_result(None)
 
     def _fail(self, error: str, *, is_late: bool = False) -> None:
         with self._lock:

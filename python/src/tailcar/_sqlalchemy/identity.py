@@ -6,8 +6,7 @@ module connects through the engine, and asks the server.
 
 import asyncio
 import logging
-import threading
-from concurrent.futures import Future
+from concurrent.futures import wait
 from contextlib import closing, suppress
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet
@@ -15,6 +14,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from sqlalchemy import Dialect, Engine
 from sqlalchemy.util import greenlet_spawn
 
+from .._call_in_thread import call_in_thread
 from .._libpq import Link
 
 log = logging.getLogger("tailcar")
@@ -83,7 +83,6 @@ def _ask(engine: Engine) -> Identity:
 
     It does so in a new thread, which allows a timeout with any driver, and in which an async engine can run its own event loop.
     """
-    answer: Future[Identity] = Future()
 
     def read() -> Identity:
         # Use a temporary copy of the pool, since the engine's own pool would keep the connection open.
@@ -94,15 +93,7 @@ def _ask(engine: Engine) -> Identity:
         finally:
             pool.dispose()
 
-    def run() -> None:
-        try:
-            answer.set_result(asyncio.run(greenlet_spawn(read)) if engine.dialect.is_async else read())
-        except Exception as error:
-            answer.set_exception(error)
-
-    thread = threading.Thread(target=run, daemon=True)
-    thread.start()
-    thread.join(ASK_SECONDS)
-    if not answer.done():
+    answer = call_in_thread(lambda: asyncio.run(greenlet_spawn(read)) if engine.dialect.is_async else read(), "tailcar-identity")
+    if wait([answer], ASK_SECONDS).not_done:
         raise TimeoutError(f"the database {engine.url.database} on {engine.url.host} did not answer within {ASK_SECONDS} s")
     return answer.result()
