@@ -12,6 +12,7 @@ import atexit
 import logging
 import os
 import re
+import sys
 import threading
 import time
 from concurrent.futures import Future, wait
@@ -174,12 +175,21 @@ def _finish() -> None:
         waker.finish()
 
 
+def _gevent_may_patch_later() -> bool:
+    """Whether gevent is loaded but has not yet patched the module `ssl`, as with gunicorn's `--preload`.
+
+    If boto3 is imported before that patch, each of its calls afterwards fails with a `RecursionError`.
+    """
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and not monkey.is_module_patched("ssl")
+
+
 def _load_early() -> None:
     """Imports boto3 when Tailcar is imported, or the slow import could make the first wake-up message late.
 
     Errors are ignored here. They occur again at the first wake-up, which logs them.
     """
-    if waker := _current():
+    if (waker := _current()) and not _gevent_may_patch_later():
         with suppress(Exception):
             import boto3  # noqa: F401
 
