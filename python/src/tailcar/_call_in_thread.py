@@ -4,9 +4,9 @@ A thread that has used OpenSSL takes one of OpenSSL's global locks while it exit
 taken in the child, where a later TLS connection can hang for ever. A service that enqueues a job and then forks would run that risk
 without having started any thread itself.
 
-So a fork waits until each thread whose call has ended is gone from Linux's list of the process's threads. `Thread.join` would not
-do, because before Python 3.13 it returns before the thread has exited. A fork does not wait for a call that is still running, which
-may hang, and does not wait at all on other systems.
+So once a call has ended, the next fork waits until Linux no longer lists the call's thread. `Thread.join` is not enough, because up
+to Python 3.12 it returns while the thread is still exiting. A fork does not wait for a call that is still running, since that call
+may hang. On other systems than Linux, a fork never waits.
 """
 
 import os
@@ -29,7 +29,7 @@ _exiting: deque[int] = deque(maxlen=8)
 
 
 def call_in_thread(function: Callable[[], T], name: str) -> Future[T]:
-    """Returns the future result of `function`. The thread has that `name`, and does not keep the process from exiting."""
+    """Calls `function` in a new daemon thread with this `name`, and returns a future for its result or its exception."""
     future: Future[T] = Future()
     caller = threading.get_native_id()
 
@@ -38,7 +38,8 @@ def call_in_thread(function: Callable[[], T], name: str) -> Future[T]:
             hand_over = partial(future.set_result, function())
         except BaseException as error:
             hand_over = partial(future.set_exception, error)
-        # With gevent, this "thread" is only a coroutine in the caller's thread, so no thread will exit.
+        # Record this thread before handing over the result, because the caller may fork as soon as it has that. With gevent there
+        # is nothing to record: this "thread" is only a coroutine in the caller's thread.
         if threading.get_native_id() != caller:
             _exiting.append(threading.get_native_id())
         hand_over()
