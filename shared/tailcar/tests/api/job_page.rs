@@ -53,7 +53,7 @@ async fn no_response_outgrows_lambda_whatever_the_payload_and_the_json_has_all_o
         let list = get(&db, "/pipeline/jobs?state=queued").await.1;
         let copying = submit(&db, &[("action", "copy"), ("job_id", id.as_str())]).await;
 
-        assert!(page.contains("This is the beginning of") && list.contains(id.as_str()), "{name}");
+        assert!(page.contains("Truncated: the full payload") && list.contains(id.as_str()), "{name}");
         assert!(copying.contains(if name == "deep" { "<textarea" } else { "the same payload" }), "{name}");
         assert!(serde_json::from_str::<serde_json::Value>(&json).unwrap()["job"]["payload"] == job.payload);
         for body in [page, json, list, copying] {

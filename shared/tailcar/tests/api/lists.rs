@@ -65,7 +65,7 @@ async fn type_narrows_the_list_its_links_and_the_action_on_all_that_match(db: Pg
     assert_eq!(listed(&db, "job_type=fax", "job_type").await, ["fax"]);
     let (_, page) = get(&db, "/pipeline/jobs?state=queued&job_type=fax").await;
     assert!(page.contains("?state=dead&amp;job_type=fax"), "{page}");
-    let (_, buttons) = page.split_once("All that match").unwrap();
+    let (_, buttons) = page.split_once("All matching jobs").unwrap();
     assert!(buttons.contains(r#"name="job_type" value="fax""#), "{page}");
     let post =
         Request::post("/pipeline/actions").header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");

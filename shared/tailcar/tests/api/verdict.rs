@@ -205,7 +205,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
 async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     for (statement, is_named) in [(SENT, false), (RETRYING, true)] {
         assert_eq!(problems_after(&db, &[statement]).await, [""; 0]);
-        assert_eq!(get(&db, "/pipeline").await.1.contains("wait for another attempt"), is_named);
+        assert_eq!(get(&db, "/pipeline").await.1.contains("are waiting to retry"), is_named);
     }
 }
 

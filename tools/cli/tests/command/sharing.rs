@@ -228,7 +228,7 @@ async fn read_only_console_offers_no_action_and_refuses_all_but_reads(db: PgPool
         );
         assert!(
             !page.replace("<button>Filter", "").contains("<button")
-                && !page.contains("All that match")
+                && !page.contains("All matching jobs")
                 && !page.contains("to act on"),
             "{page}"
         );

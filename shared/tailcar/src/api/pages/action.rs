@@ -16,25 +16,24 @@ use crate::repair::operator::wire::{Action, Entry, Outcome, Report};
 /// Renders the page that an operator sees after pausing or resuming the destination `name`.
 pub fn of_destination(name: &str, report: &Report) -> Result<Markup, Problem> {
     if !report.with(Outcome::Missing).is_empty() {
-        return Err(Problem::not_found(format!("No pipeline has run the destination {name}.")));
+        return Err(Problem::not_found(format!("No pipeline has run destination {name}.")));
     }
     let (tone, title, until) = match report.done() {
         [] => ("info", format!("{name} was not paused"), None),
         [Entry::Pause { until, .. }, ..] => ("warn", format!("{name} is paused"), until.parse().ok()),
         _ => ("good", format!("{name} is resumed"), None),
     };
-    let note =
-        html! { @if let Some(until) = until { p { "It resumes by itself at " (absolute(until)) "." } } };
+    let note = html! { @if let Some(until) = until { p { "It will resume automatically at " (absolute(until)) "." } } };
     Ok(page(&title, &result(tone, &title, &note)))
 }
 
 fn effect(action: Action) -> &'static str {
     match action {
-        Action::Redrive => "A redriven job runs again, with all its attempts.",
+        Action::Redrive => "A redriven job runs again, with its attempts reset.",
         Action::Dismiss => "A dismissed job stays dead and fires no alarm.",
-        Action::Cancel => "A cancelled job does not start, and a running one commits nothing.",
+        Action::Cancel => "A cancelled job will not start. If it is already running, it will not commit.",
         Action::RunNow => {
-            "A job that is woken no longer waits for its time, but still for a pause or for its turn in a group."
+            "Each job becomes due immediately, but still waits for any pause to end and for its turn in a group."
         }
         Action::Inspect | Action::Pause | Action::Resume => "",
     }
@@ -52,7 +51,7 @@ pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
     };
     let notes = html! {
         @for note in notes { p.text { (note) } }
-        @if affected.len() >= JOBS_MAX { p { "That is the most for one action. Repeat it for the rest." } }
+        @if affected.len() >= JOBS_MAX { p { "This is the limit for one action. Repeat it for the remaining jobs." } }
     };
     let mut skipped = Vec::new();
     for (outcome, entries) in report.left_alone() {
@@ -64,15 +63,21 @@ pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
     let listing = listing(db, affected.iter().map(Entry::name).collect()).await;
     let body = html! {
         @if affected.is_empty() {
-            (result("info", &format!("No jobs {done}"), &html! { p { "The action would change none of the selected jobs." } (notes) }))
+            (result("info", &format!("No jobs {done}"), &html! { p { "The action would not change any selected job." } (notes) }))
         } @else if report.dry_run {
             h1 { (command) "?" }
             (confirmation(action, &command, &html! {
-                p { (effect(report.action)) " Nothing has happened yet. Only the jobs in the list below are affected." }
+                p { (effect(report.action)) " Nothing has happened yet. Only the jobs listed below will be affected." }
                 (notes)
                 @if report.action == Action::Redrive && affected.len() > 1 {
                     label.field {
-                        span { "Jobs a second " small { "to spare a service that has just come back; if empty, all at once. Resume a paused destination first." } }
+                        span {
+                            "Jobs per second "
+                            small {
+                                "to avoid overloading a service that has just recovered; leave empty for no limit. "
+                                "If the destination is paused, resume it first."
+                            }
+                        }
                         input type="number" name="rate_per_second" min="0.01" max="1000" step="any";
                     }
                 }

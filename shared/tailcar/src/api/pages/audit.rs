@@ -15,7 +15,7 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let actions = audit::actions(&db).await?;
     let body = html! {
         h1 { "Audit log" }
-        p.quiet { "The last 100 actions of operators, each with its first three jobs, and changes of a limit or of the retention." }
+        p.quiet { "The last 100 operator actions (each with its first three jobs) and changes to limits or retention." }
         @if actions.is_empty() { p.empty { "No actions yet." } }
         @else { (table(["When", "Action", "Result", "Who", "Reason"], actions.iter().map(row))) }
     };

@@ -14,7 +14,7 @@ pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Ma
     let causes = causes::causes(&db).await?;
     let Some(cause) = causes.iter().find(|cause| cause.cause == id) else {
         return Err(Problem::not_found(
-            "No dead job has this cause any more: somebody redrove or dismissed them.",
+            "No dead job has this cause any more: the jobs have been redriven or dismissed.",
         ));
     };
     let ids: Vec<_> = cause.job_ids.iter().map(String::as_str).collect();

@@ -41,7 +41,7 @@ pub async fn list(State(db): State<PgPool>, filter: EventFilter) -> Result<Marku
     });
     let body = html! {
         h1 { "Events" }
-        p.quiet { "The messages that this service has published to other services, newest first." }
+        p.quiet { "Messages that this service has published to other services, newest first." }
         form.row action=(address("/pipeline/events")) {
             input type="search" name="contains" value=(filter.contains) placeholder="Text or id" aria-label="Text or id";
             input name="destination" value=(filter.destination) placeholder="Queue" aria-label="Queue";

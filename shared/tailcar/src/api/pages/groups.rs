@@ -23,14 +23,16 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     });
     let body = html! {
         h1 { "Groups" }
-        @if listed.is_empty() { p.empty { "No job waits for its turn." } }
+        @if listed.is_empty() { p.empty { "No jobs are waiting for their turn." } }
         @else {
-            (keyed_table(["Group", "Destination", "Waiting", "Next job", "It waits for", "Held by"], rows))
-            p.quiet { "The groups that a dead job blocks, those that are paused, and the longest: up to " (LISTED_MAX) " of each." }
+            (keyed_table(["Group", "Destination", "Waiting", "Next job", "Waiting for", "Held by"], rows))
+            p.quiet { "Groups blocked by a dead job, paused groups, and the largest groups: up to " (LISTED_MAX) " of each." }
         }
         h2 { "Limits" }
-        @if limits.is_empty() { p.empty { "No destination has a limit. A Pipeline declares its own when it is deployed or started." } }
-        @else { (table(["Destination", "Jobs of a group", "Rate of a group", "Rate of the destination"], limits.iter().map(rules))) }
+        @if limits.is_empty() {
+            p.empty { "No destination has a limit. A pipeline declares its limits when it is deployed or started." }
+        }
+        @else { (table(["Destination", "Jobs per group", "Group rate limit", "Destination rate limit"], limits.iter().map(rules))) }
     };
     Ok(live("Groups", now, &body))
 }

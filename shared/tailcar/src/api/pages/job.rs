@@ -87,8 +87,8 @@ fn payload_and_rows(json: &str, rows: &Value) -> (Markup, String) {
     rows["job"]["payload"] = "…".into();
     let payload = html! {
         p.quiet {
-            "This is the beginning of " (number(payload.len() as u64)) " bytes. "
-            code { "tailcar show --json" } " prints them all."
+            "Truncated: the full payload is " (number(payload.len() as u64)) " bytes. "
+            code { "tailcar show --json" } " prints all of it."
         }
         pre { (shown) }
     };
@@ -125,7 +125,7 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
             }
             dt { "Attempts" } dd { (job.attempts) " of " (job.max_attempts) }
             @if let Some(dead) = rows["job"]["death"]["job_id"].as_str() {
-                dt { "Failure job of" } dd { (job_link(dead)) " (died of " (text(&rows["job"]["death"]["reason"])) ")" }
+                dt { "Failure job of" } dd { (job_link(dead)) " (died: " (text(&rows["job"]["death"]["reason"])) ")" }
             }
             @for (name, field) in [("Failure job", "failure_jobs"), ("Copy", "copies")] {
                 @for other in list(&rows[field]) {
@@ -158,7 +158,7 @@ struct Step<'a> {
 fn timeline(job: &ListedJob, rows: &Value, now: DateTime<Utc>) -> Markup {
     html! {
         @if list(&rows["actions"]).len() >= ACTIONS_MAX {
-            p.quiet { "Of the operators' actions and previews, only the last " (ACTIONS_MAX) " were read." }
+            p.quiet { "Only the last " (ACTIONS_MAX) " operator actions and previews were loaded." }
         }
         ol.timeline {
             @for step in history(job, rows).into_iter().chain([present(job, rows, now)]) {

@@ -107,7 +107,7 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
         let names =
             [("destination", &filter.destination), ("job_type", &filter.job_type), ("group", &filter.group)];
         let given = names.into_iter().filter_map(|(field, name)| Some((field, name.as_deref()?)));
-        ("All that match:", given.chain([("state", state.as_str())]).collect())
+        ("All matching jobs:", given.chain([("state", state.as_str())]).collect())
     };
     html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
 }
@@ -133,11 +133,11 @@ fn nothing_found(filter: &Filter, list: &JobList) -> Markup {
     html! {
         p.empty {
             "Found no " @if let Some(state) = filter.state { (state.as_str()) " " } "jobs"
-            @if let Some(name) = &filter.job_type { " of the type " (name) }
-            @if let Some(name) = &filter.group { " of the group " (name) }
+            @if let Some(name) = &filter.job_type { " of type " (name) }
+            @if let Some(name) = &filter.group { " in group " (name) }
             @if let Some(name) = &filter.destination { " in " (name) }
             @if let Some(text) = &filter.search { " whose key or id begins with " code { (text) } }
-            @if let Some(text) = &filter.contains { " with " code { (text) } }
+            @if let Some(text) = &filter.contains { " containing " code { (text) } }
             @if list.partial { " so far" }
             "."
         }
@@ -151,7 +151,7 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
     html! {
         @if let Some(before) = filter.before {
             p.quiet {
-                "This list has only jobs that finished before " (absolute(before)) ". "
+                "This list only shows jobs that finished before " (absolute(before)) ". "
                 a href=(address(&Filter { before: None, ..filter.clone() }.link())) { "Start from the newest" } "."
             }
         }
@@ -160,23 +160,25 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
         }
         p.row {
             @if list.more && filter.limit() < LIMIT_MAX { (button(longer, "Show more")) }
-            @else if list.more { span.quiet { "There are more. Search by key or id to find any job." } }
+            @else if list.more { span.quiet { "There are more jobs. Search by key or id to find any job." } }
             @if list.searched_back_to.is_some() {
                 (button(Filter { before: list.searched_back_to, ..filter.clone() }, "Search further back"))
             }
         }
         @if list.partial_backlog {
             p.quiet {
-                "Of a long backlog, only the beginning was examined: up to " (number(SCAN_MAX.into())) " jobs. "
-                @if filter.group.is_some() { "Those that wait for their turn are found in any backlog." }
-                @else { "A whole key or id finds any job." }
+                "Only the start of a long backlog was examined: up to " (number(SCAN_MAX.into())) " jobs. "
+                @if filter.group.is_some() { "Jobs waiting for their turn are found regardless of backlog size." }
+                @else { "Search by full key or id to find any job." }
             }
         } @else if list.partial && filter.search.is_some() {
-            p.quiet { "Only the first " (number(SCAN_MAX.into())) " matches of the search were examined. A whole key or id finds any job." }
+            p.quiet {
+                "Only the first " (number(SCAN_MAX.into())) " matches were examined. Search by full key or id to find any job."
+            }
         }
         @if filter.contains.is_some() && (list.partial || !list.more) {
             p.quiet {
-                "The beginning of a key or id finds any job. Keys, last errors and payloads of up to 2 kB were searched"
+                "Search by key or id prefix to find any job. Keys, last errors and payloads of up to 2 kB were searched"
                 @if list.partial || filter.before.is_some() { "." } @else { " in all jobs." }
             }
         }

@@ -50,7 +50,7 @@ pub async fn show(State(db): State<PgPool>, Query(choice): Query<Choice>) -> Res
         @else { (destinations::table(&pipeline, &charts)) }
         @if !pipeline.retrying.is_empty() { h2 #retrying { "Retrying and snoozed jobs" } (retrying(&pipeline)) }
         @if pipeline.destinations.iter().any(|each| each.retrying > 0 && is_capped(each.unfinished)) {
-            p.quiet { "In a large backlog, only the oldest jobs are examined for their errors." }
+            p.quiet { "In a large backlog, only the oldest jobs are examined for errors." }
         }
         h2 #dead { "Dead jobs" }
         (causes(&pipeline))
@@ -68,7 +68,9 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
                 p {
                     "No job is dead or stuck, no type is failing, and no destination is paused."
                     @if succeeded > 0 { " In the last " (RECENT.num_minutes()) " minutes, " (number(succeeded)) " succeeded." }
-                    @if pipeline.retrying.iter().any(|cause| !cause.is_snoozed) { " Some jobs " a href="#retrying" { "wait for another attempt" } "." }
+                    @if pipeline.retrying.iter().any(|cause| !cause.is_snoozed) {
+                        " Some jobs " a href="#retrying" { "are waiting to retry" } "."
+                    }
                 }
             } @else {
                 ul {
@@ -117,7 +119,7 @@ fn retrying(pipeline: &Pipeline) -> Markup {
     html! {
         (keyed_table(["Type", "Destination", "Jobs", "Next attempt", "Error"], rows))
         @if pipeline.retrying.len() > CAUSES_MAX {
-            p.quiet { "These are the " (CAUSES_MAX) " largest of " (pipeline.retrying.len()) " causes." }
+            p.quiet { "Showing the top " (CAUSES_MAX) " of " (pipeline.retrying.len()) " causes." }
         }
     }
 }
@@ -139,7 +141,7 @@ fn causes(pipeline: &Pipeline) -> Markup {
         @else { (keyed_table(["Reason", "Type", "Destination", "Jobs", "Latest", "Error"], rows)) }
         @if pipeline.causes.len() > CAUSES_MAX {
             p.quiet {
-                "These are the " (CAUSES_MAX) " largest of " (pipeline.causes.len()) " causes. "
+                "Showing the top " (CAUSES_MAX) " of " (pipeline.causes.len()) " causes. "
                 a href=(address("/pipeline/jobs?state=dead")) { "All dead jobs" }
             }
         }

@@ -17,10 +17,10 @@ pub struct Target {
 
 pub async fn pause(Query(Target { destination }): Query<Target>) -> Markup {
     let fields = html! {
-        p { "Running jobs finish, and no others start. Waiting jobs keep their attempts, but can still reach their maximum age." }
+        p { "Running jobs finish, but no new ones start. Waiting jobs use no attempts, but can still reach their maximum age." }
         input type="hidden" name="destination" value=(destination);
         label.field {
-            "Resume by itself after"
+            "Resume automatically after"
             select name="seconds" { @for (seconds, name) in DURATIONS { option value=(seconds) selected[seconds == 3_600] { (name) } } }
         }
     };

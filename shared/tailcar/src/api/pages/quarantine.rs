@@ -15,8 +15,8 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
         h1 { "Quarantine" }
         p.quiet {
             "Copies of the last 100 messages that reached a dead-letter queue and belong to no known job. "
-            "Each message stays hidden in that queue until it expires or you purge the queue, which loses no job. "
-            "A received message that fits into no payload is kept here too, under the id of its dead job."
+            "Each message stays hidden in that queue until it expires or you purge the queue, which does not lose any jobs. "
+            "An inbound message that cannot be stored as a payload is kept here too, under the id of its dead job."
         }
         @if messages.is_empty() { p.empty { "No quarantined messages." } }
         @for message in &messages {
@@ -30,7 +30,7 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
                     dt { "Last seen" } dd { (relative(message.last_seen_at, now)) }
                 }
                 @if let Some(body) = &message.body { pre { (body) } }
-                @if message.body_truncated { small { "The whole body is in the table quarantined_message." } }
+                @if message.body_truncated { small { "The full body is in the quarantined_message table." } }
             }
         }
     };

@@ -78,7 +78,7 @@ async function refresh() {
             document.dispatchEvent(new Event("refreshed"));
         }
     } catch (error) {
-        const message = `Refresh failed, so this page still shows ${updated.textContent}. ${error.message}`;
+        const message = `Refresh failed, so this page still shows data from ${updated.textContent}. ${error.message}`;
         // A screen reader announces each assignment.
         if (failure.textContent !== message) failure.textContent = message;
         failure.hidden = false;

@@ -52,7 +52,9 @@ pub async fn show(
     };
     let body = html! {
         (activity)
-        @if let Some(coverage) = coverage { p.quiet { "Counted " (relative(coverage.end, now)) ". The times are those of jobs that succeeded." } }
+        @if let Some(coverage) = coverage {
+            p.quiet { "Counts updated " (relative(coverage.end, now)) ". Wait and run times cover successful jobs only." }
+        }
         (schedules(&db, &types, now).await?)
         @if !types.is_empty() { h2 { "Settings" } (settings(&types)) }
     };
@@ -72,7 +74,7 @@ async fn of_one(
         div.row.spread { h1 { (name) } (period.links(&format!("{}&", type_link(name)))) }
         section.card aria-label="Charts" {
             small.row {
-                a href=(address(&list(None))) { "All its jobs" }
+                a href=(address(&list(None))) { "All jobs of this type" }
                 @for state in [JobState::Running, JobState::Retrying, JobState::Dead] {
                     a href=(address(&list(Some(state)))) { (state.as_str()) }
                 }
@@ -112,7 +114,7 @@ fn of_all(
     });
     html! {
         div.row.spread { h1 { "Job types" } (period.links("/pipeline/types?")) }
-        @if names.is_empty() { p.empty { "No job types yet. A Pipeline declares its own when it is deployed or started." } }
+        @if names.is_empty() { p.empty { "No job types yet. A pipeline declares them when it is deployed or started." } }
         @else { (keyed_table(["Type", "Waiting", "Longest wait", "Succeeded", "Failed attempts", "Mean wait", "Mean run time"], rows)) }
     }
 }
@@ -168,7 +170,7 @@ fn settings(types: &[Known]) -> Markup {
         let cells = [
             html! {
                 span.text { (known.job_type) }
-                @if !known.is_running { " " span.badge.quiet title="No code that runs now has declared it" { "not running" } }
+                @if !known.is_running { " " span.badge.quiet title="No running code declares this type" { "not running" } }
             },
             html! { (known.destination) },
             html! { (known.max_attempts) },

@@ -21,10 +21,10 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let body = html! {
         h1 { "Workers" }
         @if running.is_empty() {
-            p.empty { "No worker is running. Lambda functions and workers before 0.1.3 are not listed here." }
+            p.empty { "No workers are running. Lambda functions, and workers older than 0.1.3, are not listed here." }
         } @else { (table(&running, now)) }
         @if !gone.is_empty() { h2 { "Gone in the last week" } (table(&gone, now)) }
-        @if more { p.quiet { "These are the " (GONE_MAX) " that were seen last, and the last of each destination." } }
+        @if more { p.quiet { "Showing the " (GONE_MAX) " most recently seen, plus the last worker of each destination." } }
     };
     Ok(live("Workers", now, &body))
 }

@@ -27,7 +27,7 @@ pub fn editor(job_id: &str, payload: &str, error: Option<&str>) -> Markup {
         form.card method="post" action=(address("/pipeline/actions")) {
             input type="hidden" name="job_id" value=(job_id);
             label.field {
-                span { "Payload " small { "of the copy; the original keeps its own" } }
+                span { "Payload " small { "for the copy; the original is not changed" } }
                 textarea name="payload" rows="16" required spellcheck="false" { (payload) }
             }
             button.primary name="action" value="copy" { "Preview" }
