@@ -53,17 +53,17 @@ test-slow.python = python3 -m tools.stack.python test -m slow
 test test-slow test-guarantees test-own-schema: export RUST_TEST_THREADS ?= 4
 
 .PHONY: check
-check: check-quick ## Check format, lints, types, generated files, the manual and the templates
+check: check-quick ## Check formatting, lints, types, generated files, the manual and the templates
 	$(TOOL) prepare --check
 	$(E2E)/manual tests/e2e/template tests/e2e/crate/test_dependencies.py tests/e2e/stack/test_ci.py -m "not slow" -k "not test_reference"
 	python3 -m tools.stack.python types
 
 .PHONY: test
-test: ## Run the quick Rust tests, with their own PostgreSQL and AWS emulator (IN=python for the Python library's)
+test: ## Run the quick Rust tests, with their own PostgreSQL and AWS emulator (IN=python for the Python tests)
 	$(IN_LANGUAGE)
 
 .PHONY: test-slow
-test-slow: ## Run the Rust tests that are marked as slow (IN=python for the Python library's, which need Linux and npm)
+test-slow: ## Run the Rust tests marked as slow (IN=python for the Python tests, which need Linux and npm)
 	$(IN_LANGUAGE)
 
 .PHONY: faults
@@ -94,7 +94,7 @@ test-e2e: ## Run one folder of tests/e2e, such as deploy or pages (Linux; ONLY=f
 ##@ Use
 
 .PHONY: experiment
-experiment: ## Store requests and die before anybody is told: without the outbox, and with it
+experiment: ## Store requests, then crash before sending any message, with and without the outbox
 	$(TOOL) experiment
 
 .PHONY: deploy-local
@@ -115,17 +115,17 @@ try-config: ## Fetch each source of a configuration once and show what would be 
 	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin collector -- --try
 
 .PHONY: score
-score: ## Measure how well rules and model read a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
+score: ## Score the rules and model against a labelled file (DATA=file, CONFIG=…, PRICES="dollars per million tokens in and out")
 	TAILCAR_CONFIG="$(CONFIG)" cargo run --quiet --bin news-consumer -- --score "$(DATA)" $(PRICES)
 
 .PHONY: smoke
-smoke: ## Try a deployed stack with jobs that have no effect (STACK=name in your AWS account; without it, that of `make dev`)
+smoke: ## Smoke-test a deployed stack with no-op jobs (STACK=name in your AWS account; defaults to the `make dev` stack)
 	$(TOOL) smoke $(STACK)
 
 ##@ Develop
 
 .PHONY: check-quick
-check-quick: ## Check what needs no build: format, the lints of Python, and the manual's links and reference
+check-quick: ## Run the checks that need no build: formatting, Python lints, and the manual's links and reference
 	cargo fmt --all --check
 	rustfmt --check --edition 2024 tests/e2e/compat/*/src/main.rs tests/e2e/adoption/*.rs
 	$(TOOL) lint
@@ -142,7 +142,7 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 		$(TOOL) test -- --ignored real_day _of_real_
 
 .PHONY: compat-quick
-compat-quick: ## Run the part of `make compat` that builds no release and installs no tool (ONLY="words")
+compat-quick: ## Run the part of `make compat` that needs no release builds or tool installs (ONLY="words")
 	$(E2E)/compat -m "not slow" --only="$(ONLY)"
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.
@@ -151,7 +151,7 @@ FUZZ_SECONDS = $$(( $(or $(MINUTES),5) * 60 ))
 FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module $(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 
 .PHONY: fuzz
-fuzz: ## Fuzz a parser, guided by coverage, on stable Rust (PARSER=message|records|operator|collector|feed|bars, MINUTES=5)
+fuzz: ## Run coverage-guided fuzzing of a parser on stable Rust (PARSER=message|records|operator|collector|feed|bars, MINUTES=5)
 	mkdir -p target/fuzz/corpus/$(or $(PARSER),records)
 	SQLX_OFFLINE=true RUSTFLAGS="$(FUZZ_FLAGS)" cargo run --locked --manifest-path fuzz/Cargo.toml --target-dir target/fuzz \
 		--target $(FUZZ_TRIPLE) --bin $(or $(PARSER),records) -- target/fuzz/corpus/$(or $(PARSER),records) \
@@ -178,41 +178,41 @@ ALL_TESTS := compat chaos "faults POINTS_N=1" test-slow "test-slow IN=python" ex
 WEEKLY_TESTS := $(patsubst tests/e2e/%,"test-e2e ONLY=%",$(wildcard tests/e2e/weekly/test_*.py)) fuzz-short bench-build
 
 .PHONY: test-all
-test-all: ## Run all that does not fit into .ci/run, which takes hours (Linux; AT_ONCE=3)
+test-all: ## Run everything that does not fit in .ci/run; takes hours (Linux; AT_ONCE=3)
 	@python3 -m tools.stack.runner --keep-going $(ALL_TESTS)
 
 .PHONY: wheels
-wheels: ## Build the two wheels for Python into target/wheels
+wheels: ## Build the two Python wheels into target/wheels
 	python3 -m tools.stack.python wheels
 
 ##@ Measure and generate
 
 .PHONY: bench
-bench: ## Measure Tailcar beside other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, RATE=340, SNAPSHOT_MINUTES=5, ONLY="words"; Linux)
+bench: ## Benchmark Tailcar against other job queues, with fsync on (JOBS=10000, ROUNDS=3, HISTORY=10000000, RATE=340, SNAPSHOT_MINUTES=5, ONLY="words"; Linux)
 	python3 -m tools.bench $(ONLY)
 
 .PHONY: bench-build
-bench-build: ## Only compile that benchmark
+bench-build: ## Compile that benchmark without running it
 	cargo build --manifest-path tools/bench/Cargo.toml --target-dir target/bench --release --locked
 
 .PHONY: bench-python
-bench-python: ## Measure Python's worker beside Procrastinate and Celery, with fsync on (needs Linux and redis-server; JOBS=4000, ROUNDS=3, PROCESSES=4, ONLY=pattern, OPTIMISED=false)
+bench-python: ## Benchmark the Python worker against Procrastinate and Celery, with fsync on (needs Linux and redis-server; JOBS=4000, ROUNDS=3, PROCESSES=4, ONLY=pattern, OPTIMISED=false)
 	python3 -m tools.stack.python bench
 
 .PHONY: bench-market
-bench-market: ## Measure the market's functions late in a session and in a drop of all prices (SYMBOLS="80 800 8000"; Linux)
+bench-market: ## Benchmark the market pipeline's functions late in a session and in a market-wide drop (SYMBOLS="80 800 8000"; Linux)
 	python3 -m tools.bench.market $(SYMBOLS)
 
 .PHONY: bench-relay
-bench-relay: ## Measure the relay with the CPU that Lambda gives 128 and 256 MB (SNAPSHOT_MINUTES=60 for an hour beside a backup, ONLY=worker for a worker's sending, also with OPTIMISED=false; Linux)
+bench-relay: ## Benchmark the relay with the CPU that Lambda allocates at 128 and 256 MB (SNAPSHOT_MINUTES=60 for an hour-long backup, ONLY=worker for sending from a worker, optionally with OPTIMISED=false; Linux)
 	python3 -m tools.bench.relay
 
 .PHONY: bench-profiles
-bench-profiles: ## Measure the delay and count the calls of standard, on-demand and economy
+bench-profiles: ## Measure latency and count calls for the standard, on-demand and economy profiles
 	python3 -m tools.bench.profiles
 
 .PHONY: bench-cost
-bench-cost: ## Count a stack's calls, log bytes and metrics, and price them beside plain SQS and Lambda; then run slow jobs, hanging ones and 429s (Linux; ONLY="words" for some, such as hang or 429)
+bench-cost: ## Count a stack's calls, log bytes and metrics, and compare their cost with plain SQS and Lambda; then run slow jobs, hanging jobs and 429s (Linux; ONLY="words" for a subset, such as hang or 429)
 	python3 -m tools.bench.cost $(ONLY)
 
 .PHONY: bench-growth
@@ -224,7 +224,7 @@ measure-functions: ## Measure the size, start-up time and memory of each built f
 	$(TOOL) bootstraps $(or $(BUILT),.aws-sam/build)
 
 .PHONY: calendars
-calendars: ## Generate the built-in exchange calendars again, from the newest exchange_calendars
+calendars: ## Regenerate the built-in exchange calendars from the latest exchange_calendars
 	python3 -m venv .tailcar/calendars
 	.tailcar/calendars/bin/pip install --quiet --upgrade exchange_calendars
 	.tailcar/calendars/bin/python -m tools.stack.calendars

@@ -11,10 +11,10 @@ use tailcar::lambda::{aws, http};
 #[derive(Args, Default)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
 pub struct Account {
-    /// The AWS region, in place of AWS_REGION or the profile's.
+    /// The AWS region. Overrides AWS_REGION and the profile's region.
     #[arg(long, global = true, value_parser = NonEmptyStringValueParser::new())]
     region: Option<String>,
-    /// The AWS profile, in place of AWS_PROFILE and of credentials in the environment.
+    /// The AWS profile. Overrides AWS_PROFILE and any credentials in the environment.
     #[arg(long, global = true, value_parser = NonEmptyStringValueParser::new())]
     profile: Option<String>,
 }

@@ -23,31 +23,31 @@ use crate::{Error, job_types, jobs, table};
 pub enum Action {
     /// Run dead jobs again.
     Redrive(DeadJobs),
-    /// Accept dead jobs as dead.
+    /// Acknowledge dead jobs without running them again.
     Dismiss(DeadJobs),
-    /// Keep jobs from running: waiting ones, or any that you name.
+    /// Cancel waiting jobs by filter, or any job by id or key.
     Cancel(WaitingJobs),
-    /// Run waiting jobs now. Scheduled ones only if you name them or their state.
+    /// Run waiting jobs now. Scheduled jobs are included only if selected by id, key or --state.
     ///
-    /// A job still waits for the end of a pause, and for its turn in a group. `tailcar show` says what it waits for.
+    /// Jobs still wait for a pause to end, and for their turn in a group. Use `tailcar show` to see why a job is waiting.
     RunNow(WaitingJobs),
-    /// Delete finished jobs for good, with their payloads, events and failures. That frees their keys.
+    /// Permanently delete finished jobs, with their payloads, events and failures. This frees their keys.
     ///
-    /// Needs the login of the outbox's owner, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
+    /// Requires the outbox owner's credentials, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
     Delete(Deletion),
     /// Enqueue a job again under a new key, optionally with a corrected payload.
     ///
-    /// Needs the login of the outbox's owner, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
+    /// Requires the outbox owner's credentials, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
     Copy(Copying),
-    /// Start no job of a destination for a time. Running ones finish.
+    /// Temporarily stop a destination from starting jobs. Running jobs are allowed to finish.
     Pause {
         #[command(flatten)]
         lane: Lane,
-        /// When it resumes by itself, such as 90, 2h or 1d; at most 7 days.
+        /// How long until it resumes automatically, such as 90, 2h or 1d; at most 7 days.
         #[arg(long, default_value_t = 60, value_parser = minutes)]
         minutes: u32,
     },
-    /// End the pause of a destination.
+    /// Resume a paused destination.
     Resume(Lane),
 }
 
@@ -77,15 +77,15 @@ impl Action {
 #[derive(Args)]
 #[command(group = ArgGroup::new("filter").multiple(true))]
 pub struct DeadJobs {
-    /// One cause from `tailcar dead`, or the ids or keys of jobs. Or give a filter, such as --destination.
+    /// Job ids or keys, or one cause from `tailcar dead`. Alternatively, use a filter such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
-    /// The jobs that died for this reason, such as EXPIRED.
+    /// Select jobs that died for this reason, such as EXPIRED.
     #[arg(long, group = "filter")]
     reason: Option<String>,
     #[command(flatten)]
     scope: Scope,
-    /// Only for redrive: how many jobs a second, from 0.01 to 1000.
+    /// Jobs per second, from 0.01 to 1000 (redrive only).
     #[arg(long, value_parser = rate)]
     rate: Option<f64>,
     #[command(flatten)]
@@ -142,10 +142,10 @@ fn looks_like_cause(name: &str) -> bool {
 #[derive(Args)]
 #[command(group = ArgGroup::new("filter").multiple(true))]
 pub struct WaitingJobs {
-    /// The ids or keys of jobs. Or give a filter, such as --destination.
+    /// Job ids or keys. Alternatively, use a filter such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
-    /// The jobs in this state. Cancelling needs it, unless you name the jobs.
+    /// Select jobs in this state. Required when cancelling by filter.
     #[arg(long, group = "filter", value_parser = ["scheduled", "queued", "retrying"])]
     state: Option<String>,
     #[command(flatten)]
@@ -170,13 +170,13 @@ impl WaitingJobs {
 
 #[derive(Args)]
 struct Scope {
-    /// The jobs of this destination.
+    /// Select jobs in this destination.
     #[arg(long, group = "filter")]
     destination: Option<String>,
-    /// The jobs of this type.
+    /// Select jobs of this type.
     #[arg(long = "type", group = "filter")]
     job_type: Option<String>,
-    /// The jobs of this group.
+    /// Select jobs in this group.
     #[arg(long, group = "filter", value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
 }
@@ -207,9 +207,9 @@ fn minutes(text: &str) -> Result<u32, &'static str> {
 
 #[derive(Args)]
 pub struct Lane {
-    /// Its name in `tailcar status`.
+    /// The destination's name, as shown by `tailcar status`.
     destination: String,
-    /// The reason, for the record.
+    /// The reason, for the audit log.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     why: String,
 }
@@ -236,7 +236,7 @@ impl Lane {
             [Entry::Pause { until, .. }, ..] => {
                 format!("{destination} is paused until {}", table::cell("until", &until.as_str().into()))
             }
-            _ => format!("{destination} is resumed"),
+            _ => format!("{destination} has been resumed"),
         })?;
         Ok(true)
     }

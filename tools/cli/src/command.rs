@@ -24,14 +24,14 @@ use crate::{Error, database_url, events, smoke, spellings, status, table};
 const HANDLERS_ACCOUNT: &str =
     "handlers would not see --region and --profile: set AWS_REGION and AWS_PROFILE instead";
 
-/// Installs a Tailcar outbox, shows what it is doing, and acts on its jobs.
+/// Install, inspect and manage a Tailcar outbox and its jobs.
 ///
-/// Prints tables on a terminal and JSON elsewhere. Works on a deployed stack, with your AWS credentials, or directly on
-/// a database. Without a flag it takes the outbox in DATABASE_URL if `tailcar migrate` installed that, and otherwise
-/// the stack named tailcar. A DATABASE_URL that cannot be read is an error.
+/// Prints tables on a terminal and JSON otherwise. Connects to a deployed stack with your AWS credentials, or directly to
+/// a database. By default, uses the outbox at DATABASE_URL if `tailcar migrate` installed it, and otherwise the stack
+/// named tailcar. Fails if DATABASE_URL is set but the database cannot be read.
 ///
-/// Exits with 1 if it finds dead jobs, a destination that is paused or blocked, or jobs that it cannot change. For
-/// other problems, use `status --check`. Exits with 2 if it failed.
+/// Exits with 1 if it finds dead jobs, a paused or blocked destination, or jobs that it cannot change. To detect
+/// other problems, use `status --check`. Exits with 2 if the command fails.
 #[derive(Parser)]
 #[command(name = "tailcar", version)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
@@ -41,13 +41,13 @@ struct Arguments {
     stack: Option<String>,
     #[command(flatten)]
     account: Account,
-    /// Use the database in DATABASE_URL or of DATABASE_IAM_USER, never a stack.
+    /// Connect directly to the database, using DATABASE_URL or DATABASE_IAM_USER, instead of a stack.
     #[arg(long, global = true)]
     database: bool,
-    /// Print JSON in place of tables, also on a terminal.
+    /// Print JSON instead of tables, even on a terminal.
     #[arg(long, global = true)]
     json: bool,
-    /// Print tables in place of JSON, also into a pipe or a file.
+    /// Print tables instead of JSON, even when output is piped or redirected.
     #[arg(long, global = true, conflicts_with = "json")]
     table: bool,
     #[command(subcommand)]
@@ -57,63 +57,63 @@ struct Arguments {
 #[derive(Subcommand)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
 enum Command {
-    #[command(about = "Install or upgrade the outbox in the database of DATABASE_URL")]
+    #[command(about = "Install or upgrade the outbox in the database at DATABASE_URL")]
     Migrate {
-        /// Only print the SQL, for Flyway, Alembic, Prisma or Django. Needs no database.
+        /// Print the SQL without running it, for Flyway, Alembic, Prisma or Django. No database is needed.
         #[arg(long)]
         print: bool,
     },
-    /// Run a Python pipeline on the database of DATABASE_URL, for development, until you press Ctrl-C.
+    /// Run a Python pipeline for development against DATABASE_URL, until you press Ctrl-C.
     ///
-    /// Its console is at http://127.0.0.1:4781/, or on TAILCAR_PORT. RUST_LOG=warn leaves only problems in its log.
+    /// Serves the console at http://127.0.0.1:4781/, or on TAILCAR_PORT. Set RUST_LOG=warn to log only problems.
     Run {
-        /// Its module, such as shop.jobs. Add :NAME unless it is called pipeline there.
+        /// The pipeline's module, such as shop.jobs. Add :NAME if its variable is not called pipeline.
         pipeline: App,
     },
-    /// Run a Python pipeline on the database of DATABASE_URL, for production, until SIGTERM or Ctrl-C.
+    /// Run a Python pipeline in production against DATABASE_URL, until SIGTERM or Ctrl-C.
     #[cfg(unix)]
     Worker(crate::worker::Options),
     /// For `sam build`: write the code of a Python pipeline's relay and other functions.
     #[command(hide = true)]
     Bundle { pipeline: App, folder: PathBuf },
-    /// Write template.yaml and samconfig.toml for the pipeline in this folder, or update the template.
+    /// Write template.yaml and samconfig.toml for the pipeline in the current directory, or update the template.
     Init(Init),
-    /// Send jobs without effects through each destination of a stack.
+    /// Send no-op test jobs through each destination of a stack.
     Smoke,
-    /// Print a DATABASE_URL for a stack's database with IAM logins. It opens connections for 15 minutes.
+    /// Print a DATABASE_URL for a stack's database with IAM authentication. Valid for new connections for 15 minutes.
     DatabaseUrl,
     #[command(flatten)]
     Operate(Operation),
-    /// Print the script with which a shell completes this command.
+    /// Print a shell completion script.
     Completions { shell: Shell },
 }
 
 #[derive(Subcommand)]
 enum Operation {
-    /// Show what waits, and what is in trouble.
+    /// Show each destination's backlog and any problems.
     Status {
-        /// Exit with 1 on any problem of at least this severity, for a monitor.
+        /// Exit with 1 on any problem of at least this severity, for monitoring.
         #[arg(long, value_name = "SEVERITY", num_args = 0..=1, default_missing_value = "warning")]
         check: Option<status::Severity>,
     },
     /// List the workers, with their versions, destinations and running jobs.
     Workers,
-    /// List dead jobs by cause.
+    /// List dead jobs, grouped by cause.
     Dead,
     /// List or search jobs.
     Jobs(Search),
-    /// List or search the events that were published to other services.
+    /// List or search events published to other services.
     Events(events::Search),
     /// Show a job and its failed attempts, or an event.
     Show {
-        /// Its id, the start of that, or its key. An event needs its whole id.
+        /// The job's id, id prefix or key. For an event, the full id.
         job: String,
     },
-    /// List messages in dead-letter queues that belong to no job.
+    /// List messages in dead-letter queues that match no job.
     Quarantine,
     #[command(flatten)]
     Act(Action),
-    /// List what people did with jobs and destinations.
+    /// Show the audit log of actions on jobs and destinations.
     Audit,
     /// Serve the console until you press Ctrl-C.
     Open(Open),

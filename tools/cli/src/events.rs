@@ -15,16 +15,16 @@ const LISTED: usize = 50;
 
 #[derive(Args)]
 pub struct Search {
-    /// The beginning of an event's id, or the whole id that its publisher gave it.
+    /// An event id prefix, or the full id assigned by the publisher.
     #[arg(value_name = "ID", conflicts_with = "contains", value_parser = NonEmptyStringValueParser::new())]
     id: Option<String>,
-    /// Only the events for this queue.
+    /// Only events for this queue.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     destination: Option<String>,
-    /// Any part of a body, an attribute, a publisher's id or an ordering key.
+    /// Search for this text in bodies, attributes, publisher-assigned ids and ordering keys.
     #[arg(long, allow_negative_numbers = true, value_parser = NonEmptyStringValueParser::new())]
     contains: Option<String>,
-    /// List every match, and not only the newest 50.
+    /// List every match, not just the newest 50.
     #[arg(long)]
     all: bool,
 }

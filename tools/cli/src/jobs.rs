@@ -32,30 +32,30 @@ const UNFINISHED: [JobState; 4] =
 
 #[derive(Args, Clone, Default)]
 pub struct Search {
-    /// The start of a key, or at least eight characters of an id.
+    /// A key prefix, or an id prefix of at least eight characters.
     search: Option<String>,
-    /// Any part of a key, a last error or a payload. Without --all, it examines 20,000 finished jobs, and payloads of up to 2 kB.
+    /// Search for this text in keys, last errors and payloads. Without --all, covers 20,000 finished jobs and payloads up to 2 kB.
     #[arg(long, conflicts_with = "search", allow_negative_numbers = true)]
     contains: Option<String>,
     /// Only jobs in this state.
     #[arg(long, value_parser = PossibleValuesParser::new(JobState::ALL.map(JobState::as_str)))]
     state: Option<String>,
-    /// Only jobs of this destination.
+    /// Only jobs in this destination.
     #[arg(long)]
     destination: Option<String>,
     /// Only jobs of this type.
     #[arg(long = "type")]
     job_type: Option<String>,
-    /// Only jobs of this group.
+    /// Only jobs in this group.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
-    /// Only jobs that finished before this time or date. A search names the time from which to go on.
+    /// Only jobs that finished before this time or date. A partial search prints the time to continue from.
     #[arg(long, value_name = "TIME", conflicts_with = "search")]
     before: Option<String>,
-    /// Go on through all finished jobs, and list every match. With --contains, examine every job and every payload.
+    /// Search all finished jobs and list every match. With --contains, search every job and every payload.
     #[arg(long, conflicts_with_all = ["search", "limit"])]
     all: bool,
-    /// The most jobs to list.
+    /// The maximum number of jobs to list.
     #[arg(long)]
     limit: Option<u32>,
 }

@@ -41,13 +41,13 @@ const FORWARDED: [header::HeaderName; 6] = [
 #[derive(Args)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
 pub struct Open {
-    /// The port on 127.0.0.1. The alarms' links lead to the default.
+    /// The port to listen on at 127.0.0.1. Links in alarms use the default port.
     #[arg(long, default_value_t = 4780)]
     port: u16,
-    /// Serve there instead, such as at 0.0.0.0:4780. Beyond loopback it needs a key in TAILCAR_CONSOLE_KEY.
+    /// Listen on this address instead, such as 0.0.0.0:4780. A non-loopback address requires a key in TAILCAR_CONSOLE_KEY.
     #[arg(long, value_name = "ADDRESS:PORT", conflicts_with = "port")]
     listen: Option<SocketAddr>,
-    /// Refuse all actions, and show no buttons for them.
+    /// Reject all actions and hide their buttons.
     #[arg(long)]
     read_only: bool,
 }

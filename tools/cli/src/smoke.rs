@@ -50,7 +50,7 @@ pub async fn run(stack: &Stack) -> Result<bool, Error> {
             }
             Some(_) => {
                 eprintln!(
-                    "For the log of {destination}-consumer, run `sam logs` with the name {}ConsumerFunction",
+                    "To see the {destination}-consumer log, run `sam logs` with the name {}ConsumerFunction",
                     logical(destination)
                 );
                 format!("not finished; check the log of {destination}-consumer")

@@ -34,7 +34,7 @@ DEVELOPMENT_WORKER = "tailcar development worker"
 
 class Command(BaseCommand):
     help = (
-        "Runs a command of `tailcar` on Django's database, such as worker, status or dead. `help` lists them. "
+        "Runs a `tailcar` command, such as worker, status or dead, against Django's database. `help` lists them. "
         "`worker` runs all tasks unless you name a pipeline's module, and also takes --reload and --no-preload."
     )
     requires_system_checks = ()
@@ -136,12 +136,12 @@ class Command(BaseCommand):
 
 
 def _worker_flags() -> ArgumentParser:
-    about = "Through manage.py the worker has Django's login, and PIPELINE is optional."
+    about = "When run through manage.py, the worker uses Django's database credentials, and PIPELINE is optional."
     flags = ArgumentParser(usage=SUPPRESS, description=about, add_help=False, allow_abbrev=False)
-    flags.add_argument("--reload", action="store_true", help="Restart at each edit, for development")
+    flags.add_argument("--reload", action="store_true", help="Restart when the code changes, for development")
     flags.add_argument("--reloaded", action="store_true", help=SUPPRESS)
     flags.add_argument("--preload", action="store_true", default=None, help=SUPPRESS)
-    flags.add_argument("--no-preload", action="store_false", dest="preload", help="Import the service in each process")
+    flags.add_argument("--no-preload", action="store_false", dest="preload", help="Import the application in each process")
     return flags
 
 

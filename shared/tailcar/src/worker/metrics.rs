@@ -120,39 +120,39 @@ impl Display for Outbox {
         let mut each = |metric, help, read: fn(&Self, &str) -> u64| {
             gauge(f, metric, help, names.iter().map(|name| (*name, read(self, name))))
         };
-        each("tailcar_dead_jobs", "Jobs that wait for a person, up to 2000.", |outbox, name| {
+        each("tailcar_dead_jobs", "Dead jobs needing action, capped at 2000.", |outbox, name| {
             outbox.gauges.dead_jobs(name)
         })?;
         each(
             "tailcar_unfinished_jobs",
-            "Jobs that are due and not finished, up to 2000.",
+            "Jobs that are due and unfinished, capped at 2000.",
             |outbox, name| outbox.gauges.unfinished_jobs(name),
         )?;
         each(
             "tailcar_oldest_job_age_seconds",
-            "For how long the oldest of them has been due.",
+            "How long the oldest unfinished job has been due.",
             |outbox, name| outbox.gauges.oldest(name).as_secs(),
         )?;
         each(
             "tailcar_failing",
-            "Whether most attempts fail or jobs stay unrunnable, if only of one job type, or the handlers cannot start.",
+            "Whether most attempts fail or jobs stay unrunnable (even for just one job type), or the handlers cannot start.",
             |outbox, name| outbox.gauges.failing.contains(name).into(),
         )?;
         each(
             "tailcar_backlog_jobs",
-            "Jobs that are due and not finished; above 2000, as last measured.",
+            "Jobs that are due and unfinished. Above 2000, this is the last measured value.",
             Self::backlog_jobs,
         )?;
         each("tailcar_ready_jobs", "Jobs that could start now if a slot were free.", Self::ready_jobs)?;
         each(
             "tailcar_longest_wait_seconds",
-            "For how long the oldest job has been due that is neither running, snoozed nor held back by a limit. \
-             A received message counts even behind a limit.",
+            "How long the oldest job has been due, excluding jobs that are running, snoozed or held back by a limit. \
+             Received messages count even when held back by a limit.",
             Self::longest_wait_seconds,
         )?;
         each(
             "tailcar_queue_latency_seconds",
-            "For how long the oldest job has been due that could start now, or a received message has waited.",
+            "The longest wait among received messages and jobs that could start now, counted for a job from when it was due.",
             Self::queue_latency_seconds,
         )
     }
@@ -166,7 +166,7 @@ impl Metrics {
                 f,
                 METRIC,
                 "gauge",
-                "Whether this worker polls the queue, and its messages are being stored.",
+                "Whether this worker is polling the queue and its messages are being stored.",
             )?;
         }
         // A message that the database rejects comes back only after a while, perhaps to another worker, and the polls in between
@@ -189,7 +189,7 @@ impl Metrics {
                 activity.attempts.iter().map(move |(name, attempts)| (labels(name), attempts))
             })
         };
-        header(f, OUTCOMES, "counter", "Attempts of this worker, by job type and by how they ended.")?;
+        header(f, OUTCOMES, "counter", "Attempts run by this worker, by job type and outcome.")?;
         for (labels, attempts) in types() {
             for outcome in Outcome::LABELS {
                 writeln!(
@@ -199,7 +199,7 @@ impl Metrics {
                 )?;
             }
         }
-        header(f, RUN_TIMES, "histogram", "How long the handlers of this worker ran.")?;
+        header(f, RUN_TIMES, "histogram", "Run time of this worker's handlers.")?;
         for (labels, attempts) in types() {
             for (bound, count) in BUCKETS.iter().zip(attempts.within) {
                 let bound = bound.to_string().replace("inf", "+Inf");
@@ -218,16 +218,16 @@ impl Display for Metrics {
         header(f, "tailcar_worker_up", "gauge", "Whether this worker is healthy and could read the outbox.")?;
         writeln!(f, "tailcar_worker_up {}", u8::from(is_up))?;
         let running = self.activities.iter().map(|(name, activity)| (*name, activity.running));
-        gauge(f, "tailcar_worker_running_jobs", "Jobs that this worker runs now.", running)?;
+        gauge(f, "tailcar_worker_running_jobs", "Jobs currently running on this worker.", running)?;
         let stuck = |activity: &Activity| activity.full_since.map_or(0, |since| since.elapsed().as_secs());
         let stuck = self.activities.iter().map(|(name, activity)| (*name, stuck(activity)));
         gauge(
             f,
             "tailcar_worker_stuck_seconds",
-            "For how long it has been full, and no job has ended.",
+            "How long this worker has been at capacity without any job finishing.",
             stuck,
         )?;
-        header(f, "tailcar_worker_attempts_total", "counter", "Attempts of this worker, by how they ended.")?;
+        header(f, "tailcar_worker_attempts_total", "counter", "Attempts run by this worker, by outcome.")?;
         for (name, activity) in &self.activities {
             for end in Outcome::LABELS {
                 let count: u64 = activity.attempts.values().map(|attempts| attempts.with_outcome(end)).sum();

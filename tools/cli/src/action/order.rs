@@ -26,20 +26,20 @@ const PACED_SECONDS: f64 = 10.0;
 pub struct Consent {
     #[command(flatten)]
     confirmation: Confirmation,
-    /// Go on after the first 1,000 jobs, until none is left that matches now. You can interrupt it and run it again.
+    /// Continue past the first 1,000 jobs, through all jobs that currently match. Safe to interrupt and rerun.
     #[arg(long)]
     all: bool,
 }
 
 #[derive(Args)]
 pub struct Confirmation {
-    /// The reason, for the record.
+    /// The reason, for the audit log.
     #[arg(long, required_unless_present = "dry_run", value_parser = NonEmptyStringValueParser::new())]
     pub why: Option<String>,
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(long)]
     pub yes: bool,
-    /// Only print the preview.
+    /// Print the preview without applying it.
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -56,7 +56,7 @@ impl Confirmation {
                     .into(),
             );
         }
-        eprint!("{preview}\nGo ahead? [y/N] ");
+        eprint!("{preview}\nContinue? [y/N] ");
         let mut answer = String::new();
         stdin().read_line(&mut answer)?;
         Ok(matches!(answer.trim(), "y" | "yes"))
@@ -90,7 +90,7 @@ impl Order {
             return Ok(false);
         }
         self.warn_of_pause(target, &preview).await;
-        let more = if goes_on { "\nand the same for all further jobs that match" } else { "" };
+        let more = if goes_on { "\nand likewise for all remaining matching jobs" } else { "" };
         let shown = table::preview(&preview) + more;
         if self.consent.confirmation.dry_run {
             format.print(&preview, |_| shown.clone())?;
@@ -110,7 +110,7 @@ impl Order {
         let over_limit = preview.with(Outcome::OverLimit).len();
         if over_limit > 0 {
             eprintln!(
-                "{over_limit} are still dead, because earlier events of their keys came first: run this again"
+                "{over_limit} are still dead, because earlier events of their keys came first: run this command again"
             );
         } else {
             self.warn_of_limit(&preview);

@@ -36,9 +36,9 @@ impl Deletion {
 
 #[derive(Args)]
 pub struct Copying {
-    /// Its id, the start of that, or its key.
+    /// The job's id, id prefix or key.
     job: String,
-    /// The copy's whole payload, as a JSON object. Without it, that of the original.
+    /// The copy's full payload, as a JSON object. Defaults to the original's payload.
     #[arg(long, value_name = "JSON")]
     payload: Option<String>,
     #[command(flatten)]

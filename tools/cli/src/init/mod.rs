@@ -43,22 +43,22 @@ const CONCURRENCY: usize = 4;
 
 #[derive(Args)]
 pub struct Init {
-    /// The module of a Python pipeline, such as shop.jobs. Add :NAME unless it is called pipeline there.
+    /// The module of a Python pipeline, such as shop.jobs. Add :NAME if its variable is not called pipeline.
     #[arg(conflicts_with = "bin")]
     pipeline: Option<App>,
-    /// The binary whose main runs the Pipeline, if the package has several. It is built, and run up to that line.
+    /// The binary whose main runs the Pipeline, if the package has several. It is built and run up to that call.
     #[arg(long)]
     bin: Option<String>,
-    /// The file to write. samconfig.toml goes beside it.
+    /// The file to write. samconfig.toml is written to the same directory.
     #[arg(long, default_value = TEMPLATE)]
     template: PathBuf,
-    /// Overwrite edits outside the template's marked places, or a template that tailcar did not write.
+    /// Overwrite edits outside the template's editable sections, or a template that tailcar did not write.
     #[arg(long)]
     force: bool,
     /// Write nothing, and exit with 1 if the template is out of date.
     #[arg(long)]
     check: bool,
-    /// Print the template of this description, in the form of a template's last lines.
+    /// Print the template for this description, given in the format of a template's last lines.
     #[arg(long, hide = true)]
     print: Option<String>,
 }

@@ -18,11 +18,11 @@ const DEPLOY: &str = "sam deploy --no-confirm-changeset --parameter-overrides";
 /// connects to it during the build.
 const URL_VARIABLE: &str = "PRODUCTION_DATABASE_URL";
 const IN_VPC: &str = "
-Unless it is open to the whole internet, a database on RDS also needs its VPC (see \"The network\" in docs/deploy/database.md):
+For an RDS database that is not open to the whole internet, also pass its VPC (see \"The network\" in docs/deploy/database.md):
 
     VpcId=vpc-… SubnetIds=subnet-…,subnet-… DatabaseSecurityGroupId=sg-… VpcEndpoints=…
 
-VpcEndpoints is none if the subnets have a NAT gateway, and otherwise their route tables, as in rtb-…,rtb-….
+Set VpcEndpoints to none if the subnets have a NAT gateway, or else to their route tables, as in rtb-…,rtb-….
 ";
 const FIRST_BUILD: &str =
     "The first build takes 13 minutes or more on two slow cores, and shows no progress.";
@@ -82,7 +82,7 @@ impl NextSteps {
             (direct.unwrap_or_default(), if host.as_deref().is_none_or(is_rds) { IN_VPC } else { "" });
         let aurora = if stack.len() > AURORA_STACK_NAME_MAX {
             format!(
-                ". For that, first shorten stack_name in samconfig.toml\n\
+                ". To do so, first shorten stack_name in samconfig.toml\n\
                  to {AURORA_STACK_NAME_MAX} characters, and run `tailcar init` again."
             )
         } else {
@@ -90,16 +90,16 @@ impl NextSteps {
         };
         writeln!(
             f,
-            "on your database, which Lambda must be able to reach. Export its URL as {URL_VARIABLE}:
+            "against your own database, which must be reachable from Lambda. Export its URL as {URL_VARIABLE}:
 
     aws secretsmanager create-secret --name {stack}-database || true
     SECRET=$(printenv {URL_VARIABLE} | aws secretsmanager put-secret-value --secret-id {stack}-database --secret-string file:///dev/stdin --query ARN --output text)
     {DEPLOY} DatabaseSecretArn=\"$SECRET\" DatabaseName={existing}{direct}{others}
 {network}
-Or deploy on a new Aurora cluster, which costs money even when idle and outlives the stack{aurora}
+Or deploy with a new Aurora cluster, which costs money even when idle and outlives the stack{aurora}
 
-Add AlarmEmail=you@example.com to get the alarms by email. If the first deploy fails, its reason says what to correct;
-you can then repeat these commands."
+Add AlarmEmail=you@example.com to receive alarms by email. If the first deploy fails, fix the problem given in the
+failure reason, then rerun these commands."
         )
     }
 
@@ -108,14 +108,14 @@ you can then repeat these commands."
         let (serial, concurrent) = (self.concurrency, self.concurrency * BATCH_SIZE);
         let (rate, per_invocation, with_django) = if self.is_python {
             let rate = format!(
-                "{serial} jobs a second. With pipeline.batch_concurrency(…, {BATCH_SIZE}) it finishes {concurrent}, if the handlers are
-thread-safe. Transactions and jobs with one attempt still run one at a time in an invocation"
+                "{serial} jobs per second. With pipeline.batch_concurrency(…, {BATCH_SIZE}) it finishes {concurrent}, if the
+handlers are thread-safe. Transactional and single-attempt jobs still run one at a time within an invocation"
             );
             (rate, 1, ", or twice as many with Django")
         } else {
             let rate = format!(
-                "{serial} transactions or jobs with one attempt a second, since those run one at a time in an
-invocation, and {concurrent} other jobs"
+                "{serial} transactional or single-attempt jobs per second (these run one at a time within an
+invocation), and {concurrent} other jobs"
             );
             (rate, 4, "")
         };
@@ -126,7 +126,7 @@ invocation, and {concurrent} other jobs"
 By default each destination runs in up to {serial} concurrent invocations. If each job takes a second, a destination
 finishes about {rate}.
 The consumers then use up to {now} database connections in total{with_django}.
-MaximumConcurrency={HIGHER_CONCURRENCY} raises the rate in proportion, and those connections to {higher}.
+MaximumConcurrency={HIGHER_CONCURRENCY} raises throughput proportionally, and the number of connections to {higher}.
 
 {LONG_WORK}
 "
@@ -261,9 +261,13 @@ mod tests {
             (
                 None,
                 Some(4),
-                ["about 4 transactions", "and 40 other", "up to 32 database", "connections to 80."],
+                ["about 4 transactional", "and 40 other", "up to 32 database", "connections to 80."],
             ),
-            (None, None, ["about 2 transactions", "and 20 other", "up to 16 database", "connections to 80."]),
+            (
+                None,
+                None,
+                ["about 2 transactional", "and 20 other", "up to 16 database", "connections to 80."],
+            ),
             (
                 Some(python),
                 Some(4),

@@ -20,7 +20,7 @@ pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
         shown if shown < wanted => format!("{jobs}\nand {} more\n\n", wanted - shown),
         _ => format!("{jobs}\n\n"),
     };
-    format!("{jobs}This would be the result:\n{outcomes}")
+    format!("{jobs}Expected result:\n{outcomes}")
 }
 
 /// Says how many jobs were changed, and lists those that were left unchanged.
@@ -59,7 +59,7 @@ mod tests {
     fn preview_shows_the_jobs_that_are_described_and_counts_the_others() {
         let report = json!({ "action": "cancel", "action_id": 1, "dry_run": true, "result": { "cancelled": ["a1", "b2", "c3"] } });
         let mut report: Report = serde_json::from_value(report).unwrap();
-        assert_eq!(preview(&report), "This would be the result:\n3 cancelled");
+        assert_eq!(preview(&report), "Expected result:\n3 cancelled");
 
         report.jobs = Some(vec![json!({ "job_id": "a1", "key": "user:17" })]);
         let shown = preview(&report);

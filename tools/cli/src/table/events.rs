@@ -19,9 +19,9 @@ pub fn events(found: &Value) -> String {
         }
         row
     });
-    let mut lines = vec![table(&rows.collect(), &COLUMNS, "No such events.")];
+    let mut lines = vec![table(&rows.collect(), &COLUMNS, "No matching events.")];
     if found["more"] == true {
-        lines.push("There are more: narrow the search, or add --all.".to_owned());
+        lines.push("More events match: narrow the search, or add --all.".to_owned());
     }
     lines.join("\n")
 }

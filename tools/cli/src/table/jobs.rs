@@ -49,7 +49,7 @@ fn cause_list(causes: &[Value], shown: usize, width: usize) -> String {
     if !others.is_empty() {
         let jobs: u64 = others.iter().filter_map(|cause| cause["jobs"].as_u64()).sum();
         lines.push(format!(
-            "Not shown: {} of {} causes, {jobs} of the jobs. For all, add `--table | less`.",
+            "Not shown: {} of {} causes, covering {jobs} of the jobs. To see all, add `--table | less`.",
             others.len(),
             causes.len()
         ));
@@ -71,18 +71,18 @@ pub fn jobs(found: &Value, if_none: &str) -> String {
         lines.push(format!("There are more: narrow the search{longer}."));
     } else if found["partial_backlog"] == true {
         lines.push(
-            "There may be more: not all unfinished jobs were examined. A whole key or id finds any job."
+            "There may be more: not all unfinished jobs were searched. Use a full key or id to find any job."
                 .to_owned(),
         );
     } else if found["partial"] == true && found["searched_back_to"].is_null() {
         lines.push(
-            "There may be more: not all jobs were examined. A whole key or id finds any job.".to_owned(),
+            "There may be more: not all jobs were searched. Use a full key or id to find any job.".to_owned(),
         );
     }
     if let Some(time) = found["searched_back_to"].as_str().map(plain) {
         let shown = cell("at", &found["searched_back_to"]);
         lines.push(format!(
-            "Finished jobs were searched back to {shown}. To go on, use --before {time} or --all."
+            "Finished jobs were searched back to {shown}. To continue, use --before {time} or --all."
         ));
     }
     lines.join("\n")
@@ -246,7 +246,7 @@ mod tests {
 
         assert!(on_screen.lines().all(|line| line.chars().count() <= 80), "{on_screen}");
         assert_eq!((on_screen.lines().count(), on_screen.matches("Fix it.").count()), (21, 1), "{on_screen}");
-        assert!(on_screen.contains("Not shown: 143 of 152 causes, 286 of the jobs"), "{on_screen}");
+        assert!(on_screen.contains("Not shown: 143 of 152 causes, covering 286 of the jobs"), "{on_screen}");
         assert_eq!(piped.matches("2 mail jobs in mail").count(), 152);
     }
 

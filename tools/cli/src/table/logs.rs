@@ -25,6 +25,6 @@ fn cap(list: &Value, noun: &str) -> String {
     if items(list).len() < NEWEST_MAX {
         String::new()
     } else {
-        format!("\nOnly the newest {NEWEST_MAX} {noun} were read.")
+        format!("\nOnly the newest {NEWEST_MAX} {noun} were fetched.")
     }
 }

@@ -6,7 +6,7 @@ use tailcar::monitor::gauges::COUNT_MAX;
 
 use super::layout::{cell, items, table};
 
-const RETRIES: &str = "Some jobs wait for another attempt. `tailcar jobs --state retrying` shows why.";
+const RETRIES: &str = "Some jobs are waiting to retry. `tailcar jobs --state retrying` shows why.";
 
 pub fn status(now: &Value) -> String {
     let mut columns =
@@ -41,10 +41,10 @@ fn large_backlog(destination: &Value, read_at: &Value) -> Option<String> {
         .filter(|jobs| COUNT_MAX <= *jobs.min(&destination["unfinished"].as_i64().unwrap_or(0)))?;
     let is_outdated = backlog["is_outdated"] == true;
     let growth = backlog["growth_per_minute"].as_i64().filter(|_| !is_outdated);
-    let growth = growth.map(|growth| format!(", {growth:+} a minute"));
+    let growth = growth.map(|growth| format!(", {growth:+} per minute"));
     let part = |field: &str, noun| {
         let part = Some(&backlog[field]).filter(|part| part.is_object())?;
-        Some(format!("; {} % in the {noun} {}", part["percent"], cell("name", &part["name"])))
+        Some(format!("; {}% in {noun} {}", part["percent"], cell("name", &part["name"])))
     };
     let facts =
         [growth, part("largest_type", "type"), part("largest_group", "group")].map(Option::unwrap_or_default);
@@ -98,9 +98,13 @@ pub fn workers(found: &Value) -> String {
             worker["health"].take();
         }
     }
-    let none = "No workers. Lambda functions and workers before 0.1.3 are not listed.";
+    let none = "No workers. Lambda functions and workers older than 0.1.3 are not listed.";
     let workers = table(&listed, &columns, none);
-    if found["more"] == true { format!("{workers}\nMore have gone earlier.") } else { workers }
+    if found["more"] == true {
+        format!("{workers}\nOlder stopped or silent workers are not shown.")
+    } else {
+        workers
+    }
 }
 
 #[cfg(test)]

@@ -13,57 +13,57 @@ use crate::python::App;
 #[derive(Args)]
 #[expect(clippy::doc_markdown, reason = "these comments are the help text")]
 pub struct Options {
-    /// Its module, such as shop.jobs. Add :NAME unless it is called pipeline there.
+    /// The pipeline's module, such as shop.jobs. Add :NAME if its variable is not called pipeline.
     pub(super) pipeline: App,
-    /// How many processes run handlers.
+    /// The number of processes that run handlers.
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = value_parser!(u16).range(1..=1000))]
     pub(super) processes: u16,
-    /// How many jobs without a transaction each process runs at a time, plain or async.
+    /// The number of non-transactional jobs, sync or async, that each process runs concurrently.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=1000))]
     pub(super) threads: u16,
-    /// Import the pipeline once and fork the processes, which then share most of their memory. Needs Linux.
+    /// Import the pipeline once and fork the processes, so that they share most of their memory. Linux only.
     #[arg(long)]
     pub(super) preload: bool,
-    /// Run only the jobs of these destinations.
+    /// Run jobs for these destinations only.
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     destinations: Option<Vec<String>>,
-    /// Run at most N jobs of a destination at a time.
+    /// Limit a destination to N concurrent jobs.
     #[arg(long, value_name = "NAME=N", value_parser = of_destination::<usize>)]
     concurrency: Vec<(String, usize)>,
-    /// Work beside a stack: take the jobs of a destination from its SQS queue.
+    /// Run alongside a stack, taking a destination's jobs from its SQS queue.
     #[arg(long, value_name = "NAME=URL", value_parser = of_destination::<String>)]
     queue: Vec<(String, String)>,
-    /// The URL of a queue that the pipeline receives.
+    /// The URL of a queue that the pipeline receives from.
     #[arg(long, value_name = "NAME=URL", value_parser = of_queue)]
     receive_from: Vec<(String, String)>,
     /// Send the events for one of the pipeline's event queues to this SQS queue.
     #[arg(long, value_name = "NAME=URL", value_parser = of_queue)]
     send_to: Vec<(String, String)>,
-    /// Replace a process after so many jobs.
+    /// Replace a process after N jobs.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub(super) max_jobs: Option<u64>,
-    /// Replace a process after the job in which it has used more memory.
+    /// Replace a process once its peak memory exceeds N MB and its running jobs have finished.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub(super) max_megabytes: Option<u64>,
-    /// How long running jobs may go on after the signal to stop.
+    /// How long running jobs may continue after a shutdown signal.
     #[arg(long, value_name = "SECONDS", default_value_t = 20)]
     grace: u32,
-    /// How long a claim lasts without renewal, after which another worker may take the job over.
+    /// How long a claim lasts without renewal, after which another worker may take over the job.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub(super) lease: u32,
-    /// How long finished jobs, and so their keys, are kept.
+    /// How long to keep finished jobs, and therefore their keys.
     #[arg(long, value_name = "DAYS", default_value_t = 35)]
     retention: u16,
-    /// Serve /pipeline/health and /pipeline/metrics there, such as at 0.0.0.0:9000.
+    /// Serve /pipeline/health and /pipeline/metrics on this address, such as 0.0.0.0:9000.
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub(super) listen: Option<SocketAddr>,
-    /// Serve the console there, by default on 127.0.0.1. Beyond loopback it needs a key in TAILCAR_CONSOLE_KEY.
+    /// Serve the console on this port, by default at 127.0.0.1. A non-loopback address requires a key in TAILCAR_CONSOLE_KEY.
     #[arg(long, value_name = "[ADDRESS:]PORT", value_parser = address_or_port)]
     pub(super) console: Option<SocketAddr>,
-    /// Have the console refuse all actions, and show no buttons for them.
+    /// Make the console reject all actions and hide their buttons.
     #[arg(long, requires = "console")]
     pub(super) read_only: bool,
-    /// How the worker and its processes write their log.
+    /// The log format for the worker and its processes.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub(super) log_format: LogFormat,
 }

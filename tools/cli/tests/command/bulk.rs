@@ -189,13 +189,13 @@ async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without
                    values ('mail', 2000000, now()), ('mail', 1999000, now() - interval '1 min')";
     sqlx::query(measure).execute(&db).await.unwrap();
     assert_says(tailcar(&url, "status --table"), 0, "mail had 2000000+ unfinished jobs");
-    assert_says(tailcar(&url, "status --table"), 0, "+1000 a minute");
+    assert_says(tailcar(&url, "status --table"), 0, "+1000 per minute");
 
     let age = "update tailcar_outbox.tailcar_backlog set measured_at = measured_at - interval '10 min'";
     sqlx::query(age).execute(&db).await.unwrap();
 
     let (_, said) = tailcar(&url, "status --table");
-    assert!(said.contains("That was 10 min ago, and no worker") && !said.contains("a minute"), "{said}");
+    assert!(said.contains("That was 10 min ago, and no worker") && !said.contains("per minute"), "{said}");
 }
 
 #[testkit::test(OwnSchema)]
