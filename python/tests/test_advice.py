@@ -141,7 +141,7 @@ def test_jobs_that_run_out_of_time_succeed_with_a_longer_timeout(operator, outbo
 def test_ordered_group_goes_on_once_the_job_of_a_wrong_writer_is_cancelled(operator):
     operator.deploy(more='pipeline.limit("work", in_order=True)')
     wrong, later = operator.enqueue("wrok", "acme"), operator.enqueue("work", "acme")
-    assert "gives up the group's order" in operator.advice(wrong, "cancel the job")
+    assert "would break the group's ordering" in operator.advice(wrong, "cancel the job")
 
     operator.act("cancel", wrong)
 

@@ -67,7 +67,7 @@ def test_stack_names_a_failing_type_and_a_growing_backlog_and_deletes_nothing_by
         stack.rows(FLOOD)
         stack.do("reconciler")
     growing = problems(stack)["growing"]
-    assert all(words in growing for words in ("receipts has a backlog of 2,800 jobs, growing by", "of the type receipt"))
+    assert all(words in growing for words in ("receipts has a backlog of 2,800 jobs, growing by", "of type receipt"))
 
 
 def test_stack_names_a_long_job_a_skipped_tick_and_the_holder_of_a_lock(stack):
@@ -88,7 +88,7 @@ def test_stack_names_a_long_job_a_skipped_tick_and_the_holder_of_a_lock(stack):
         holder.run("begin; lock purchase")
         stack.do("relay")
         stack.until("the job runs", lambda: "receipts CLAIMED" in orders.jobs(stack))
-        assert f"The receipt job {job_id[:12]} has run for 20 min" in problems(stack)["long_running"]
+        assert f"The receipt job {job_id[:12]} has been running for 20 min" in problems(stack)["long_running"]
 
     stack.rows(SKIPPED_TICK)
     assert "The schedule `0 * * * *` of receipt skipped its tick" in problems(stack)["skipped_tick"]

@@ -131,7 +131,7 @@ def test_receiver_that_stores_nothing_fails_its_invocation_and_stores_the_messag
     files.rows("alter table tailcar_outbox.job add constraint rejects check (job_type <> 'uploaded')")
     with pytest.raises(Failed, match="failed to store any messages from uploads"):
         aws.invoke_or_fail(servers.now, "files-receiver", {"Records": [record]})
-    assert "The queue uploads cannot be received" in files.run("tailcar", "--database", "status")
+    assert "Cannot receive from queue uploads" in files.run("tailcar", "--database", "status")
 
     files.rows("alter table tailcar_outbox.job drop constraint rejects")
     assert json.loads(aws.invoke_or_fail(servers.now, "files-receiver", {"Records": [record]})) == {"batchItemFailures": []}
@@ -151,7 +151,7 @@ def test_messages_of_s3_sns_and_eventbridge_become_jobs(servers, service, host):
         kill(misled)
     else:
         misled = start_worker(files, "uploads", f"{queue.url}-misspelt")
-        until(lambda: "The queue uploads cannot be received" in files.run("tailcar", "status"))
+        until(lambda: "Cannot receive from queue uploads" in files.run("tailcar", "status"))
         kill(misled)
         start_worker(files, "uploads", queue.url, f"--receive-from=rolled-back={queue.url}-2")
 
@@ -184,7 +184,7 @@ def test_messages_of_s3_sns_and_eventbridge_become_jobs(servers, service, host):
         command = ["tailcar", "--database", "dead"]
         return subprocess.run(command, env=files.variables, stdout=subprocess.PIPE, text=True, check=False).stdout
 
-    assert "in the quarantine, under the id of the job" in causes()
+    assert "quarantined under the job's id" in causes()
     unstorable = found["jobs"][0]["job_id"]
     assert files.rows(f"select length(body) from tailcar_outbox.quarantined_message where message_id = '{unstorable}'") == [[2**20]]
     files.run("tailcar", "--database", "dismiss", unstorable, "--why=applied by hand", "--yes")

@@ -59,7 +59,7 @@ class DeleteAndCopy(ConsoleTest):
         self.check("copy-result")
 
         self.page.reload()
-        expect(self.page.locator(".banner")).to_contain_text("has been confirmed before")
+        expect(self.page.locator(".banner")).to_contain_text("has already been confirmed")
         copies = self.site.sql(f"select payload ->> 'cc', payload ->> 'cents' from job where job_id <> '{job_id}'")
         self.assertEqual(copies, [[TEXT, "12345678901234567.89"]])
         self.show(f"/pipeline/jobs/{job_id}")
@@ -78,7 +78,7 @@ class DeleteAndCopy(ConsoleTest):
 
         self.click("button", "Delete…")
         self.expect_heading("Delete 1 job?")
-        expect(self.page.locator("form.card")).to_contain_text("Artifacts, logs and the audit log stay")
+        expect(self.page.locator("form.card")).to_contain_text("Artifacts, logs and the audit log are kept")
         expect(self.page.locator("form.card")).to_contain_text(f"unblocks the ordered group {TEXT} of bookings")
         self.check("delete-preview")
         self.confirm("Delete 1 job", TEXT)

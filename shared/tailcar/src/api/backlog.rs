@@ -206,7 +206,7 @@ impl Backlog {
         let group = self.largest_group.as_ref().filter(|group| group.percent > 0);
         let group =
             group.map(|Part { name, percent }| format!(", and {percent} % are in the group \"{name}\""));
-        Some(format!("{percent} % of its jobs are of the type {name}{}.", group.unwrap_or_default()))
+        Some(format!("{percent} % of its jobs are of type {name}{}.", group.unwrap_or_default()))
     }
 }
 

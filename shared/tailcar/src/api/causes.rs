@@ -133,10 +133,11 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
         "UNSENDABLE" if error.is_some_and(|error| error.starts_with(UNKNOWN_DESTINATION)) => UNROUTABLE,
         "UNSENDABLE" => {
             "Its message cannot be sent. If the error is about the queue, such as its size limit, correct that and redrive. If an \
-             event itself is wrong, publish a corrected one and dismiss this. A redriven event may arrive after later ones of its key."
+             event itself is wrong, publish a corrected one and dismiss this one. A redriven event may arrive after later ones \
+             with the same key."
         }
         "UNSTORABLE" => {
-            "Its message is in the quarantine, under the id of the job. Apply it by hand, then dismiss the job."
+            "Its message is quarantined under the job's id. Apply it by hand, then dismiss the job."
         }
         "ARTIFACT_MISSING" | "BAD_DOCUMENT" => {
             "Its S3 object is gone or unreadable. Restore the object's earlier version and redrive, or dismiss."
@@ -145,7 +146,7 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
             "A workflow with its id was started with different input. Redrive to start a second one with this input, or dismiss."
         }
         "WORKFLOW_REFUSED" => {
-            "The workflow was refused. If a setting is wrong, correct it and redrive. If the input is wrong, copy the job with a \
+            "The workflow was rejected. If a setting is wrong, correct it and redrive. If the input is wrong, copy the job with a \
              corrected payload and dismiss this one."
         }
         "WEBHOOK_REFUSED" => {
@@ -170,8 +171,8 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
             "Its handler enqueued a job whose key already exists with different content. Correct the handler, then redrive."
         }
         "TRANSACTION_ENDED" => {
-            "Its handler committed or rolled back, and the rows that it committed stay. Fix the handler, and undo those rows, or a \
-             redrive writes them again. Then redrive."
+            "Its handler committed or rolled back, and any rows that it committed remain. Fix the handler and undo those writes, \
+             or a redrive will repeat them. Then redrive."
         }
         _ => "The handler reported a permanent failure. Fix the cause and redrive, or dismiss.",
     }

@@ -64,7 +64,8 @@ impl Lock {
         let Self { table, waiter, holder, user, application, seconds, .. } = self;
         let Some(pid) = holder else {
             return format!(
-                "A prepared transaction has locked the table {table}. Find it in pg_prepared_xacts, and have its owner commit or roll it back."
+                "A prepared transaction has locked the table {table}. Find it in pg_prepared_xacts, and ask its owner to commit it \
+                 or roll it back."
             );
         };
         let facts = [

@@ -41,10 +41,10 @@ async fn backlog_names_the_figure_that_has_changed_and_asks_for_workers_only_if_
     execute(&db, LATE_JOB).await;
 
     for ((arrivals, finished, run_ms), figure, cause, wants_workers) in [
-        ((600, 75, 4_000), "600 (earlier 60) jobs arrive", "More jobs arrive", true),
-        ((60, 10, 30_000), "takes 30 s (earlier 4.0 s)", "have become slower", false),
-        ((60, 15, 4_000), "1 (earlier 4) run at once", "Fewer jobs run", false),
-        ((70, 62, 4_000), "70 (earlier 60) jobs arrive", "clear the backlog", true),
+        ((600, 75, 4_000), "600 (previously 60) jobs arrive", "More jobs are arriving", true),
+        ((60, 10, 30_000), "takes 30 s (previously 4.0 s)", "have become slower", false),
+        ((60, 15, 4_000), "1 (previously 4) run concurrently", "Fewer jobs are running", false),
+        ((70, 62, 4_000), "70 (previously 60) jobs arrive", "clear the backlog", true),
     ] {
         count_backlog(&db, arrivals, finished, run_ms).await;
 
@@ -69,7 +69,7 @@ async fn backfill_of_a_slow_type_is_not_blamed_on_a_deploy(db: PgPool) {
     execute(&db, backfill).await;
 
     let advice = advice(&db).await;
-    assert!(advice.contains("slow types") && !advice.contains("deploy"), "{advice}");
+    assert!(advice.contains("Slow job types") && !advice.contains("deploy"), "{advice}");
 }
 
 #[testkit::test(OwnSchema)]
@@ -82,7 +82,7 @@ async fn backlog_says_that_a_worker_is_gone(db: PgPool) {
     execute(&db, loss).await;
 
     let advice = advice(&db).await;
-    assert!(advice.contains("room for 1 (earlier 2)") && advice.contains("stopped workers"), "{advice}");
+    assert!(advice.contains("room for 1 (previously 2)") && advice.contains("stopped workers"), "{advice}");
 }
 
 #[testkit::test(OwnSchema)]
@@ -119,6 +119,6 @@ async fn worker_is_named_only_while_it_has_nearly_all_failures_even_if_others_fi
         execute(&db, &fail).await;
 
         let problems = read(&db, "/v1/pipeline").await["problems"].to_string();
-        assert_eq!(problems.contains("were on the worker web-2 (process 7)"), is_named, "{problems}");
+        assert_eq!(problems.contains("were on worker web-2 (process 7)"), is_named, "{problems}");
     }
 }

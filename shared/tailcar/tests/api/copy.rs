@@ -34,7 +34,7 @@ async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(d
         let warning = match status {
             JobStatus::Succeeded => "a second time",
             JobStatus::Dead => "stays dead",
-            _ => "runs too",
+            _ => "will also run",
         };
         assert!(preview["notes"].to_string().contains(warning), "{preview}");
         assert_eq!(row(&db, &id).await, before);

@@ -117,7 +117,7 @@ async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
         problem().await["advice"]
             .as_str()
             .unwrap()
-            .ends_with("The most common error, of news jobs: \"<503> for user 4\".")
+            .ends_with("The most common error, from news jobs: \"<503> for user 4\".")
     );
 
     for why in ["an earlier one", "the provider is down"] {

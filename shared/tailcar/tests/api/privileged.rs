@@ -191,7 +191,7 @@ async fn console_deletes_the_finished_jobs_of_a_search_and_no_others(db: PgPool)
     assert!(form.contains(found.as_str()) && form.matches("job_id").count() == 1, "{form}");
     for words in [
         "Delete 1 job?",
-        "Artifacts, logs and the audit log stay",
+        "Artifacts, logs and the audit log are kept",
         "Skipped: not finished",
         "Cancel it first",
     ] {

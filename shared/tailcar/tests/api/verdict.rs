@@ -97,7 +97,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
             "has failed 5 times",
         ),
         (&[FAILED], r#"has failed 5 times: \"503\""#),
-        (&[ANOTHER, ANOTHER, FAILED], "pause the destination so that they keep their attempts"),
+        (&[ANOTHER, ANOTHER, FAILED], "pause the destination so that they do not use up their attempts"),
         (&[SENT, CANNOT_START], "MAIL_KEY is not set"),
         (&[RETRYING, FLOWING, LONG_STREAK], "news is failing"),
         (
@@ -115,7 +115,10 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
             &[TWO_RELEASES, "update tailcar_hold set began_at = now() - interval '1 h'"],
             "disagreed about the limits of news",
         ),
-        (&["select setval('outbox_event_sequence_seq', 1, false)"], "which raises outbox_event_sequence_seq"),
+        (
+            &["select setval('outbox_event_sequence_seq', 1, false)"],
+            "which advances outbox_event_sequence_seq",
+        ),
         (&[OLD, PAUSED], "busy"),
         (&[PAUSED, "update lane set paused_by = 'arn:aws:iam::1:user/ada'"], "Paused by user/ada."),
         (&[DEAD], "1 dead job in news"),

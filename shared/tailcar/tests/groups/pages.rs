@@ -41,16 +41,20 @@ async fn oldest_minutes(outbox: &Outbox) -> u64 {
 async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (limit, reason, waits_for) in [
-        (Limit::concurrency(1), "behind job ", "a job of its group to end"),
-        (Limit::latest(HOUR, HOUR), "for its group &quot;a&quot; to be quiet", "its group to be quiet"),
-        (Limit::group_rate(1, HOUR), "for the rate of its group", "the rate of its group"),
-        (Limit::destination_rate(1, HOUR), "for the rate of its destination", "the rate of its destination"),
+        (Limit::concurrency(1), "behind job ", "a job in its group to finish"),
+        (Limit::latest(HOUR, HOUR), "for its group &quot;a&quot; to go quiet", "its group to go quiet"),
+        (Limit::group_rate(1, HOUR), "for the rate limit of its group", "its group's rate limit"),
+        (
+            Limit::destination_rate(1, HOUR),
+            "for the rate limit of its destination",
+            "its destination's rate limit",
+        ),
     ] {
         outbox.execute("delete from job").await;
         outbox.limit(&[limit]).await;
         outbox.add(&["a1", "a2"]).await;
         outbox.send().await;
-        assert!(page_of(&outbox, "a2").await.contains(&format!("It waits {reason}")), "{limit:?}");
+        assert!(page_of(&outbox, "a2").await.contains(&format!("It is waiting {reason}")), "{limit:?}");
         assert!(get(&outbox, "/pipeline/groups").await.contains(waits_for), "{limit:?}");
     }
 }

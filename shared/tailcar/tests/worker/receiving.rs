@@ -58,7 +58,7 @@ async fn metric_shows_a_queue_whose_messages_are_rejected_or_which_this_worker_d
     sqs.send_message().queue_url(&url).message_body("{}").send().await.unwrap();
     until(async || gauge(&receiver, RECEIVING).await == 0).await;
 
-    assert!(get(&receiver.router, "/v1/pipeline").await.contains("The queue orders cannot be received"));
+    assert!(get(&receiver.router, "/v1/pipeline").await.contains("Cannot receive from queue orders"));
 
     execute(&db, "drop trigger full_disk on job").await;
     until_true(&db, ALL_DONE).await;

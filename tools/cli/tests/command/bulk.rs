@@ -90,7 +90,7 @@ async fn owner_copies_and_deletes_without_a_setting(db: PgPool) {
     assert_says(
         run("delete KEY KEY:copy-2 --why erasure --yes"),
         1,
-        "Artifacts, logs and the audit log stay",
+        "Artifacts, logs and the audit log are kept",
     );
 
     assert_eq!(count(&db, "select count(*) from tailcar_outbox.job").await, 1);
@@ -213,7 +213,7 @@ async fn copy_and_deletion_say_why_they_do_less_than_was_asked(db: PgPool) {
         (copy(&deep), "PostgreSQL cannot store the payload"),
         (copy("[]"), "request: payload is missing or not an object"),
         (copy("{}"), "mail is paused"),
-        (format!("delete {}", "0".repeat(64)), "removed already"),
+        (format!("delete {}", "0".repeat(64)), "already been removed"),
     ];
 
     let said =

@@ -31,16 +31,16 @@ impl Diagnosis<'_> {
             format!("About job {:.12}: {}", holder.job.job_id, holder.advice())
         } else if self.job.is_tick {
             self.with_figures(&format!(
-                "If ticks pile up and only the newest is needed, move their type to its own destination with the limit `latest`, \
-                 which drops older jobs in every group of its destination. {BEFORE_A_MOVE}"
+                "If ticks pile up and only the newest is needed, move their type to its own destination with the `latest` limit, \
+                 which drops older jobs in every group of that destination. {BEFORE_A_MOVE}"
             ))
         } else if self.job.is_in_order {
             format!(
-                "{} Removing the limit would give up the group's order.",
+                "{} Removing the limit would break the group's ordering.",
                 self.for_load("speed up the handler")
             )
         } else {
-            self.for_load("raise the limit if the service behind it allows")
+            self.for_load("raise the limit if the downstream service can handle it")
         }
     }
 
@@ -65,21 +65,23 @@ impl Diagnosis<'_> {
 
     /// Says what has changed, and what helps. `remedy` is how this destination would get more jobs done.
     fn for_load(&self, remedy: &str) -> String {
-        const CHECK_WRITERS: &str = "Look for a writer in a loop, or a job that enqueues itself. Its jobs run unless you \
-                                     cancel them, but cancelling by type also cancels the wanted ones.";
+        const CHECK_WRITERS: &str = "Look for a writer in a loop, or a job that enqueues itself. The extra jobs will run unless \
+                                     you cancel them, but cancelling by type also cancels legitimate ones.";
         self.with_figures(&match self.load().map(Load::change) {
             None => "It starts when the jobs ahead of it are done. The Job types page shows whether they have become \
                 slower.".to_owned(),
             Some(Change::Unknown) => {
                 format!("There are no earlier figures, so check whether these are what you expect. {CHECK_WRITERS}")
             }
-            Some(Change::MoreArrivals) => format!("More jobs arrive than before. {CHECK_WRITERS} Only if all are wanted, {remedy}."),
+            Some(Change::MoreArrivals) => format!("More jobs are arriving than before. {CHECK_WRITERS} If you are sure they are \
+                                                   all legitimate, {remedy}."),
             Some(Change::SlowerJobs) => "The jobs have become slower. Check the last deploy, and the services that they call.".to_owned(),
             Some(Change::OtherJobs) => {
-                format!("More of the jobs are of slow types. Give those a destination of their own, or {remedy}. {BEFORE_A_MOVE}")
+                format!("Slow job types make up more of the load. Give them a destination of their own, or {remedy}. \
+                         {BEFORE_A_MOVE}")
             }
             Some(Change::LessCapacity) => {
-                "Fewer jobs run concurrently than before. Look for stopped workers, Lambda throttling, a lowered limit, or \
+                "Fewer jobs are running concurrently than before. Look for stopped workers, Lambda throttling, a lowered limit, or \
                  attempts that hang or fail."
                     .to_owned()
             }

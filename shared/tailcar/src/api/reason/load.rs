@@ -98,14 +98,14 @@ impl Load {
     /// Returns a sentence with each figure beside its earlier value.
     pub(super) fn description(&self) -> String {
         let both = |show: fn(Figures) -> String| match self.earlier {
-            Some(earlier) => format!("{} (earlier {})", show(self.now), show(earlier)),
+            Some(earlier) => format!("{} (previously {})", show(self.now), show(earlier)),
             None => show(self.now),
         };
         let slots = self
             .lost_slots
-            .map(|(now, earlier)| format!(" The workers have room for {now} (earlier {earlier})."));
+            .map(|(now, earlier)| format!(" The workers have room for {now} (previously {earlier})."));
         format!(
-            "Each minute {} jobs arrive, a job takes {}, and {} run at once.{}",
+            "{} jobs arrive per minute, each takes {}, and {} run concurrently.{}",
             both(|figures| rounded(figures.arrivals_per_minute)),
             both(|figures| milliseconds(whole(figures.run_ms))),
             both(|figures| rounded(figures.at_once)),

@@ -21,11 +21,11 @@ pub fn finding(evidence: &Evidence) -> Option<Finding> {
         Refusal::ReadOnly => (
             "The database is read-only",
             "No job can be enqueued or run while `default_transaction_read_only` is on. Providers set it when the disk is full. \
-             Free some space or enlarge the disk, and turn that setting off if they do not.",
+             Free some space or enlarge the disk, then turn the setting off if the provider does not.",
         ),
         Refusal::MissingStandby => (
-            "The database has no synchronous standby, so its commits wait",
-            "Jobs go on once a standby of `synchronous_standby_names` is back, or once you clear that setting.",
+            "The database has no synchronous standby, so commits are blocked",
+            "Jobs resume once a standby listed in `synchronous_standby_names` is back, or once you clear that setting.",
         ),
     };
     Some(Finding::new(Kind::Database, summary.to_owned(), advice))

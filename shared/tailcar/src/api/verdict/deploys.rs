@@ -61,7 +61,7 @@ fn of_disagreement(
         let subject = if *is_about_limits { "limits" } else { "job types, schedules or failure jobs" };
         let age = duration(age.num_seconds().unsigned_abs());
         let summary = format!("Releases have disagreed about the {subject} of {destination} for {age}");
-        let advice = "Among the hosts that run it, the release that began last decides. Finish the deploy, so that every fleet \
+        let advice = "Among the hosts that run it, the most recently started release wins. Finish the deploy, so that every fleet \
                       has the same pipeline.";
         Finding::new(Kind::Disagreement, summary, advice).in_destination(destination).linking("/pipeline/workers")
     })
@@ -70,12 +70,12 @@ fn of_disagreement(
 fn of_sequences(names: &[String]) -> Option<Finding> {
     (!names.is_empty()).then(|| {
         let advice = format!(
-            "New jobs can overtake the older ones of their group. Run `tailcar migrate`, which raises {}.",
+            "New jobs can overtake older jobs in their group. Run `tailcar migrate`, which advances {}.",
             names.join(", ")
         );
         Finding::new(
             Kind::Sequence,
-            "A sequence is behind its rows, as after logical replication".to_owned(),
+            "A sequence is behind its rows, for example after logical replication".to_owned(),
             &advice,
         )
     })

@@ -45,8 +45,8 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
     (silence > RECENT * 2).then(|| {
         let summary =
             format!("The reconciler has not reported for {}", duration(silence.num_seconds().unsigned_abs()));
-        let advice = "It replaces lost messages and fills the charts. Check that a worker runs, or in a stack \
-                      the reconciler's schedule and log.";
+        let advice = "It resends lost messages and collects data for the charts. Check that a worker is running. In a stack, check \
+                      the reconciler's schedule and log instead.";
         Finding::new(Kind::Reconciler, summary, advice)
     })
 }
@@ -54,8 +54,8 @@ fn reconciler(silence: TimeDelta) -> Option<Finding> {
 fn retention(behind: TimeDelta) -> Option<Finding> {
     (behind > JANITOR_LATE).then(|| {
         let summary = format!("The janitor has not caught up for {}", duration(behind.num_seconds().unsigned_abs()));
-        let advice = "Old jobs stay, and the database grows. Check that a worker runs, and its log, or in a stack the \
-                      janitor's schedule and log. If that janitor is removing rows, have it run more often.";
+        let advice = "Old jobs are piling up, so the database keeps growing. Check that a worker is running, and read its log. In \
+                      a stack, check the janitor's schedule and log instead, and run it more often if it is removing rows.";
         Finding::new(Kind::Retention, summary, advice)
     })
 }
@@ -72,8 +72,8 @@ fn old_snapshot(
         let delay = if may_delay_jobs { " That may be why jobs are late." } else { "" };
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
-            "The oldest snapshot is that of {holder}. Until it ends, the space of finished jobs is not used again, and \
-             finding new ones gets slower.{delay} Find out what it does, and end it if nobody needs it."
+            "The oldest snapshot is held by {holder}. Until it is released, space from finished jobs is not reused, and finding \
+             new jobs gets slower.{delay} Find out what the holder is doing, and stop it if it is not needed."
         );
         Finding::new(Kind::OldSnapshot, summary, &advice)
     })
@@ -82,9 +82,9 @@ fn old_snapshot(
 fn quarantine(messages: u64) -> Option<Finding> {
     (messages > 0).then(|| {
         let summary = format!("{} seen in the last 12 hours", plural(number(messages), "quarantined message"));
-        let advice = "They match no job of their destination, and `tailcar quarantine` shows why. Stop their sender or correct the \
-                      queue's wiring. Then purge the dead-letter queue, which loses no job. This warning stays for 12 hours \
-                      after the last one was seen.";
+        let advice = "They do not match any job in their destination; `tailcar quarantine` shows why. Stop their sender or correct \
+                      the queue's wiring. Then purge the dead-letter queue, which does not lose any jobs. This warning clears 12 \
+                      hours after the last message was seen.";
         Finding::new(Kind::Quarantine, summary, advice).linking("/pipeline/quarantine")
     })
 }

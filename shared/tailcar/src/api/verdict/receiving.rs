@@ -13,17 +13,17 @@ pub fn backlog(each: &Destination) -> Option<Finding> {
     let (name, seconds) = (&each.destination, each.received_wait_seconds);
     (TimeDelta::seconds(seconds.cast_signed()) >= LATE).then(|| {
         let summary = format!("{name} is behind: a received message has waited {}", duration(seconds));
-        let advice = "It waits for a limit, or behind earlier messages of its group. The console's page Groups lists the longest. \
-                      Have the sender spread its messages over more groups, or make the handler faster.";
+        let advice = "It is held back by a limit, or by earlier messages in its group. The console's Groups page lists the groups \
+                      with the longest backlogs. Spread the sender's messages over more groups, or speed up the handler.";
         Finding::new(Kind::Behind, summary, advice).in_destination(name).linking("/pipeline/groups")
     })
 }
 
 pub fn findings(evidence: &Evidence) -> Vec<Finding> {
-    let advice = "Its messages wait in SQS. If the error is from SQS, check the queue's URL and the permissions \
-                  sqs:ReceiveMessage and sqs:DeleteMessage. If it is from the database, fix what it names. Receiving then resumes.";
+    let advice = "Its messages are waiting in SQS. If the error is from SQS, check the queue's URL and the sqs:ReceiveMessage and \
+                  sqs:DeleteMessage permissions. If it is from the database, fix the problem it reports. Receiving then resumes.";
     let finding = |FailingQueue { queue, error }: &FailingQueue| {
-        Finding::new(Kind::CannotReceive, format!("The queue {queue} cannot be received: {error}"), advice)
+        Finding::new(Kind::CannotReceive, format!("Cannot receive from queue {queue}: {error}"), advice)
     };
     evidence.failing_queues.iter().map(finding).collect()
 }

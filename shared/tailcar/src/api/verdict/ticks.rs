@@ -20,9 +20,9 @@ fn of_schedule(schedule: &Scheduled, evidence: &Evidence) -> Option<Finding> {
     let tick = schedule.skipped_tick()?;
     (age < SHOWN.0 || schedule.last_until(evidence.now) == Some(tick)).then(|| {
         let (job_type, expression) = (&schedule.of.job_type, schedule.expression());
-        let summary = format!("The schedule `{expression}` of {job_type} skipped its tick of {}", tick.format("%F %T UTC"));
-        let advice = "No worker or reconciler ran in time, so this tick got no job, and perhaps earlier ones got none either. \
-                      If their work is still needed, enqueue it. This warning stays until the next tick, or for a day at most.";
+        let summary = format!("The schedule `{expression}` of {job_type} skipped its tick at {}", tick.format("%F %T UTC"));
+        let advice = "No worker or reconciler ran in time, so no job was enqueued for this tick, and possibly for earlier ones. If \
+                      that work is still needed, enqueue it. This warning stays until the next tick, or for a day at most.";
         let finding = Finding::new(Kind::SkippedTick, summary, advice);
         finding.in_destination(&schedule.of.destination).of_type(job_type).linking(type_link(job_type))
     })

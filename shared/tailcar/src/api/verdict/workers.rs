@@ -28,7 +28,8 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
     (crashed.len() >= CRASHES_MIN && !is_over).then(|| {
         let summary = format!("{} workers have started and died in the last hour", crashed.len());
         let advice = format!(
-            "The last one, {}, ran for {}. Look for a lack of memory, a failing liveness probe, or a job that kills its process.",
+            "The last one, {}, ran for {}. Look for out-of-memory kills, a failing liveness probe, or a job that kills its \
+             process.",
             last.name(),
             distance(last.started_at, last.seen_at)
         );
@@ -41,10 +42,11 @@ pub fn crashing(evidence: &Evidence) -> Option<Finding> {
 pub fn suspects(evidence: &Evidence) -> Vec<Finding> {
     let rows = &evidence.context.rows;
     let finding = |worker: &Worker, job_id: &str, until: DateTime<Utc>| {
-        let summary = format!("Jobs on {} wait behind a job that may have crashed a worker", worker.name());
+        let summary =
+            format!("Jobs on {} are waiting behind a job that may have crashed a worker", worker.name());
         let advice = format!(
-            "The job {job_id:.12} was running in two crashes in a row. Other such jobs run one at a time, and jobs on their \
-             last attempt wait too. They wait until this one ends, and for at most {}. Cancel it only if it hangs.",
+            "Job {job_id:.12} was running during two crashes in a row. Other such jobs run one at a time, and jobs on their last \
+             attempt wait too. They wait until this one finishes, for at most {}. Cancel it only if it hangs.",
             distance(until, evidence.now)
         );
         let job = rows.claimed.iter().find(|job| job.job_id == job_id);

@@ -112,8 +112,8 @@ pub(super) async fn notes_on_redrive(
     order: &Order,
     report: &Report,
 ) -> Result<Vec<String>, Error> {
-    const SKIPPED: &str = "Such a job is skipped, so that its work is not done twice. If the work is still to be done, redrive \
-                           the job by its id or key. Otherwise dismiss it.";
+    const SKIPPED: &str = "Such jobs are skipped, so that their work is not done twice. If the work is still needed, redrive the \
+                           job by its id or key. Otherwise dismiss it.";
     const TAKEN: &str = "Redriving such a job can do its work twice.";
     let ids_with = |outcome| report.with(outcome).iter().map(|entry| entry.name().to_owned()).collect();
     let (job_ids, advice): (Vec<String>, _) = match &order.selection {
@@ -131,8 +131,11 @@ pub(super) async fn notes_on_redrive(
 pub(super) async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
     let found = duplicates(db, Some(job_ids)).await?;
     let named = found.iter().take(NAMED_MAX).map(|Duplicate { job_id, duplicate_id, is_its_copy, state }| {
-        let relation =
-            if *is_its_copy { "has been copied to" } else { "has, through copying, the same work as" };
+        let relation = if *is_its_copy {
+            "has been copied to"
+        } else {
+            "is related by copying and does the same work as"
+        };
         format!(
             "Job {job_id:.12} {relation} job {duplicate_id:.12} ({}).",
             state.as_deref().unwrap_or("removed")

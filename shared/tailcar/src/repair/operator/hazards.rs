@@ -37,8 +37,8 @@ pub(super) async fn notes(db: &PgPool, preview: &Report) -> Result<Vec<String>, 
         let name = each.destination;
         if each.is_unserved || removed.contains(&name) {
             notes.push(format!(
-                "No running pipeline declares {name}, so these jobs would wait, and in a stack die again. Declare it and deploy \
-                 first. A deploy can take a minute to show here."
+                "No running pipeline declares {name}, so these jobs would only wait, and in a stack they would die again. Declare \
+                 it and deploy first. A deploy can take a minute to show here."
             ));
         }
         if each.is_ordered {

@@ -33,12 +33,12 @@ impl Turn {
     pub fn waits_for(&self) -> &str {
         match self.waits_for.as_str() {
             "pause" => "the end of its group's pause",
-            "concurrency" => "a job of its group to end",
+            "concurrency" => "a job in its group to finish",
             "order" if self.is_held_by_dead_job() => "an earlier job that is dead",
             "order" => "the retry of an earlier job",
-            "quiet" => "its group to be quiet",
-            "group_rate" => "the rate of its group",
-            "destination_rate" => "the rate of its destination",
+            "quiet" => "its group to go quiet",
+            "group_rate" => "its group's rate limit",
+            "destination_rate" => "its destination's rate limit",
             "admission" => "the relay or a worker to admit it, unless its destination is paused",
             of_later_release => of_later_release,
         }

@@ -75,7 +75,7 @@ fn assert_harmless(text: &str, here: &[&Told], context: &str) {
     assert!(!(is_ordered && text.contains("raise the limit")), "that gives up the order on {context}");
     let lets_others_pass = is_ordered && text.contains("blocks the group");
     assert!(
-        !lets_others_pass || text.contains("gives up the group's order"),
+        !lets_others_pass || text.contains("would break the group's ordering"),
         "the order is not mentioned on {context}"
     );
 }

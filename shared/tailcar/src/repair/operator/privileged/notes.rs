@@ -9,8 +9,8 @@ use super::{Action, Report};
 const ADVICE: [(&str, &str); 6] = [
     (
         "missing",
-        "A missing job has been removed already, or never existed. The audit log shows if somebody deleted it. An event that is \
-         not dead has no job to copy.",
+        "A missing job has already been removed, or never existed. The audit log shows whether someone deleted it. An event that \
+         is not dead has no job to copy.",
     ),
     ("not_finished", "Only a finished job can be deleted. Cancel it first."),
     ("not_sent", "An integration event can be deleted once it is sent or dead."),
@@ -18,7 +18,7 @@ const ADVICE: [(&str, &str); 6] = [
         "changed",
         "A job that was redriven or enqueued again after the preview, or whose type has moved, needs a new preview.",
     ),
-    ("not_copyable", "An integration event or a job of the smoke test cannot be copied."),
+    ("not_copyable", "An integration event or a smoke test job cannot be copied."),
     ("stale", "The job's window has been corrected, so a copy would never run."),
 ];
 
@@ -28,7 +28,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
     let mut notes = match (report.action, facts["copy_id"].as_str(), facts["key"].as_str()) {
         (_, Some(id), Some(key)) => vec![format!("The copy is job {id:.12}, with the key {key}.")],
         (_, Some(id), None) => {
-            vec![format!("This preview has been confirmed before. Its copy is job {id:.12}.")]
+            vec![format!("This preview has already been confirmed. Its copy is job {id:.12}.")]
         }
         _ if report.done().is_empty() => vec![],
         (Action::Delete, ..) => of_deletion(report.dry_run, facts),
@@ -41,7 +41,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
 
 fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {
     let effect = "Deleting is permanent. It frees a job's key or an event's id, so the same work can be enqueued or published \
-                  again. Artifacts, logs and the audit log stay, and so does a failure job, which has the same payload.";
+                  again. Artifacts, logs and the audit log are kept, and so is any failure job, which has the same payload.";
     let verb = if is_preview { "unblocks" } else { "has unblocked" };
     let groups = facts["unblocked"].as_array().into_iter().flatten().filter_map(|pair| {
         let (destination, group) = (pair[0].as_str()?, pair[1].as_str()?);
@@ -56,7 +56,9 @@ fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
     let payload = if has_payload { "the given" } else { "the same" };
     let destination = match facts["moved_to"].as_str() {
         Some(name) => {
-            format!("Nothing declares the original's destination any more, so it runs in its type's, {name}")
+            format!(
+                "The original's destination is no longer declared, so the copy runs in its type's destination, {name}"
+            )
         }
         None => "It runs in the same destination".to_owned(),
     };
@@ -66,16 +68,17 @@ fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
     );
     let is_in_order = facts["is_in_order"] == true;
     let original = match (facts["state"].as_str().unwrap_or_default(), facts["awaits_operator"] == true) {
-        ("succeeded", _) => Some("The original has succeeded, so its work is done a second time."),
+        ("succeeded", _) => Some("The original has succeeded, so its work will be done a second time."),
         ("dead", true) if is_in_order => {
-            Some("The original blocks its ordered group, and so the copy, until you dismiss or delete it.")
+            Some("The original blocks its ordered group, including the copy, until you dismiss or delete it.")
         }
         ("dead", true) => Some("The original stays dead until you dismiss or delete it."),
         ("dead" | "cancelled", _) => None,
-        _ => Some("The original has not finished, and runs too unless you cancel it."),
+        _ => Some("The original has not finished, and will also run unless you cancel it."),
     };
-    let order = is_in_order.then_some("The copy runs after the jobs that are in its ordered group now.");
+    let order = is_in_order.then_some("The copy runs after the jobs that are already in its ordered group.");
     let latest = (facts["is_latest_only"] == true)
-        .then_some("Only the latest job of its group runs, and the copy counts as the oldest. Any other that waits replaces it.");
+        .then_some("Only the latest job in its group runs, and the copy counts as the oldest, so any other waiting job replaces \
+                    it.");
     [Some(effect.as_str()), original, order, latest].into_iter().flatten().map(str::to_owned).collect()
 }

@@ -95,7 +95,7 @@ mod needs_session {
         execute(&db, &format!("alter database {name} set default_transaction_read_only = on")).await;
 
         let problem =
-            expect_problem(&pool(&db, 2), &["database: The database is read-only", "turn that setting off"])
+            expect_problem(&pool(&db, 2), &["database: The database is read-only", "turn the setting off"])
                 .await;
 
         let worker = Running::spawn(Service::quick().worker(&db).lease(LEASE));

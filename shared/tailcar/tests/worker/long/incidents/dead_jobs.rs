@@ -44,7 +44,7 @@ async fn job_whose_handler_was_wrong_writes_its_rows_once_after_a_fix_and_a_redr
         ("NO_SUCH_CUSTOMER", "Fix the cause and redrive"),
         ("BAD_EVENT", "Correct the handler, then redrive"),
         ("JOB_CONFLICT", "Correct the handler, then redrive"),
-        ("TRANSACTION_ENDED", "undo those rows"),
+        ("TRANSACTION_ENDED", "undo those writes"),
     ] {
         execute(&db, "delete from job; delete from effect").await;
         let worker = Running::spawn(writing(&db, reason));
@@ -53,7 +53,7 @@ async fn job_whose_handler_was_wrong_writes_its_rows_once_after_a_fix_and_a_redr
         let problem = expect_problem(&db, &[advice]).await;
 
         let worker = deploy(worker, writing(&db, "none")).await;
-        if problem.contains("undo those rows") {
+        if problem.contains("undo those writes") {
             execute(&db, "delete from effect").await;
         }
         act(&db, "redrive", IS_DEAD).await;

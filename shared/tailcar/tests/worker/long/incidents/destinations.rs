@@ -70,8 +70,7 @@ async fn queue_that_cannot_be_received_is_a_problem_until_a_minute_after_it_can(
     let jobs = || Pipeline::new().external(async |_: Job<Placed>| anyhow::Ok(())).receive::<Placed>("orders");
     let worker = Running::spawn(Worker::new(pool(&db, 3), jobs).receive_from("orders", &url));
 
-    let problem =
-        expect_problem(&db, &["The queue orders cannot be received", "check the queue's URL"]).await;
+    let problem = expect_problem(&db, &["Cannot receive from queue orders", "check the queue's URL"]).await;
 
     create().await;
     let sqs = tailcar::lambda::aws::sqs(&tailcar::lambda::aws::load().await);

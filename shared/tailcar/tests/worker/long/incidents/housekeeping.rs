@@ -10,7 +10,8 @@ async fn reconciler_that_is_silent_reports_again_once_a_worker_runs(db: PgPool) 
     )
     .await;
 
-    let problem = expect_problem(&db, &["The reconciler has not reported", "Check that a worker runs"]).await;
+    let problem =
+        expect_problem(&db, &["The reconciler has not reported", "Check that a worker is running"]).await;
 
     let worker = Running::spawn(Service::quick().worker(&db));
     until(async || problems(&db).await.is_empty()).await;
@@ -22,7 +23,8 @@ async fn reconciler_that_is_silent_reports_again_once_a_worker_runs(db: PgPool) 
 async fn janitor_that_is_behind_catches_up_once_a_worker_runs(db: PgPool) {
     execute(&db, "insert into tailcar_retention (caught_up_at) values (now() - interval '4 h')").await;
 
-    let problem = expect_problem(&db, &["The janitor has not caught up for 4 h", "that a worker runs"]).await;
+    let problem =
+        expect_problem(&db, &["The janitor has not caught up for 4 h", "that a worker is running"]).await;
 
     let worker = Running::spawn(Service::quick().worker(&db));
     expect_cure(&db, "retention", &problem).await;
@@ -37,7 +39,7 @@ async fn quarantined_message_is_a_warning_for_as_long_as_the_advice_says(db: PgP
     )
     .await;
 
-    let problem = expect_problem(&db, &["1 quarantined message", "stays for 12 hours"]).await;
+    let problem = expect_problem(&db, &["1 quarantined message", "clears 12 hours after"]).await;
 
     execute(&db, "update quarantined_message set last_seen_at = last_seen_at - interval '12 h'").await;
     expect_cure(&db, "quarantine", &problem).await;
@@ -71,7 +73,7 @@ mod needs_session {
         execute(&db, busy_hours).await;
         throughput::record(&db).await.unwrap();
 
-        let problem = expect_problem(&db, &["Vacuum has been held back for at least 2 h", "end it"]).await;
+        let problem = expect_problem(&db, &["Vacuum has been held back for at least 2 h", "stop it"]).await;
 
         report.rollback().await.unwrap();
         expect_cure(&db, "old_snapshot", &problem).await;

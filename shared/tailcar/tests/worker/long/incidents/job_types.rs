@@ -111,7 +111,7 @@ async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_qu
     })
     .await;
 
-    expect_problem(&db, &["dead_jobs: 1 dead job in calls, of the type <reset>"]).await;
+    expect_problem(&db, &["dead_jobs: 1 dead job in calls, of type <reset>"]).await;
     worker.stop().await;
 }
 
@@ -124,7 +124,7 @@ async fn type_without_a_handler_is_a_problem_once_a_deploy_should_be_over(db: Pg
 
     execute(&db, HAVE_WAITED).await;
 
-    let problem = expect_problem(&db, &["no_handler: calls has no handler for the type <reset>"]).await;
+    let problem = expect_problem(&db, &["no_handler: calls has no handler for type <reset>"]).await;
 
     let worker = deploy(worker, with_working_resets(&db)).await;
     until_true(&db, ALL_DONE).await;
@@ -169,7 +169,7 @@ async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_w
     until_true(&db, "select job_ids <> '{}' from tailcar_worker").await;
 
     let id = text(&db, "select job_id from job where finished_at is null").await;
-    let summary = format!("long_running: The call job {id:.12} has run for 3 min");
+    let summary = format!("long_running: The call job {id:.12} has been running for 3 min");
     let process = format!("(process {})", std::process::id());
     let problem = expect_problem(&db, &[&summary, &process, "cancel it", "redrive it by its id"]).await;
     let page = get(&worker.router, &format!("/pipeline/jobs/{id}")).await;

@@ -53,7 +53,7 @@ async fn job_that_needs_longer_than_its_worker_lives_is_named_also_while_it_runs
         let worker = Running::spawn(service.worker(&db).grace(Duration::ZERO));
         service.until_called(start).await;
         if start == 4 {
-            expect_problem(&db, &["interrupted: ", "3 times", "longer than its worker lives"]).await;
+            expect_problem(&db, &["interrupted: ", "3 times", "shuts down before it can finish"]).await;
         }
         worker.stop().await;
         execute(&db, BACKOFFS_PASS).await;
@@ -91,7 +91,7 @@ async fn failing_job_that_holds_up_its_ordered_group_is_named_and_no_job_is_read
         "\"account-7\"",
         "401 from the bank",
         "15 later jobs",
-        "gives up the group's order",
+        "would break the group's ordering",
     ];
     let problem = expect_problem(&db, &words).await;
     assert!(!problem.contains("raise") && !problem.contains("add workers"), "{problem}");
@@ -130,7 +130,7 @@ async fn job_that_keeps_pausing_its_destination_stops_doing_so_once_it_is_snooze
         failing(&db, || Failure::busy(Some(Duration::from_secs(5)), "429 this address is over its quota"));
     add(&db, Call {}, 1).await;
 
-    let problem = expect_problem(&db, &["over its quota", "snooze such a job"]).await;
+    let problem = expect_problem(&db, &["over its quota", "snooze those jobs"]).await;
 
     let snooze =
         async |_: Job<Call>| Err::<(), _>(Failure::later(Some(Duration::from_hours(1)), "over its quota"));

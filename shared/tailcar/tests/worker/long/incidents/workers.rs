@@ -20,7 +20,7 @@ async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPoo
     )
     .await;
 
-    let process = format!("(process {}), was seen", std::process::id());
+    let process = format!("(process {}), has not been seen", std::process::id());
     let problem =
         expect_problem(&db, &["no_worker: No worker runs calls, and work has been due", &process]).await;
     assert!(!problem.contains("cancel"), "{problem}");
@@ -129,7 +129,8 @@ async fn worker_that_is_stopping_without_a_successor_is_named_and_its_job_is_lef
     add(&db, Call {}, 3).await;
 
     let problem =
-        expect_problem(&db, &["no_worker: No worker takes", "\"stopping\"", "Start another worker"]).await;
+        expect_problem(&db, &["no_worker: No worker is taking", "\"stopping\"", "Start another worker"])
+            .await;
     assert!(!problem.contains("ancel"), "{problem}");
     assert_eq!(json(&db, "/v1/pipeline/workers").await["workers"][0]["state"], "stopping");
     service.answer();
@@ -204,7 +205,7 @@ async fn worker_that_has_most_of_the_failures_is_named_until_it_is_stopped(db: P
     execute(&db, elsewhere).await;
     throughput::record(&db).await.unwrap();
 
-    let problem = expect_problem(&db, &["on the worker bad (process 7)", "stop it"]).await;
+    let problem = expect_problem(&db, &["on worker bad (process 7)", "stop it"]).await;
 
     execute(&db, "update tailcar_worker set has_stopped = true where host = 'bad'").await;
     expect_cure(&db, "failing_worker", &problem).await;
