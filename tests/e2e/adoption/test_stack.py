@@ -63,7 +63,7 @@ class TestStack:
         message = alarms.after_monitor(stack, inbox, "DeadJobs")
 
         command = f"tailcar dead --stack shop-jobs --region {self.now['aws']['AWS_REGION']}"
-        assert f"destination accounts are dead. Run `{command}`" in message["AlarmDescription"]
+        assert f"Destination accounts has dead jobs. Run `{command}`" in message["AlarmDescription"]
         self.rows("production", "insert into account (user_id) values (17)")
         self.tailcar("redrive", job, "--stack=shop-jobs", "--why=repaired", "--yes")
         self.relay_until(stack, "select from account where cents = 500")

@@ -48,7 +48,7 @@ class Alarms(unittest.TestCase):
 
         message = alarms.after_monitor(STACK.now, inbox, "DeadJobs")
 
-        self.assertIn("Jobs of the destination explain are dead", message["AlarmDescription"])
+        self.assertIn("Destination explain has dead jobs", message["AlarmDescription"])
 
 
 class Pipeline(unittest.TestCase):

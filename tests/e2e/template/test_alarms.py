@@ -54,7 +54,7 @@ class Alarms(unittest.TestCase):
         mails = {alarm["Dimensions"][1]["Value"]: alarm["AlarmDescription"] for alarm in dead}
         self.assertEqual(set(mails), {*queues("Queue"), "(other)"})
         for name in queues("Queue"):
-            self.assertIn(f"destination {name} are dead. Run `tailcar dead --stack STACK --region ", mails[name])
+            self.assertIn(f"Destination {name} has dead jobs. Run `tailcar dead --stack STACK --region ", mails[name])
 
     def test_dashboard_charts_the_errors_and_throttles_of_the_relay_and_of_each_consumer(self):
         (dashboard,) = properties("AWS::CloudWatch::Dashboard").values()

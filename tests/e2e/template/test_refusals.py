@@ -7,19 +7,19 @@ from .translated import EXPRESS, IAM, NEW, SECRET, VPC, WAYS, resources
 OF_AN_EXISTING_DATABASE = EXPRESS | SECRET | {"FunctionSecretArn": SECRET["DatabaseSecretArn"], "PoolerHost": "a", "VpcId": "vpc-1"}
 REFUSED = {
     "no database": ({}, "DatabaseSecretArn"),
-    "a secret's ARN without its end": ({"DatabaseSecretArn": SECRET["DatabaseSecretArn"][:-7]}, "the whole ARN"),
-    "IAM without a host": ({**IAM, "DatabaseHost": ""}, "DatabaseHost is needed"),
+    "a secret's ARN without its end": ({"DatabaseSecretArn": SECRET["DatabaseSecretArn"][:-7]}, "the full ARN"),
+    "IAM without a host": ({**IAM, "DatabaseHost": ""}, "requires DatabaseHost"),
     "two ways for the functions": ({**IAM, "FunctionSecretArn": SECRET["DatabaseSecretArn"]}, "not both"),
     "two ways for the owner": ({**EXPRESS, **SECRET}, "not both"),
-    "an owner without IAM": ({**EXPRESS, "DatabaseResourceId": ""}, "DatabaseResourceId is needed"),
+    "an owner without IAM": ({**EXPRESS, "DatabaseResourceId": ""}, "requires DatabaseResourceId"),
     "every user as the owner": ({**EXPRESS, "DatabaseOwner": "*"}, "the name of a database user"),
-    "a new database without a name": ({**NEW, "DatabaseName": ""}, "DatabaseName is needed"),
+    "a new database without a name": ({**NEW, "DatabaseName": ""}, "requires DatabaseName"),
     **{
         f"a new database and {name}": ({**NEW, name: value}, f"NewDatabase=aurora or {name}")
         for name, value in OF_AN_EXISTING_DATABASE.items()
     },
-    "a VPC without subnets": ({**SECRET, **VPC, "SubnetIds": ""}, "SubnetIds is needed"),
-    "a VPC without a way to AWS": ({**SECRET, **VPC, "VpcEndpoints": ""}, "VpcEndpoints is needed"),
+    "a VPC without subnets": ({**SECRET, **VPC, "SubnetIds": ""}, "requires SubnetIds"),
+    "a VPC without a way to AWS": ({**SECRET, **VPC, "VpcEndpoints": ""}, "requires VpcEndpoints"),
     "subnets of no VPC": ({**SECRET, "SubnetIds": "subnet-1"}, "no effect without VpcId"),
 }
 

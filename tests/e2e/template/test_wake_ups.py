@@ -14,7 +14,7 @@ class WakeUps(unittest.TestCase):
         if "TAILCAR_PIPELINE" in environments()["MigratorFunction"]:
             self.check_pipeline()
         else:
-            with pytest.raises(ValueError, match=r"Profile=on-demand (is not for the market|needs the template)"):
+            with pytest.raises(ValueError, match=r"Profile=on-demand (does not suit the market|needs the template)"):
                 resources({**SECRET, "Profile": "on-demand"})
 
     def test_other_profiles_send_no_wake_ups(self):

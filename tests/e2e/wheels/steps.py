@@ -92,7 +92,7 @@ class Steps:
 
         [[job]] = project.rows("""select job_id from tailcar_outbox.tailcar_enqueue_job('bonus', '{"user_id": 17}')""")
         self.relay_until("select from tailcar_outbox.job where dead_reason = 'NO_ACCOUNT'")
-        assert "destination accounts are dead" in alarms.after_monitor(self.stack, inbox, "DeadJobs")["AlarmDescription"]
+        assert "Destination accounts has dead jobs" in alarms.after_monitor(self.stack, inbox, "DeadJobs")["AlarmDescription"]
         project.rows("insert into account values (17, 0)")
         project.run("tailcar", "redrive", job, f"--stack={STACK}", "--why=repaired", "--yes")
         self.relay_until(ALL_DONE)

@@ -1,6 +1,6 @@
-{% macro more(section) %}More in Tailcar's manual: Respond to alarms, {{ section }}{% endmacro %}
-{% macro silent(name, time) %}!Sub "The {{ name }} has had no successful run for {{ time }}. Its log, /aws/lambda/${AWS::StackName}-{{ name }}, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. {{ more("Heartbeat") }}"{% endmacro %}
-{% set remedy = "Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. " ~ more("DeadJobs") %}
+{% macro more(section) %}See Tailcar's manual: Respond to alarms, {{ section }}{% endmacro %}
+{% macro silent(name, time) %}!Sub "The {{ name }} has not run successfully for {{ time }}. Look for the error in the log /aws/lambda/${AWS::StackName}-{{ name }}. If the log is empty, check the function's schedule. If it shows only timeouts, check the VPC endpoints. {{ more("Heartbeat") }}"{% endmacro %}
+{% set remedy = "Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and retry the jobs with `tailcar redrive`, or give up on them with `tailcar dismiss`. " ~ more("DeadJobs") %}
   {{ heading("Alarms: to one topic") }}
 
   AlarmTopic:
@@ -15,7 +15,7 @@
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. {{ remedy }}"
+      AlarmDescription: !Sub "There are dead integration events, or dead jobs in a destination that has no consumer. {{ remedy }}"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -33,7 +33,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination {{ each }} are dead. {{ remedy }}"
+      AlarmDescription: !Sub "Destination {{ each }} has dead jobs. {{ remedy }}"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "{{ each }}" }]
 
   {% endfor %}
@@ -42,7 +42,7 @@
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: stop their sender, then purge the queue, which loses no job. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. {{ more("DeadLetter") }}"
+      AlarmDescription: !Sub "Messages are stuck in a dead-letter queue (DLQ). `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: stop their sender, then purge the queue, which loses no job. For other messages, read the log /aws/lambda/${AWS::StackName}-dead-letter. {{ more("DeadLetter") }}"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -50,7 +50,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start or finishes no job. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` names the cause. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. Otherwise read the consumer's log, and look at Lambda's errors and throttles on the stack's dashboard. {{ more("Failing") }}"
+      AlarmDescription: !Sub "Most attempts in a destination are failing, or its consumer cannot start or is not finishing any jobs. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` shows the cause. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. Otherwise read the consumer's log, and look at Lambda's errors and throttles on the stack's dashboard. {{ more("Failing") }}"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -60,7 +60,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` says whether jobs are unsent, retrying, paused or behind, and what helps. {{ more("OldestJob") }}"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` shows whether jobs are unsent, retrying, paused or backlogged, and what to do. {{ more("OldestJob") }}"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -69,7 +69,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "The relay keeps failing. Jobs wait meanwhile. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, refuses the password or has no connections left. {{ more("RelayErrors") }}"
+      AlarmDescription: !Sub "The relay keeps failing, so jobs are not being sent. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, rejects the password or has no connections left. {{ more("RelayErrors") }}"
       MetricName: RelayErrors
       Statistic: Sum
       EvaluationPeriods: 5
@@ -80,7 +80,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. {{ more("LanesBackingOff") }}"
+      AlarmDescription: !Sub "A queue has been unreachable for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role is allowed to send to it and to use its KMS key. Sending resumes automatically. {{ more("LanesBackingOff") }}"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10

@@ -1,24 +1,24 @@
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      With none, the stack uses a server that you have. With aurora, it creates an Aurora cluster, which costs money even when
-      idle and stays when the stack is deleted. Then give DatabaseName, and no other parameter of the database or the network.
+      With none, the stack uses your existing server. With aurora, it creates an Aurora cluster, which costs money even when
+      idle and is retained when the stack is deleted. In that case set DatabaseName, but no other database or network parameter.
     Type: String
     Default: none
     AllowedValues: [none, aurora]
   DatabaseSecretArn:
     Description: >-
-      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
-      logs in with it. So do the other functions, unless DatabaseResourceId or FunctionSecretArn is given. Leave it empty if you
-      give DatabaseOwner or NewDatabase.
+      The secret with the schema owner's credentials: a database URL, or JSON as RDS creates it for its master user. The migrator
+      logs in with it. So do the other functions, unless DatabaseResourceId or FunctionSecretArn is set. Leave it empty if you
+      set DatabaseOwner or NewDatabase.
     Type: String
     Default: ""
     AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$|^$
-    ConstraintDescription: must be the whole ARN of a secret, with the hyphen and six characters at its end
+    ConstraintDescription: must be the full ARN of a secret, including the final hyphen and six characters
   DatabaseHost:
     Description: >-
-      The database's endpoint, as host or host:port. If it is empty, the endpoint is read from the secret, but a secret that
-      RDS manages has none. In a VPC, a port other than 5432 has to be given here.
+      The database's endpoint, as host or host:port. If it is empty, the endpoint is read from the secret, but RDS-managed
+      secrets have none. In a VPC, a port other than 5432 must be specified here.
     Type: String
     Default: ""
     AllowedPattern: ^([A-Za-z0-9.-]+(:[0-9]+)?)?$
@@ -31,34 +31,34 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     {% endif %}
   DatabaseResourceId:
     Description: >-
-      The resource id of an RDS instance, cluster or proxy that has IAM authentication on (db-…, cluster-…, prx-…). Each function
-      but the migrator then logs in by IAM as its own user, which is recommended. If it is empty, the functions use a secret.
+      The resource id of an RDS instance, cluster or proxy with IAM authentication enabled (db-…, cluster-…, prx-…). Each function
+      except the migrator then logs in with IAM as its own user, which is recommended. If it is empty, the functions use a secret.
     Type: String
     Default: ""
   DatabaseOwner:
     Description: >-
-      The name of a master user that has no password, such as postgres in Aurora's express configuration. Give it instead of
-      DatabaseSecretArn. The migrator then logs in by IAM too.
+      The name of a master user that has no password, such as postgres in Aurora's express configuration. Set it instead of
+      DatabaseSecretArn. The migrator then also logs in with IAM.
     Type: String
     Default: ""
     AllowedPattern: ^[A-Za-z0-9_]*$
     ConstraintDescription: must be empty or the name of a database user
   FunctionSecretArn:
     Description: >-
-      A second secret, with the login of a user that owns nothing; docs/database.md says how to create it. Without IAM, all
-      functions but the migrator log in with it. If it is empty, they use DatabaseSecretArn.
+      A second secret, with the credentials of a user that owns nothing; see docs/database.md to create it. Without IAM, all
+      functions except the migrator log in with it. If it is empty, they use DatabaseSecretArn.
     Type: String
     Default: ""
     AllowedPattern: ^(arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6})?$
-    ConstraintDescription: must be empty or the whole ARN of a secret, with the hyphen and six characters at its end
+    ConstraintDescription: must be empty or the full ARN of a secret, including the final hyphen and six characters
   PoolerHost:
     Description: >-
-      The host of RDS Proxy or pgbouncer in transaction mode, on the database's port. All functions but the migrator connect
+      The host of RDS Proxy or pgbouncer in transaction mode, on the database's port. All functions except the migrator connect
       to it. Leave it empty if there is no pooler.
     Type: String
     Default: ""
   VpcId:
-    Description: "The database's VPC. If it is empty, the functions run outside of any VPC and reach only public addresses."
+    Description: "The database's VPC. If it is empty, the functions run outside any VPC and can reach only public addresses."
     Type: String
     Default: ""
     AllowedPattern: ^(vpc-[0-9a-f]+)?$
@@ -69,15 +69,15 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     AllowedPattern: ^(subnet-[0-9a-f]+(,subnet-[0-9a-f]+)*)?$
   DatabaseSecurityGroupId:
     Description: >-
-      The database's security group in that VPC. The stack adds a rule to it that lets the functions in. If it is empty, add that
+      The database's security group in that VPC. The stack adds an inbound rule to it for the functions. If it is empty, add that
       rule yourself.
     Type: String
     Default: ""
     AllowedPattern: ^(sg-[0-9a-f]+)?$
   VpcEndpoints:
     Description: >-
-      How functions in a VPC reach AWS. Give none if the VPC has a NAT gateway or the endpoints already. To have the stack create
-      the endpoints, give the subnets' route tables (rtb-…,rtb-…), or the word interface if those already have an endpoint for S3.
+      How functions in a VPC reach AWS. Use none if the VPC already has a NAT gateway or the endpoints. To have the stack create
+      the endpoints, list the subnets' route tables (rtb-…,rtb-…), or use interface if they already have an S3 endpoint.
     Type: String
     Default: ""
     AllowedPattern: ^(none|interface|rtb-[0-9a-f]+(,rtb-[0-9a-f]+)*)?$
@@ -92,15 +92,15 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "The address that gets an email when an alarm fires or clears. AWS first asks it to confirm."
+    Description: "The address to email when an alarm fires or clears. AWS first sends it a confirmation link."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
-    ConstraintDescription: must be empty or one mail address
+    ConstraintDescription: must be empty or a single email address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run concurrently. Each has up to four connections, besides those that handlers open.
-      tailcar smoke warns if the account's concurrency or the database's connections are too few for all consumers.
+      How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
+      tailcar smoke warns if the account's concurrency limit or the database's connection limit is too low for this.
     Type: Number
     Default: {{ concurrency }}
     MinValue: 2
@@ -108,21 +108,21 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   Profile:
     Description: >-
       With standard, messages are sent in a fraction of a second. With economy that takes about a minute, and costs less. With
-      on-demand, your service wakes the relay, which is as fast as standard and as cheap when idle as economy. The profiles local
-      and manual have short times, for tests. With manual, {{ "collector and relay run" if kind == "market" else "the relay runs" }} only when invoked.
+      on-demand, your service wakes the relay, which is as fast as standard and as cheap when idle as economy. The local and manual
+      profiles have short timeouts, for tests. With manual, {{ "collector and relay run" if kind == "market" else "the relay runs" }} only when invoked.
     Type: String
     Default: standard
     AllowedValues: [standard, on-demand, economy, local, manual]
   {% if kind == "binaries" %}
   DatabaseUrl:
-    Description: "A database URL, instead of DatabaseSecretArn. Whoever may read a function's configuration can read its password."
+    Description: "A database URL, instead of DatabaseSecretArn. Anyone who can read a function's configuration can read the password."
     Type: String
     Default: ""
     NoEcho: true
-  RelayLingerSeconds: { Description: How long a relay looks for new events., Type: Number, Default: 75, MinValue: 0, MaxValue: 80 }
+  RelayLingerSeconds: { Description: How long a relay polls for new events., Type: Number, Default: 75, MinValue: 0, MaxValue: 80 }
   RelayScheduleState: { Description: Whether the relay runs each minute., Type: String, Default: ENABLED, AllowedValues: [ENABLED, DISABLED] }
   RetentionDays: { Description: Days to keep finished jobs., Type: Number, Default: 35, MinValue: 19 }
-  DatabaseConnectionsMax: { Description: Connections of each running function., Type: Number, Default: 4, MinValue: 1 }
+  DatabaseConnectionsMax: { Description: Connections per running function., Type: Number, Default: 4, MinValue: 1 }
   {% endif %}
 
 Conditions:
@@ -184,7 +184,7 @@ Rules:
     Assertions:
       - Assert: !Not [!Equals [!Ref Profile, on-demand]]
         {% if kind == "market" %}
-        AssertDescription: Profile=on-demand is not for the market, which has work every minute. Choose standard or economy.
+        AssertDescription: Profile=on-demand does not suit the market pipeline, which has work every minute. Choose standard or economy.
         {% else %}
         AssertDescription: Profile=on-demand needs the template that tailcar init writes for a Pipeline. This one has no queue for wake-ups.
         {% endif %}
@@ -195,36 +195,36 @@ Rules:
       {% for each in ["DatabaseSecretArn", "DatabaseHost", "DatabaseResourceId", "DatabaseOwner", "FunctionSecretArn", "PoolerHost",
                       "VpcId", "DatabaseSecurityGroupId"] + (["DatabaseUrl"] if kind == "binaries" else []) %}
       - Assert: !Equals [!Ref {{ each }}, ""]
-        AssertDescription: Give NewDatabase=aurora or {{ each }}, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or {{ each }}, which is for an existing database, but not both.
       {% endfor %}
       - Assert: !Not [!Equals [!Ref DatabaseName, ""]]
-        AssertDescription: With NewDatabase=aurora, DatabaseName is needed as well.
+        AssertDescription: NewDatabase=aurora also requires DatabaseName.
   NeedsDatabase:
     RuleCondition: !And [!Equals [!Ref NewDatabase, none], !Equals [!Ref DatabaseOwner, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref DatabaseSecretArn, {{ "!Ref DatabaseUrl" if kind == "binaries" else '""' }}]]
-        AssertDescription: Give DatabaseSecretArn{{ ", DatabaseUrl" if kind == "binaries" }} or DatabaseOwner, or NewDatabase=aurora to create a database.
+        AssertDescription: Set DatabaseSecretArn{{ ", DatabaseUrl" if kind == "binaries" }} or DatabaseOwner, or NewDatabase=aurora to create a database.
   OwnerNeedsIam:
     RuleCondition: !Not [!Equals [!Ref DatabaseOwner, ""]]
     Assertions:
       - Assert: !Equals [!Ref DatabaseSecretArn, ""]
-        AssertDescription: Give DatabaseSecretArn or DatabaseOwner, not both.
+        AssertDescription: Set either DatabaseSecretArn or DatabaseOwner, but not both.
       - Assert: !Not [!Equals [!Ref DatabaseResourceId, ""]]
-        AssertDescription: With DatabaseOwner, DatabaseResourceId is needed as well.
+        AssertDescription: DatabaseOwner also requires DatabaseResourceId.
   IamNeedsHost:
     RuleCondition: !Not [!Equals [!Ref DatabaseResourceId, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref DatabaseHost, ""]]
-        AssertDescription: With DatabaseResourceId, DatabaseHost is needed as well.
+        AssertDescription: DatabaseResourceId also requires DatabaseHost.
       - Assert: !Equals [!Ref FunctionSecretArn, ""]
-        AssertDescription: Give DatabaseResourceId or FunctionSecretArn, not both.
+        AssertDescription: Set either DatabaseResourceId or FunctionSecretArn, but not both.
   VpcNeedsSubnets:
     RuleCondition: !Not [!Equals [!Ref VpcId, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref SubnetIds, ""]]
-        AssertDescription: With VpcId, SubnetIds is needed as well.
+        AssertDescription: VpcId also requires SubnetIds.
       - Assert: !Not [!Equals [!Ref VpcEndpoints, ""]]
-        AssertDescription: With VpcId, VpcEndpoints is needed as well. With a NAT gateway it is none.
+        AssertDescription: VpcId also requires VpcEndpoints. Set it to none if the VPC has a NAT gateway.
   SubnetsNeedVpc:
     RuleCondition: !Equals [!Ref VpcId, ""]
     Assertions:

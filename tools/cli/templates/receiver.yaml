@@ -32,7 +32,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "The receiver has failed to store messages for five minutes. They wait in SQS until its retention ends. The log /aws/lambda/${AWS::StackName}-receiver names the error. More in Tailcar's manual: Respond to alarms, Receiving"
+      AlarmDescription: !Sub "The receiver has failed to store messages for five minutes. They stay in SQS until the queue's retention period expires. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. See Tailcar's manual: Respond to alarms, Receiving"
       Namespace: AWS/Lambda
       MetricName: Errors
       Dimensions: [{ Name: FunctionName, Value: !Sub "${AWS::StackName}-receiver" }]
@@ -46,7 +46,7 @@
   {{ each | logical }}QueueStalledAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
-      AlarmDescription: !Sub "The queue {{ each }} has had messages for five minutes, and none has become a job. The log /aws/lambda/${AWS::StackName}-receiver names the error. If that is empty, check the function's throttles, its event source mapping, and the queue's policy and KMS key. More in Tailcar's manual: Respond to alarms, Receiving"
+      AlarmDescription: !Sub "The queue {{ each }} has had messages for five minutes, and none has become a job. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. If the log is empty, check the function's throttles, its event source mapping, and the queue's policy and KMS key. See Tailcar's manual: Respond to alarms, Receiving"
       Metrics:
         - { Id: stalled, Expression: "IF((deleted == 0) AND ((visible + hidden) > 0), 1, 0)" }
         {% for id, metric, statistic in [("deleted", "NumberOfMessagesDeleted", "Sum"), ("visible", "ApproximateNumberOfMessagesVisible", "Maximum"), ("hidden", "ApproximateNumberOfMessagesNotVisible", "Maximum")] %}
@@ -71,7 +71,7 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Messages wait in the queue {{ each }} and do not become jobs. The log /aws/lambda/${AWS::StackName}-receiver names the error. If that is empty, check the queue's policy and its KMS key. More in Tailcar's manual: Respond to alarms, QueueAge"
+      AlarmDescription: !Sub "Messages are waiting in the queue {{ each }} and are not being turned into jobs. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. If the log is empty, check the queue's policy and its KMS key. See Tailcar's manual: Respond to alarms, QueueAge"
       Namespace: AWS/SQS
       MetricName: ApproximateAgeOfOldestMessage
       Dimensions: {{ queue }}

@@ -186,8 +186,8 @@ Resources:
   # <<<
 
 Outputs:
-  OutboxDatabase: { Description: Your service has to enqueue in this database., Value: !GetAtt Schema.Database }
-  OutboxClusterId: { Condition: MakesOutboxCluster, Description: It outlives the stack and goes on costing., Value: !Ref OutboxCluster }
+  OutboxDatabase: { Description: Your service must enqueue jobs in this database., Value: !GetAtt Schema.Database }
+  OutboxClusterId: { Condition: MakesOutboxCluster, Description: This cluster outlives the stack and keeps incurring charges., Value: !Ref OutboxCluster }
   OutboxOwner: # `tailcar database-url` signs a token for it
     Condition: OwnerByIam
     Value: !If
@@ -223,7 +223,7 @@ Outputs:
   ReadPolicyArn: { Value: !Ref Read }
   OperatePolicyArn: { Value: !Ref Operate }
   {% if kind == "pipeline" %}
-  WakeUrl: { Condition: OnDemand, Description: Give it to your service as TAILCAR_WAKE_URL., Value: !Ref WakeUps }
+  WakeUrl: { Condition: OnDemand, Description: Set TAILCAR_WAKE_URL to this URL in your service., Value: !Ref WakeUps }
   WakePolicyArn: { Value: !Ref WakePolicy }
   {% endif %}
   AlarmTopicArn: { Value: !Ref AlarmTopic }
