@@ -109,4 +109,17 @@ mod needs_session {
         until_true(&db, worked).await;
         worker.stop().await;
     }
+
+    #[testkit::test(OwnSchema)]
+    async fn local_run_by_a_user_without_permissions_is_told_to_connect_as_the_owner(db: PgPool) {
+        let user = format!("developer_{}", uuid::Uuid::new_v4().simple());
+        execute(&db, &format!("create role {user} login password 'secret'")).await;
+        let (stranger, pipeline) = (pool(&db, 3), Service::quick().pipeline());
+        stranger.set_connect_options((*db.connect_options()).clone().username(&user).password("secret"));
+
+        let error = pipeline().run_until(&stranger, ready(())).await.unwrap_err().to_string();
+
+        assert!(error.contains("must connect as the user that installed the outbox"), "{error}");
+        pipeline().run_until(&db, ready(())).await.unwrap();
+    }
 }

@@ -25,6 +25,7 @@ use super::Pipeline;
 use crate::database::login::{self, Keeper, Source};
 use crate::database::runner::{self, Runner};
 use crate::database::{Layout, migrate};
+use crate::job::error::is_denied;
 use crate::process::Failed;
 use crate::process::function::is_watched;
 use crate::process::telemetry::{self, Chain, Times, failed};
@@ -71,7 +72,12 @@ async fn start(pipeline: Pipeline, settings: &Settings) -> Result<(Components, K
     if pipeline.migrations.is_some() && Layout::find(&mut connection).await?.is_none() {
         migrate::install(db).await?;
     }
-    migrate::require(db).await?;
+    match migrate::require(db).await {
+        Err(ref error @ crate::Error::Database(ref cause)) if is_denied(cause) => {
+            return Err(not_the_owner(error).into());
+        }
+        checked => checked?,
+    }
     if !settings.takes_over {
         require_local(runner::mark_local(db).await.map_err(|error| not_the_owner(&error))?)?;
     }
