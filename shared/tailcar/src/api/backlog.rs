@@ -200,13 +200,13 @@ impl Backlog {
         format!(" The backlog has {} jobs{pace}.{composition}", self.size())
     }
 
-    /// Returns a sentence such as `97 % of its jobs are of the type newsletter, and 95 % are in the group "acme".`
+    /// Returns a sentence such as `97% of its jobs are of type newsletter, and 95% are in the group "acme".`
     pub fn composition(&self) -> Option<String> {
         let Part { name, percent } = self.largest_type.as_ref()?;
         let group = self.largest_group.as_ref().filter(|group| group.percent > 0);
         let group =
-            group.map(|Part { name, percent }| format!(", and {percent} % are in the group \"{name}\""));
-        Some(format!("{percent} % of its jobs are of type {name}{}.", group.unwrap_or_default()))
+            group.map(|Part { name, percent }| format!(", and {percent}% are in the group \"{name}\""));
+        Some(format!("{percent}% of its jobs are of type {name}{}.", group.unwrap_or_default()))
     }
 }
 

@@ -21,7 +21,7 @@ pub fn of_destination(name: &str, report: &Report) -> Result<Markup, Problem> {
     let (tone, title, until) = match report.done() {
         [] => ("info", format!("{name} was not paused"), None),
         [Entry::Pause { until, .. }, ..] => ("warn", format!("{name} is paused"), until.parse().ok()),
-        _ => ("good", format!("{name} is resumed"), None),
+        _ => ("good", format!("{name} has been resumed"), None),
     };
     let note = html! { @if let Some(until) = until { p { "It will resume automatically at " (absolute(until)) "." } } };
     Ok(page(&title, &result(tone, &title, &note)))

@@ -29,7 +29,7 @@ pub async fn pause(Query(Target { destination }): Query<Target>) -> Markup {
 
 pub async fn resume(Query(Target { destination }): Query<Target>) -> Markup {
     let fields = html! {
-        p { "Its messages are sent again, and its waiting jobs run." }
+        p { "Its waiting jobs will start running again." }
         input type="hidden" name="destination" value=(destination);
     };
     page("Resume", &html! { h1 { "Resume " (destination) "?" } (confirmation("resume", "Resume", &fields)) })

@@ -63,7 +63,7 @@ impl FailingWorker {
     /// This is a problem of its own, since the other workers may finish each job at its next attempt, so that none is ever late.
     pub fn finding(&self) -> Finding {
         let Self { destination, name, percent } = self;
-        let summary = format!("{percent} % of the recent failures in {destination} were on worker {name}");
+        let summary = format!("{percent}% of the recent failures in {destination} were on worker {name}");
         let advice = "Compare its release, settings, disk and network with the other workers, and stop it if they can handle its \
                       load.";
         Finding::new(Kind::FailingWorker, summary, advice).about(destination, JobState::Retrying)

@@ -73,7 +73,8 @@ fn old_snapshot(
         let summary = format!("Vacuum has been held back for at least {}", duration(age.num_seconds().unsigned_abs()));
         let advice = format!(
             "The oldest snapshot is held by {holder}. Until it is released, space from finished jobs is not reused, and finding \
-             new jobs gets slower.{delay} Find out what the holder is doing, and stop it if it is not needed."
+             new jobs gets slower.{delay} Find out what the holder is doing. If it is not needed, see \"Vacuum and table \
+             bloat\" in the manual for how to release it."
         );
         Finding::new(Kind::OldSnapshot, summary, &advice)
     })

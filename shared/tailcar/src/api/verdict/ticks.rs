@@ -22,7 +22,7 @@ fn of_schedule(schedule: &Scheduled, evidence: &Evidence) -> Option<Finding> {
         let (job_type, expression) = (&schedule.of.job_type, schedule.expression());
         let summary = format!("The schedule `{expression}` of {job_type} skipped its tick at {}", tick.format("%F %T UTC"));
         let advice = "No worker or reconciler ran in time, so no job was enqueued for this tick, and possibly for earlier ones. If \
-                      that work is still needed, enqueue it. This warning stays until the next tick, or for a day at most.";
+                      that work is still needed, enqueue it. This warning clears after the next tick, or after a day at most.";
         let finding = Finding::new(Kind::SkippedTick, summary, advice);
         finding.in_destination(&schedule.of.destination).of_type(job_type).linking(type_link(job_type))
     })

@@ -33,8 +33,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
 
     let summary = "growing: calls has a backlog of 4,000 jobs, growing by ";
     let problem =
-        expect_problem(&db, &[summary, "100 % of its jobs are of type call", "in the group \"<acme>\""])
-            .await;
+        expect_problem(&db, &[summary, "100% of its jobs are of type call", "in the group \"<acme>\""]).await;
     let destination = json(&db, "/v1/pipeline").await["destinations"][0].take();
     assert!(destination["capped"].as_array().unwrap().contains(&"unfinished".into()), "{destination}");
     assert_eq!((metric(&worker, "backlog_jobs").await, metric(&worker, "ready_jobs").await), (4_000, 0));
