@@ -44,24 +44,24 @@ Metadata:
 Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md says which a database needs
   NewDatabase:
     Description: >-
-      With none, the stack uses a server that you have. With aurora, it creates an Aurora cluster, which costs money even when
-      idle and stays when the stack is deleted. Then give DatabaseName, and no other parameter of the database or the network.
+      With none, the stack uses your existing server. With aurora, it creates an Aurora cluster, which costs money even when
+      idle and is retained when the stack is deleted. In that case set DatabaseName, but no other database or network parameter.
     Type: String
     Default: none
     AllowedValues: [none, aurora]
   DatabaseSecretArn:
     Description: >-
-      The secret with the login of the schema's owner: a database URL, or JSON as RDS creates it for its master user. The migrator
-      logs in with it. So do the other functions, unless DatabaseResourceId or FunctionSecretArn is given. Leave it empty if you
-      give DatabaseOwner or NewDatabase.
+      The secret with the schema owner's credentials: a database URL, or JSON as RDS creates it for its master user. The migrator
+      logs in with it. So do the other functions, unless DatabaseResourceId or FunctionSecretArn is set. Leave it empty if you
+      set DatabaseOwner or NewDatabase.
     Type: String
     Default: ""
     AllowedPattern: ^arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6}$|^$
-    ConstraintDescription: must be the whole ARN of a secret, with the hyphen and six characters at its end
+    ConstraintDescription: must be the full ARN of a secret, including the final hyphen and six characters
   DatabaseHost:
     Description: >-
-      The database's endpoint, as host or host:port. If it is empty, the endpoint is read from the secret, but a secret that
-      RDS manages has none. In a VPC, a port other than 5432 has to be given here.
+      The database's endpoint, as host or host:port. If it is empty, the endpoint is read from the secret, but RDS-managed
+      secrets have none. In a VPC, a port other than 5432 must be specified here.
     Type: String
     Default: ""
     AllowedPattern: ^([A-Za-z0-9.-]+(:[0-9]+)?)?$
@@ -71,34 +71,34 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     Type: String
   DatabaseResourceId:
     Description: >-
-      The resource id of an RDS instance, cluster or proxy that has IAM authentication on (db-…, cluster-…, prx-…). Each function
-      but the migrator then logs in by IAM as its own user, which is recommended. If it is empty, the functions use a secret.
+      The resource id of an RDS instance, cluster or proxy with IAM authentication enabled (db-…, cluster-…, prx-…). Each function
+      except the migrator then logs in with IAM as its own user, which is recommended. If it is empty, the functions use a secret.
     Type: String
     Default: ""
   DatabaseOwner:
     Description: >-
-      The name of a master user that has no password, such as postgres in Aurora's express configuration. Give it instead of
-      DatabaseSecretArn. The migrator then logs in by IAM too.
+      The name of a master user that has no password, such as postgres in Aurora's express configuration. Set it instead of
+      DatabaseSecretArn. The migrator then also logs in with IAM.
     Type: String
     Default: ""
     AllowedPattern: ^[A-Za-z0-9_]*$
     ConstraintDescription: must be empty or the name of a database user
   FunctionSecretArn:
     Description: >-
-      A second secret, with the login of a user that owns nothing; docs/database.md says how to create it. Without IAM, all
-      functions but the migrator log in with it. If it is empty, they use DatabaseSecretArn.
+      A second secret, with the credentials of a user that owns nothing; see docs/database.md to create it. Without IAM, all
+      functions except the migrator log in with it. If it is empty, they use DatabaseSecretArn.
     Type: String
     Default: ""
     AllowedPattern: ^(arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:[0-9]{12}:secret:[A-Za-z0-9/_+=.@!-]+-[A-Za-z0-9]{6})?$
-    ConstraintDescription: must be empty or the whole ARN of a secret, with the hyphen and six characters at its end
+    ConstraintDescription: must be empty or the full ARN of a secret, including the final hyphen and six characters
   PoolerHost:
     Description: >-
-      The host of RDS Proxy or pgbouncer in transaction mode, on the database's port. All functions but the migrator connect
+      The host of RDS Proxy or pgbouncer in transaction mode, on the database's port. All functions except the migrator connect
       to it. Leave it empty if there is no pooler.
     Type: String
     Default: ""
   VpcId:
-    Description: "The database's VPC. If it is empty, the functions run outside of any VPC and reach only public addresses."
+    Description: "The database's VPC. If it is empty, the functions run outside any VPC and can reach only public addresses."
     Type: String
     Default: ""
     AllowedPattern: ^(vpc-[0-9a-f]+)?$
@@ -109,15 +109,15 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     AllowedPattern: ^(subnet-[0-9a-f]+(,subnet-[0-9a-f]+)*)?$
   DatabaseSecurityGroupId:
     Description: >-
-      The database's security group in that VPC. The stack adds a rule to it that lets the functions in. If it is empty, add that
+      The database's security group in that VPC. The stack adds an inbound rule to it for the functions. If it is empty, add that
       rule yourself.
     Type: String
     Default: ""
     AllowedPattern: ^(sg-[0-9a-f]+)?$
   VpcEndpoints:
     Description: >-
-      How functions in a VPC reach AWS. Give none if the VPC has a NAT gateway or the endpoints already. To have the stack create
-      the endpoints, give the subnets' route tables (rtb-…,rtb-…), or the word interface if those already have an endpoint for S3.
+      How functions in a VPC reach AWS. Use none if the VPC already has a NAT gateway or the endpoints. To have the stack create
+      the endpoints, list the subnets' route tables (rtb-…,rtb-…), or use interface if they already have an S3 endpoint.
     Type: String
     Default: ""
     AllowedPattern: ^(none|interface|rtb-[0-9a-f]+(,rtb-[0-9a-f]+)*)?$
@@ -125,15 +125,15 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "The address that gets an email when an alarm fires or clears. AWS first asks it to confirm."
+    Description: "The address to email when an alarm fires or clears. AWS first sends it a confirmation link."
     Type: String
     Default: ""
     AllowedPattern: ^([^@ ]+@[^@ ]+)?$
-    ConstraintDescription: must be empty or one mail address
+    ConstraintDescription: must be empty or a single email address
   MaximumConcurrency:
     Description: >-
-      How many invocations of each consumer run concurrently. Each has up to four connections, besides those that handlers open.
-      tailcar smoke warns if the account's concurrency or the database's connections are too few for all consumers.
+      How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
+      tailcar smoke warns if the account's concurrency limit or the database's connection limit is too low for this.
     Type: Number
     Default: 2
     MinValue: 2
@@ -141,8 +141,8 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   Profile:
     Description: >-
       With standard, messages are sent in a fraction of a second. With economy that takes about a minute, and costs less. With
-      on-demand, your service wakes the relay, which is as fast as standard and as cheap when idle as economy. The profiles local
-      and manual have short times, for tests. With manual, the relay runs only when invoked.
+      on-demand, your service wakes the relay, which is as fast as standard and as cheap when idle as economy. The local and manual
+      profiles have short timeouts, for tests. With manual, the relay runs only when invoked.
     Type: String
     Default: standard
     AllowedValues: [standard, on-demand, economy, local, manual]
@@ -196,49 +196,49 @@ Rules:
     RuleCondition: !Equals [!Ref NewDatabase, aurora]
     Assertions:
       - Assert: !Equals [!Ref DatabaseSecretArn, ""]
-        AssertDescription: Give NewDatabase=aurora or DatabaseSecretArn, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or DatabaseSecretArn, which is for an existing database, but not both.
       - Assert: !Equals [!Ref DatabaseHost, ""]
-        AssertDescription: Give NewDatabase=aurora or DatabaseHost, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or DatabaseHost, which is for an existing database, but not both.
       - Assert: !Equals [!Ref DatabaseResourceId, ""]
-        AssertDescription: Give NewDatabase=aurora or DatabaseResourceId, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or DatabaseResourceId, which is for an existing database, but not both.
       - Assert: !Equals [!Ref DatabaseOwner, ""]
-        AssertDescription: Give NewDatabase=aurora or DatabaseOwner, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or DatabaseOwner, which is for an existing database, but not both.
       - Assert: !Equals [!Ref FunctionSecretArn, ""]
-        AssertDescription: Give NewDatabase=aurora or FunctionSecretArn, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or FunctionSecretArn, which is for an existing database, but not both.
       - Assert: !Equals [!Ref PoolerHost, ""]
-        AssertDescription: Give NewDatabase=aurora or PoolerHost, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or PoolerHost, which is for an existing database, but not both.
       - Assert: !Equals [!Ref VpcId, ""]
-        AssertDescription: Give NewDatabase=aurora or VpcId, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or VpcId, which is for an existing database, but not both.
       - Assert: !Equals [!Ref DatabaseSecurityGroupId, ""]
-        AssertDescription: Give NewDatabase=aurora or DatabaseSecurityGroupId, which is for an existing database, not both.
+        AssertDescription: Set either NewDatabase=aurora or DatabaseSecurityGroupId, which is for an existing database, but not both.
       - Assert: !Not [!Equals [!Ref DatabaseName, ""]]
-        AssertDescription: With NewDatabase=aurora, DatabaseName is needed as well.
+        AssertDescription: NewDatabase=aurora also requires DatabaseName.
   NeedsDatabase:
     RuleCondition: !And [!Equals [!Ref NewDatabase, none], !Equals [!Ref DatabaseOwner, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref DatabaseSecretArn, ""]]
-        AssertDescription: Give DatabaseSecretArn or DatabaseOwner, or NewDatabase=aurora to create a database.
+        AssertDescription: Set DatabaseSecretArn or DatabaseOwner, or NewDatabase=aurora to create a database.
   OwnerNeedsIam:
     RuleCondition: !Not [!Equals [!Ref DatabaseOwner, ""]]
     Assertions:
       - Assert: !Equals [!Ref DatabaseSecretArn, ""]
-        AssertDescription: Give DatabaseSecretArn or DatabaseOwner, not both.
+        AssertDescription: Set either DatabaseSecretArn or DatabaseOwner, but not both.
       - Assert: !Not [!Equals [!Ref DatabaseResourceId, ""]]
-        AssertDescription: With DatabaseOwner, DatabaseResourceId is needed as well.
+        AssertDescription: DatabaseOwner also requires DatabaseResourceId.
   IamNeedsHost:
     RuleCondition: !Not [!Equals [!Ref DatabaseResourceId, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref DatabaseHost, ""]]
-        AssertDescription: With DatabaseResourceId, DatabaseHost is needed as well.
+        AssertDescription: DatabaseResourceId also requires DatabaseHost.
       - Assert: !Equals [!Ref FunctionSecretArn, ""]
-        AssertDescription: Give DatabaseResourceId or FunctionSecretArn, not both.
+        AssertDescription: Set either DatabaseResourceId or FunctionSecretArn, but not both.
   VpcNeedsSubnets:
     RuleCondition: !Not [!Equals [!Ref VpcId, ""]]
     Assertions:
       - Assert: !Not [!Equals [!Ref SubnetIds, ""]]
-        AssertDescription: With VpcId, SubnetIds is needed as well.
+        AssertDescription: VpcId also requires SubnetIds.
       - Assert: !Not [!Equals [!Ref VpcEndpoints, ""]]
-        AssertDescription: With VpcId, VpcEndpoints is needed as well. With a NAT gateway it is none.
+        AssertDescription: VpcId also requires VpcEndpoints. Set it to none if the VPC has a NAT gateway.
   SubnetsNeedVpc:
     RuleCondition: !Equals [!Ref VpcId, ""]
     Assertions:
@@ -1275,7 +1275,7 @@ Resources:
   DeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties: &dead-jobs
-      AlarmDescription: !Sub "Integration events, or jobs of a destination without a consumer, are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "There are dead integration events, or dead jobs in a destination that has no consumer. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and retry the jobs with `tailcar redrive`, or give up on them with `tailcar dismiss`. See Tailcar's manual: Respond to alarms, DeadJobs"
       Namespace: Tailcar
       MetricName: DeadJobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: (other) }]
@@ -1292,14 +1292,14 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination receipts are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Destination receipts has dead jobs. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and retry the jobs with `tailcar redrive`, or give up on them with `tailcar dismiss`. See Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "receipts" }]
 
   WebhooksDeadJobsAlarm:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "Jobs of the destination webhooks are dead. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and `tailcar redrive` them, or `tailcar dismiss` them. More in Tailcar's manual: Respond to alarms, DeadJobs"
+      AlarmDescription: !Sub "Destination webhooks has dead jobs. Run `tailcar dead --stack ${AWS::StackName} --region ${AWS::Region}`, or see http://127.0.0.1:4780/pipeline#dead (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Fix the cause and retry the jobs with `tailcar redrive`, or give up on them with `tailcar dismiss`. See Tailcar's manual: Respond to alarms, DeadJobs"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Destination, Value: "webhooks" }]
 
   DeadLetterAlarm:
@@ -1307,7 +1307,7 @@ Resources:
     Properties: &gauge
       <<: *dead-jobs
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }]
-      AlarmDescription: !Sub "Messages stay in a dead-letter queue. `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: stop their sender, then purge the queue, which loses no job. For others, read the log /aws/lambda/${AWS::StackName}-dead-letter. More in Tailcar's manual: Respond to alarms, DeadLetter"
+      AlarmDescription: !Sub "Messages are stuck in a dead-letter queue (DLQ). `tailcar quarantine --stack ${AWS::StackName} --region ${AWS::Region}` lists those that belong to no job: stop their sender, then purge the queue, which loses no job. For other messages, read the log /aws/lambda/${AWS::StackName}-dead-letter. See Tailcar's manual: Respond to alarms, DeadLetter"
       MetricName: DeadLetterDepth
       EvaluationPeriods: 5
 
@@ -1315,7 +1315,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "Most attempts of a destination fail, or its consumer cannot start or finishes no job. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` names the cause. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. Otherwise read the consumer's log, and look at Lambda's errors and throttles on the stack's dashboard. More in Tailcar's manual: Respond to alarms, Failing"
+      AlarmDescription: !Sub "Most attempts in a destination are failing, or its consumer cannot start or is not finishing any jobs. `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` shows the cause. If a service is down, `tailcar pause` the destination so that its jobs keep their attempts. Otherwise read the consumer's log, and look at Lambda's errors and throttles on the stack's dashboard. See Tailcar's manual: Respond to alarms, Failing"
       MetricName: FailingDestinations
       # Fires at once, and stays on through the waits between retries.
       EvaluationPeriods: 15
@@ -1325,7 +1325,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` says whether jobs are unsent, retrying, paused or behind, and what helps. More in Tailcar's manual: Respond to alarms, OldestJob"
+      AlarmDescription: !Sub "A job has been unfinished for too long: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). `tailcar status --stack ${AWS::StackName} --region ${AWS::Region}` shows whether jobs are unsent, retrying, paused or backlogged, and what to do. See Tailcar's manual: Respond to alarms, OldestJob"
       MetricName: OldestUnfinishedJobAgeSeconds
       EvaluationPeriods: 2
       Threshold: *oldest-job-seconds
@@ -1334,7 +1334,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "The relay keeps failing. Jobs wait meanwhile. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, refuses the password or has no connections left. More in Tailcar's manual: Respond to alarms, RelayErrors"
+      AlarmDescription: !Sub "The relay keeps failing, so jobs are not being sent. Its log, /aws/lambda/${AWS::StackName}-relay, usually shows that the database is unavailable, rejects the password or has no connections left. See Tailcar's manual: Respond to alarms, RelayErrors"
       MetricName: RelayErrors
       Statistic: Sum
       EvaluationPeriods: 5
@@ -1345,7 +1345,7 @@ Resources:
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *gauge
-      AlarmDescription: !Sub "A queue cannot be reached for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role may send to it and use its key. Sending resumes by itself. More in Tailcar's manual: Respond to alarms, LanesBackingOff"
+      AlarmDescription: !Sub "A queue has been unreachable for ten minutes: http://127.0.0.1:4780/pipeline (tailcar open --stack ${AWS::StackName} --region ${AWS::Region}). Check that the queue exists, and that the relay's role is allowed to send to it and to use its KMS key. Sending resumes automatically. See Tailcar's manual: Respond to alarms, LanesBackingOff"
       MetricName: LanesBackingOff
       Statistic: Minimum
       EvaluationPeriods: 10
@@ -1357,7 +1357,7 @@ Resources:
       # A first deploy creates the alarms before the functions. Enough heartbeats end the warm-up early.
       WarmUpConfiguration: &warm-up { WarmUpPeriodDurationInMinutes: 30 }
       <<: &heartbeat
-        AlarmDescription: !Sub "The relay has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-relay, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
+        AlarmDescription: !Sub "The relay has not run successfully for five minutes. Look for the error in the log /aws/lambda/${AWS::StackName}-relay. If the log is empty, check the function's schedule. If it shows only timeouts, check the VPC endpoints. See Tailcar's manual: Respond to alarms, Heartbeat"
         Namespace: Tailcar
         MetricName: Heartbeat
         Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: relay }]
@@ -1375,7 +1375,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: !Sub "The reconciler has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-reconciler, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
+      AlarmDescription: !Sub "The reconciler has not run successfully for five minutes. Look for the error in the log /aws/lambda/${AWS::StackName}-reconciler. If the log is empty, check the function's schedule. If it shows only timeouts, check the VPC endpoints. See Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: reconciler }]
       WarmUpConfiguration: *warm-up
 
@@ -1384,7 +1384,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: !Sub "The monitor has had no successful run for five minutes. Its log, /aws/lambda/${AWS::StackName}-monitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
+      AlarmDescription: !Sub "The monitor has not run successfully for five minutes. Look for the error in the log /aws/lambda/${AWS::StackName}-monitor. If the log is empty, check the function's schedule. If it shows only timeouts, check the VPC endpoints. See Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: monitor }]
       WarmUpConfiguration: *warm-up
 
@@ -1393,7 +1393,7 @@ Resources:
     Metadata: *warms-up
     Properties:
       <<: *heartbeat
-      AlarmDescription: !Sub "The janitor has had no successful run for two hours. Its log, /aws/lambda/${AWS::StackName}-janitor, names the error. If that is empty, check its schedule; if it only times out, its VPC endpoints. More in Tailcar's manual: Respond to alarms, Heartbeat"
+      AlarmDescription: !Sub "The janitor has not run successfully for two hours. Look for the error in the log /aws/lambda/${AWS::StackName}-janitor. If the log is empty, check the function's schedule. If it shows only timeouts, check the VPC endpoints. See Tailcar's manual: Respond to alarms, Heartbeat"
       Dimensions: [{ Name: Stack, Value: !Ref AWS::StackName }, { Name: Function, Value: janitor }]
       Period: 3600
       EvaluationPeriods: 2
@@ -1439,8 +1439,8 @@ Resources:
   # <<<
 
 Outputs:
-  OutboxDatabase: { Description: Your service has to enqueue in this database., Value: !GetAtt Schema.Database }
-  OutboxClusterId: { Condition: MakesOutboxCluster, Description: It outlives the stack and goes on costing., Value: !Ref OutboxCluster }
+  OutboxDatabase: { Description: Your service must enqueue jobs in this database., Value: !GetAtt Schema.Database }
+  OutboxClusterId: { Condition: MakesOutboxCluster, Description: This cluster outlives the stack and keeps incurring charges., Value: !Ref OutboxCluster }
   OutboxOwner: # `tailcar database-url` signs a token for it
     Condition: OwnerByIam
     Value: !If
@@ -1466,7 +1466,7 @@ Outputs:
   OperatorUrl: { Condition: HasFunctionUrls, Value: !GetAtt OperatorFunctionUrl.FunctionUrl }
   ReadPolicyArn: { Value: !Ref Read }
   OperatePolicyArn: { Value: !Ref Operate }
-  WakeUrl: { Condition: OnDemand, Description: Give it to your service as TAILCAR_WAKE_URL., Value: !Ref WakeUps }
+  WakeUrl: { Condition: OnDemand, Description: Set TAILCAR_WAKE_URL to this URL in your service., Value: !Ref WakeUps }
   WakePolicyArn: { Value: !Ref WakePolicy }
   AlarmTopicArn: { Value: !Ref AlarmTopic }
   ScheduleDeadLetterQueueUrl: { Value: !Ref ScheduleDeadLetterQueue }
@@ -1477,4 +1477,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 37cb1cfb72dfd04e
+# Digest: 4db3a8eca3752951

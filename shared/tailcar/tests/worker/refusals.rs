@@ -114,7 +114,7 @@ mod needs_session {
     async fn local_run_by_a_user_without_permissions_is_told_to_connect_as_the_owner(db: PgPool) {
         let user = format!("developer_{}", uuid::Uuid::new_v4().simple());
         execute(&db, &format!("create role {user} login password 'secret'")).await;
-        let (stranger, pipeline) = (pool(&db, 3), Service::quick().pipeline());
+        let (stranger, pipeline) = (pool(&db, 3), || Service::quick().pipeline()());
         stranger.set_connect_options((*db.connect_options()).clone().username(&user).password("secret"));
 
         let error = pipeline().run_until(&stranger, ready(())).await.unwrap_err().to_string();
