@@ -49,7 +49,7 @@ fn cause_list(causes: &[Value], shown: usize, width: usize) -> String {
     if !others.is_empty() {
         let jobs: u64 = others.iter().filter_map(|cause| cause["jobs"].as_u64()).sum();
         lines.push(format!(
-            "Not shown: {} of {} causes, covering {jobs} of the jobs. To see all, add `--table | less`.",
+            "Not shown: {} of {} causes, {jobs} of the jobs. For all, add `--table | less`.",
             others.len(),
             causes.len()
         ));
@@ -246,7 +246,7 @@ mod tests {
 
         assert!(on_screen.lines().all(|line| line.chars().count() <= 80), "{on_screen}");
         assert_eq!((on_screen.lines().count(), on_screen.matches("Fix it.").count()), (21, 1), "{on_screen}");
-        assert!(on_screen.contains("Not shown: 143 of 152 causes, covering 286 of the jobs"), "{on_screen}");
+        assert!(on_screen.contains("Not shown: 143 of 152 causes, 286 of the jobs"), "{on_screen}");
         assert_eq!(piped.matches("2 mail jobs in mail").count(), 152);
     }
 
