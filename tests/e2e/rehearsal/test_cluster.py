@@ -34,7 +34,7 @@ def test_upgrade_keeps_the_cluster_and_its_jobs(servers):
     rds = aws.client(now, "rds")
     with aurora.cluster(servers) as cluster:
         [created] = put(LAST.source())
-        sql.execute(now["postgres"], "select tailcar_outbox.tailcar_enqueue_job('receipt')", "shop")
+        sql.execute(now["postgres"], """select tailcar_outbox.tailcar_enqueue_job('receipt', '{"order_id": "unknown"}')""", "shop")
 
         assert put(PROJECT) == [created]
 
