@@ -16,6 +16,7 @@ class Work:
     cpu: float = 0
     megabytes: int = 0
     is_refused: bool = False
+    fails: bool = False
 
 
 pipeline = tailcar.Pipeline()
@@ -34,6 +35,8 @@ def ask_provider():
 @pipeline.external(tailcar.JobType("call", Work, destination="work"), timeout=TIMEOUT)
 def call(job):
     os.write(1, b"CALLED\n")
+    if job.payload.fails:
+        raise RuntimeError("500")
     if job.payload.is_refused:
         raise tailcar.Busy("429", after=timedelta(seconds=1))
     ask_provider()
@@ -48,5 +51,7 @@ def call(job):
 @pipeline.external(tailcar.JobType("async-call", Work, destination="work"), timeout=TIMEOUT)
 async def async_call(job):
     os.write(1, b"CALLED\n")
+    if job.payload.fails:
+        raise RuntimeError("500")
     ask_provider()
     await asyncio.sleep(job.payload.wait)

@@ -29,11 +29,15 @@ struct Work {
     write: f64,
     ignores_stop: bool,
     is_refused: bool,
+    fails: bool,
 }
 
 impl Work {
     async fn call(self, is_stopped: impl Fn() -> bool + Send + 'static) -> Result<(), Failure> {
         println!("CALLED");
+        if self.fails {
+            return Err(Failure::transient("500"));
+        }
         if self.is_refused {
             return Err(Failure::busy(Some(RETRY_AFTER), "429"));
         }

@@ -66,8 +66,9 @@ def test_outage_of_the_database_repeats_only_the_calls_that_were_running(server,
 
 @pytest.mark.parametrize(("program", "job_type"), [(rust, "call"), (rust, "write"), (python, "call"), (python, "async-call")])
 def test_consumer_sends_no_setting_that_would_pin_its_session_in_rds_proxy(server, day, program, job_type):
-    day.enqueue(9, job_type, {})
-    day.enqueue(1, job_type, {"megabytes": 0.5})  # This job fails, since the number must be whole.
+    day.enqueue(8, job_type, {})
+    day.enqueue(1, job_type, {"fails": True})
+    day.enqueue(1, job_type, {"megabytes": 0.5})  # This job is unrunnable, since the number must be whole.
     day.invoke(rust("relay"))
     [[database]] = day.rows("select current_database()")
     sql.execute(server, f"alter database {database} set log_statement = 'all'")
@@ -79,5 +80,6 @@ def test_consumer_sends_no_setting_that_would_pin_its_session_in_rds_proxy(serve
     assert "tailcar_claim" in statements
     assert "set_config" not in statements
     assert ": set " not in statements
-    assert day.count(FIRST_TRY) == 9
+    assert day.count(FIRST_TRY) == 8
+    assert day.count("unrunnable_count = 1") == 1
     assert day.rows("select ran_on from job_failure") == [[f"Lambda request {'0' * 36}"]]
