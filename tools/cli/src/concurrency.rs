@@ -56,7 +56,7 @@ async fn warn_of_executions(stack: &Stack, consumers: &[Consumer]) {
     let need = others.chain(consumers.iter().map(|each| each.invocations)).sum::<u64>() + receivers(stack);
     if limit < need {
         eprintln!(
-            "warning: this account allows {limit} concurrent executions, but the stack needs {need} under a backlog. \
+            "warning: this account allows {limit} concurrent executions, but the stack needs {need} at full load. \
              Its relay would be throttled, and jobs would wait: {REMEDY}"
         );
     }
@@ -92,7 +92,7 @@ async fn warn_of_connections(stack: &Stack, consumers: &[Consumer]) {
     if need + used > allowed {
         eprintln!(
             "warning: the database allows {allowed} connections, of which other applications currently use {used}, but the stack \
-             needs up to {need} under a backlog, {of_consumers} of them for its consumers. Lower MaximumConcurrency, allow more \
+             needs up to {need} at full load, {of_consumers} of them for its consumers. Lower MaximumConcurrency, allow more \
              connections, or set PoolerHost"
         );
     }

@@ -58,8 +58,8 @@ impl fmt::Display for Error {
             Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
             Self::Conflict(id) => write!(
                 f,
-                "job {id} already exists with a different type, destination, payload or window; include the difference in its key \
-                 or identity"
+                "job {id} already exists with a different type, destination, payload or window; add the value that differs to its \
+                 key or identity"
             ),
             Self::Payload(id) => {
                 write!(f, "cannot enqueue job {id}: {}", id.remark().unwrap_or("its payload is invalid"))

@@ -378,12 +378,12 @@ async fn smoke_passes_and_warns_only_if_the_functions_could_exhaust_the_database
             "provided.al2023",
             "10",
             "",
-            format!("{warning} 89 under a backlog, 80 of them for its consumers. Lower MaximumConcurrency"),
+            format!("{warning} 89 at full load, 80 of them for its consumers. Lower MaximumConcurrency"),
         ),
         ("provided.al2023", "5", "", String::new()),
         ("provided.al2023", "10", "proxy", String::new()),
         ("python3.13", "10", "", String::new()),
-        ("python3.13", "12", "", format!("{warning} 57 under a backlog, 48 of them")),
+        ("python3.13", "12", "", format!("{warning} 57 at full load, 48 of them")),
     ] {
         let outputs = ["MailConsumerFunctionName", "FaxConsumerFunctionName"].map(|key| (key, "f"));
         let stack =
