@@ -28,7 +28,7 @@ const HANDLERS_ACCOUNT: &str =
 ///
 /// Prints tables on a terminal and JSON otherwise. Connects to a deployed stack with your AWS credentials, or directly to
 /// a database. By default, uses the outbox at DATABASE_URL if `tailcar migrate` installed it, and otherwise the stack
-/// named tailcar. Fails if DATABASE_URL is set but the database cannot be read.
+/// named tailcar. If there is no such stack, uses the database. Fails if DATABASE_URL is set but the database cannot be read.
 ///
 /// Exits with 1 if it finds dead jobs, a paused or blocked destination, or jobs that it cannot change. To detect
 /// other problems, use `status --check`. Exits with 2 if the command fails.
