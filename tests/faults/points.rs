@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 42] = [
+const NOT_PASSED: [(&str, &str); 41] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -66,7 +66,6 @@ const NOT_PASSED: [(&str, &str); 42] = [
     ("hazards::", "only reads, for a preview"),
     ("permission::is_owner.", "only reads"),
     ("unclaimed::sort.", "only reads, while nothing is claimed"),
-    ("short_pause::rest.", "only reads, while nothing is claimed"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),
     ("start_failure::record.", "the last statement of a process that could not start"),
     ("sqs::queue_depth.", "the monitor only reads"),
