@@ -82,6 +82,9 @@ pub(crate) enum SessionLimits {
     WithIdleTimeout(Duration),
     /// Only direct connections get them, since a pooler might pass them on to its other clients.
     IfDirect,
+    /// As `IfDirect`, but the connection logs in with the startup options of `Always`. This tests whether those are accepted, and
+    /// leaves no setting behind in a pooler that ignores them.
+    LoginTest,
 }
 
 #[cfg(feature = "lambda")]
@@ -93,7 +96,7 @@ impl SessionLimits {
             SESSION.map(|(name, value)| format!("set_config('{name}', '{value}', false)")).join(", ");
         match self {
             Self::Always => format!("select {limits}"),
-            Self::IfDirect => format!("select {limits} where {IS_DIRECT}"),
+            Self::IfDirect | Self::LoginTest => format!("select {limits} where {IS_DIRECT}"),
             // An idle timeout that somebody has chosen stays. On the user or the database, that includes 0.
             Self::WithIdleTimeout(idle) => format!(
                 "select {limits},

@@ -54,7 +54,9 @@ impl FunctionLogin {
             User::Iam => (by_iam(owner, role_prefix), "by IAM with DatabaseResourceId"),
         };
         let settings = Database { access, ..self.settings.clone() };
-        self.log_in(&settings, SessionLimits::Always).await.map_err(|error| Error::FunctionLogin(how, error))
+        self.log_in(&settings, SessionLimits::LoginTest)
+            .await
+            .map_err(|error| Error::FunctionLogin(how, error))
     }
 
     /// The migrator has just used these credentials, so only the functions' startup options can be at fault, which many poolers
@@ -63,7 +65,7 @@ impl FunctionLogin {
     async fn check_owner(&self, owner: &PgConnectOptions) -> Result<(), Error> {
         let mut rejections = 0;
         loop {
-            let Err(rejection) = self.log_in(&self.settings, SessionLimits::Always).await else {
+            let Err(rejection) = self.log_in(&self.settings, SessionLimits::LoginTest).await else {
                 return Ok(());
             };
             if let Err(error) = self.log_in(&self.settings, SessionLimits::IfDirect).await {
