@@ -196,7 +196,7 @@ class TestPooler:
     def test_local_run_that_a_pooler_rejects_starts_after_following_its_advice(self, host):
         with self.pooler(TRANSACTION_MODE):
             advice = self.site.run(*host).stderr
-        settings = "\n".join([TRANSACTION_MODE, *re.findall(r"the setting `(.*?)`", advice)])
+        settings = "\n".join([TRANSACTION_MODE, *re.findall(r"set `(.*?)` in pgbouncer", advice)])
         variables = dict(re.findall(r"set (\w+)=(\w+)", advice))
         assert settings != TRANSACTION_MODE or variables, advice
 
