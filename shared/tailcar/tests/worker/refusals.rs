@@ -82,10 +82,14 @@ async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
 }
 
 mod needs_session {
+    use testkit::harness::{Database, Layout};
+
     use super::*;
 
-    #[testkit::test(OwnSchema)]
-    async fn user_without_permissions_is_told_the_steps_which_are_then_enough(db: PgPool) {
+    #[tokio::test]
+    async fn user_without_permissions_is_told_the_steps_which_are_then_enough() {
+        // Only an outbox in its own schema can lack its roles, since those of the shared layout are the same for every database.
+        let (_database, db) = Database::create(Layout::OwnSchema).await;
         let user = format!("service_{}", uuid::Uuid::new_v4().simple());
         execute(&db, &format!("create role {user} login password 'secret'")).await;
         let service = Service::quick();
@@ -95,7 +99,7 @@ mod needs_session {
             Worker::new(pool, || calls().every("* * * * * *", Call {})).lease(LEASE)
         };
 
-        // An outbox in its own schema is copied for the test without its roles.
+        // The outbox was copied for the test without its roles.
         let error = refusal(worker()).await;
         assert!(error.contains("no roles to grant") && error.contains("`tailcar migrate`"), "{error}");
         tailcar::migrate(&db).await.unwrap();

@@ -73,7 +73,8 @@ mod needs_session {
         execute(&db, busy_hours).await;
         throughput::record(&db).await.unwrap();
 
-        let problem = expect_problem(&db, &["Vacuum has been held back for at least 2 h", "stop it"]).await;
+        let problem =
+            expect_problem(&db, &["Vacuum has been held back for at least 2 h", "how to release it"]).await;
 
         report.rollback().await.unwrap();
         expect_cure(&db, "old_snapshot", &problem).await;

@@ -41,7 +41,7 @@ async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
     let worker = Running::spawn(Worker::new(pool(&db, 3), jobs));
 
     let skipped = format!("skipped_tick: The schedule `{}` of report skipped its tick at ", *YEARLY);
-    let problem = expect_problem(&db, &[&skipped, "-01 03:00:00", "for a day at most"]).await;
+    let problem = expect_problem(&db, &[&skipped, "-01 03:00:00", "after a day at most"]).await;
     assert!(get(&worker.router, "/pipeline/types").await.contains(">skipped<"));
     execute(&db, "update tailcar_schedule set skipped_at = skipped_at - interval '1 day'").await;
     expect_cure(&db, "skipped_tick", &problem).await;
