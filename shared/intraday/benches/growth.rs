@@ -182,7 +182,7 @@ async fn fill(db: &PgPool, sql: &str) {
 }
 
 const FILL: &str = "
-insert into job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, dead_reason, last_error,
+insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, dead_reason, last_error,
                  next_attempt_at, enqueued_at, finished_at)
 select encode(sha256(n::text::bytea), 'hex'), lane, lane, status, 1, 8, '{}',
        case when status = 'DEAD' then case when n % 2 = 0 then 'STALE' else 'DLQ' end end,
@@ -193,43 +193,43 @@ select encode(sha256(n::text::bytea), 'hex'), lane, lane, status, 1, 8, '{}',
                now() - case when n <= 200000 then interval '40 days' else interval '1 day' end
                      + n * interval '20 ms' as at
           from generate_series(1, 250000 + JOBS) as n) as made;
-insert into job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, job_key, finished_at)
+insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, job_key, finished_at)
 select rpad(lpad(to_hex(n * (4294967295 / FINISHED)), 8, '0'), 64, 'f'), -- in order: fills each page of the index once
        'news', 'news', 'SUCCEEDED', 1, 8, '{}', 'user:' || n, now() - (FINISHED - n) * interval '24 hours' / FINISHED
   from generate_series(1, FINISHED) as n;
-insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, status,
+insert into tailcar_outbox.outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, status,
                           created_at, next_attempt_at, published_at)
 select job_type || ':' || job_id || ':0', job_id, job_type, destination, 0, repeat('x', 240), 'PUBLISHED',
        enqueued_at, enqueued_at, enqueued_at
-  from job;
+  from tailcar_outbox.job;
 with scheduled as (
-    insert into job (job_id, job_type, destination, max_attempts, payload, enqueued_at, next_attempt_at)
+    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, payload, enqueued_at, next_attempt_at)
     select encode(sha256(('scheduled' || n)::bytea), 'hex'), 'news', 'news', 8, '{}', now() + '1 day', now() + '1 day'
       from generate_series(1, least(JOBS, 1000000)) as n
      order by 1
     returning job_id, enqueued_at
 )
-insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, created_at, next_attempt_at)
+insert into tailcar_outbox.outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, created_at, next_attempt_at)
 select 'news:' || job_id || ':0', job_id, 'news', 'news', 0, repeat('x', 240), enqueued_at, enqueued_at from scheduled;
 with parked as (
-    insert into job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
+    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
     select encode(sha256(('parked' || n)::bytea), 'hex'), 'sync', 'sync', 8, '{}', 'customer ' || greatest(n % 20000, 10000),
-           now(), tailcar_parked()
+           now(), tailcar_outbox.tailcar_parked()
       from generate_series(1, least(JOBS, 200000)) as n
     returning job_id, group_name
 )
-insert into tailcar_turn select job_id, 'sync', group_name, 'sync', row_number() over (), 'waiting', now() from parked;
-insert into tailcar_limit (destination, concurrency, in_order, digest, held_until) values ('sync', 1, true, '', now());
-insert into tailcar_throughput (minute, succeeded, failed)
+insert into tailcar_outbox.tailcar_turn select job_id, 'sync', group_name, 'sync', row_number() over (), 'waiting', now() from parked;
+insert into tailcar_outbox.tailcar_limit (destination, concurrency, in_order, digest, held_until) values ('sync', 1, true, '', now());
+insert into tailcar_outbox.tailcar_throughput (minute, succeeded, failed)
 select date_trunc('minute', now()) - n * interval '1 minute', counts, counts
   from generate_series(10, 1440) as n, jsonb_build_object('news', n, 'price', n, 'explain', n) as counts;
-insert into quarantined_message (message_id, queue, body, attributes, reason, detail)
+insert into tailcar_outbox.quarantined_message (message_id, queue, body, attributes, reason, detail)
 select n, 'news', repeat('x', 240), '{}', 'NOT_A_MESSAGE', 'it is not JSON' from generate_series(1, 10000) as n;
-insert into collection_window (dataset, window_start, session_date, content_digest, bar_count, artifact_key)
+insert into tailcar_outbox.collection_window (dataset, window_start, session_date, content_digest, bar_count, artifact_key)
 select 'us8', day + minute * interval '1 minute', day::date, repeat('b', 64), 8, 'key'
   from generate_series('2026-01-30 13:30Z'::timestamptz - interval '768 days', '2026-01-30 13:30Z', '1 day') as day,
        generate_series(0, 389) as minute;
 insert into price_bar
 select 'us8', symbol, window_start, 100, 100, 100, 100, 1
-  from collection_window, unnest(array['AAPL', 'AMD', 'AMZN', 'INTC', 'MSFT', 'NVDA', 'SNAP', 'TSLA']) as symbol
+  from tailcar_outbox.collection_window, unnest(array['AAPL', 'AMD', 'AMZN', 'INTC', 'MSFT', 'NVDA', 'SNAP', 'TSLA']) as symbol
  where window_start > '2025-12-01'";

@@ -45,8 +45,8 @@ pub async fn balance(db: impl PgExecutor<'_>) -> Result<Balance, Error> {
                    job.finished_at is null as unfinished,
                    coalesce(job.lease_until > now(), false) as held,
                    event.status as event
-              from job
-              left join outbox_event event
+              from tailcar_outbox.job
+              left join tailcar_outbox.outbox_event event
                 on event.job_id = job.job_id
                and event.redrive_generation = job.redrive_generation
                and event.event_type = job.job_type
@@ -72,8 +72,8 @@ pub async fn held(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
     let held = sqlx::query_scalar!(
         r#"
         -- audit::held
-        select job_id
-          from job
+        select job_id as "job_id!"
+          from tailcar_outbox.job
          where lease_until > now()
         "#
     )
@@ -91,7 +91,7 @@ pub async fn absent(db: impl PgExecutor<'_>, expected: &[JobId]) -> Result<Vec<S
         -- audit::absent
         select expected.job_id as "job_id!"
           from unnest($1::text[]) as expected (job_id)
-         where not exists (select from job where job.job_id = expected.job_id)
+         where not exists (select from tailcar_outbox.job where job.job_id = expected.job_id)
          order by expected.job_id
         "#,
         &expected as &[&str],
@@ -120,7 +120,7 @@ pub async fn windows(db: impl PgExecutor<'_>) -> Result<Vec<Windows>, Error> {
         Windows,
         r#"
         -- audit::windows
-        select dataset,
+        select dataset as "dataset!",
                count(*) as "windows!",
                count(*) filter (where bar_count > 0) as "with_bars!",
                sum(bar_count) as "bars!",
@@ -128,7 +128,7 @@ pub async fn windows(db: impl PgExecutor<'_>) -> Result<Vec<Windows>, Error> {
                count(*) filter (where backfilled) as "backfilled!",
                min(window_start) as "first!",
                max(window_start) as "last!"
-          from collection_window
+          from tailcar_outbox.collection_window
          group by dataset
          order by dataset
         "#
@@ -161,8 +161,9 @@ pub async fn jobs_of(db: impl PgExecutor<'_>, ids: Option<&[String]>) -> Result<
         Jobs,
         r#"
         -- audit::jobs
-        select job_type, status, dead_reason, count(*) as "jobs!", sum(attempt_count) as "attempts!"
-          from job
+        select job_type as "job_type!", status as "status!", dead_reason, count(*) as "jobs!",
+               sum(attempt_count) as "attempts!"
+          from tailcar_outbox.job
          where $1::text[] is null or job_id = any($1)
          group by job_type, status, dead_reason
          order by job_type, status, dead_reason
@@ -188,8 +189,8 @@ pub async fn events(db: impl PgExecutor<'_>) -> Result<Vec<Events>, Error> {
         Events,
         r#"
         -- audit::events
-        select destination, status, count(*) as "events!"
-          from outbox_event
+        select destination as "destination!", status as "status!", count(*) as "events!"
+          from tailcar_outbox.outbox_event
          group by destination, status
          order by destination, status
         "#
@@ -216,10 +217,10 @@ pub async fn latencies(db: impl PgExecutor<'_>) -> Result<Vec<Latency>, Error> {
         -- audit::latencies
         with done as (
             select job_type, (extract(epoch from finished_at - created_at) * 1000)::bigint as took_ms
-              from job
+              from tailcar_outbox.job
              where finished_at is not null
         )
-        select job_type,
+        select job_type as "job_type!",
                count(*) as "jobs!",
                percentile_disc(0.5) within group (order by took_ms) as "p50_ms!",
                percentile_disc(0.95) within group (order by took_ms) as "p95_ms!",
@@ -258,8 +259,8 @@ pub async fn published(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<Publis
         Published,
         r#"
         -- audit::published
-        select destination, body
-          from outbox_event
+        select destination as "destination!", body as "body!"
+          from tailcar_outbox.outbox_event
          where status = 'PUBLISHED'
          order by published_at desc, sequence desc
          limit $1
@@ -271,19 +272,16 @@ pub async fn published(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<Publis
     Ok(published)
 }
 
-/// All tables except `lane`, whose rows change with every run of the relay.
-const TABLES: [&str; 14] = [
-    "artifact",
-    "collection_window",
+/// All of the outbox's tables except `lane`, whose rows change with every run of the relay.
+const OUTBOX_TABLES: [&str; 4] = ["artifact", "collection_window", "job", "outbox_event"];
+const MARKET_TABLES: [&str; 10] = [
     "explanation",
-    "job",
     "mention_bucket",
     "model_answer",
     "news_finding",
     "news_item",
     "news_revision",
     "news_segment",
-    "outbox_event",
     "price_bar",
     "price_trigger",
     "trading_session",
@@ -301,8 +299,10 @@ pub struct Digest {
 /// Call it while nothing is being written.
 pub async fn digests(db: &PgPool) -> Result<Vec<Digest>, Error> {
     let mut digests = Vec::new();
-    for table in TABLES {
-        let query = format!("select count(*), sum(hashtextextended(t::text, 0))::text from {table} as t");
+    let outbox = OUTBOX_TABLES.map(|table| ("tailcar_outbox.", table));
+    for (schema, table) in outbox.into_iter().chain(MARKET_TABLES.map(|table| ("", table))) {
+        let query =
+            format!("select count(*), sum(hashtextextended(t::text, 0))::text from {schema}{table} as t");
         let (rows, digest) = sqlx::query_as(AssertSqlSafe(query)).fetch_one(db).await?;
         digests.push(Digest { table, rows, digest });
     }

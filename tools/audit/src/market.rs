@@ -125,8 +125,8 @@ async fn windows_with_work(db: impl PgExecutor<'_>, dataset: &str) -> Result<Vec
         WindowRef,
         r#"
         -- audit::windows_with_work
-        select dataset, window_start as start, generation
-          from collection_window
+        select dataset as "dataset!", window_start as "start!", generation as "generation!"
+          from tailcar_outbox.collection_window
          where dataset = $1
            and bar_count > 0
            and not backfilled

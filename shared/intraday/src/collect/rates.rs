@@ -30,7 +30,7 @@ mod tests {
 
     #[testkit::test(Shared)]
     async fn database_has_the_rates_of_the_last_configuration(db: PgPool) {
-        let rates = "select destination || ' ' || rate || ' ' || period from tailcar_limit where is_limited";
+        let rates = "select destination || ' ' || rate || ' ' || period from tailcar_outbox.tailcar_limit where is_limited";
         let without = Config::load(BUNDLED).unwrap();
         let with = Config { jobs_per_minute: vec![("news", 80)], ..without.clone() };
         for (config, expected) in [(with, &["news 80 00:01:00"][..]), (without, &[])] {

@@ -33,8 +33,9 @@ pub async fn read(
     let rows = sqlx::query!(
         r#"
         -- explain::closes::read
-        select asked.symbol as "symbol!", win.window_start, win.session_date, bar.close
-          from collection_window as win
+        select asked.symbol as "symbol!", win.window_start as "window_start!", win.session_date as "session_date!",
+               bar.close
+          from tailcar_outbox.collection_window as win
          cross join unnest($2::text[]) as asked (symbol)
           -- "offset 0" makes the planner look up each bar, where a join may read all symbols of a window.
          cross join lateral (select close

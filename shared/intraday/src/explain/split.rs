@@ -89,7 +89,7 @@ pub(super) async fn has_unread_news(
     sqlx::query_scalar!(
         r#"
         -- explain::split::has_unread_news
-        select ((select min(enqueued_at) from job where destination = $4 and finished_at is null)
+        select ((select min(enqueued_at) from tailcar_outbox.job where destination = $4 and finished_at is null)
                 <= (select max(created_at)
                       from price_trigger
                      where (dataset, symbol, rule, window_start) = ($1, $2, 'PREVIOUS_CLOSE', $3))) is true as "unread!"

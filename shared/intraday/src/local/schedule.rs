@@ -242,7 +242,7 @@ mod tests {
             schedule.tick(&market.collector, at(minute)).await.unwrap();
         }
 
-        let jobs = "select count(*) from job where job_type = 'price'";
+        let jobs = "select count(*) from tailcar_outbox.job where job_type = 'price'";
         assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 100);
     }
 
@@ -253,7 +253,7 @@ mod tests {
 
         Schedule::new(&market.config().datasets[0]).tick(&market.collector, at(30)).await.unwrap();
 
-        let first = "select job_type from job order by enqueued_at limit 1";
+        let first = "select job_type from tailcar_outbox.job order by enqueued_at limit 1";
         assert_eq!(sqlx::query_scalar::<_, String>(first).fetch_one(&db).await.unwrap(), "news");
     }
 

@@ -158,13 +158,13 @@ impl Finality {
                   from unnest($1::text[]) as lane (destination)
                  cross join lateral (
                            (select dataset, window_start, payload
-                              from job
+                              from tailcar_outbox.job
                              where destination = lane.destination and finished_at is null
                              order by enqueued_at
                              limit $2)
                            union all
                            (select dataset, window_start, payload
-                              from job
+                              from tailcar_outbox.job
                              where destination = lane.destination and dead_reason <> 'STALE' and dismissed_at is null
                              order by finished_at
                              limit $2)) as job
@@ -178,11 +178,11 @@ impl Finality {
             )
             select now() as "as_of!",
                    (select count(*)
-                      from collection_window
+                      from tailcar_outbox.collection_window
                      where dataset = $3 and window_start >= $9 and window_start < $5
                        and window_start <@ (select minutes from unheard)) as "with_gaps!",
                    (select count(*)
-                      from collection_window
+                      from tailcar_outbox.collection_window
                      where dataset = $3 and window_start >= $4 and window_start < $5) as "windows!",
                    (select case when count(*) >= $2 then count(*)
                                 else count(*) filter (

@@ -100,7 +100,7 @@ pub async fn read(db: &PgPool, wanted: &Wanted<BarFilter>) -> Result<Vec<Bars>, 
         -- pages::bars::read
         with minute as (
             select session_date, window_start, bar.*
-              from collection_window as win
+              from tailcar_outbox.collection_window as win
              -- "offset 0" makes the planner look up each window, where a join may read the bars of all symbols.
              cross join lateral (select open, high, low, close, volume, volume_missing
                                    from price_bar

@@ -114,7 +114,7 @@ async fn last_closes(
         -- pages::quotes::last_closes
         with recent as (
             select array(select window_start
-                           from collection_window
+                           from tailcar_outbox.collection_window
                           where dataset = $1 and window_start >= $3 and window_start < $4
                           order by window_start desc
                           limit $5) as starts

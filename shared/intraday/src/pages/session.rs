@@ -58,10 +58,10 @@ impl<'d> Session<'d> {
         let row = sqlx::query!(
             r#"
             -- pages::session::read
-            select array(select window_start from collection_window where dataset = $1 and session_date = $2) as "windows!",
-                   array(select window_start from collection_window where dataset = $3 and session_date = $2) as "extended!",
-                   max((select max(session_date) from collection_window where dataset = name and session_date < $2)) as before,
-                   min((select min(session_date) from collection_window where dataset = name and session_date > $2)) as after
+            select array(select window_start from tailcar_outbox.collection_window where dataset = $1 and session_date = $2) as "windows!",
+                   array(select window_start from tailcar_outbox.collection_window where dataset = $3 and session_date = $2) as "extended!",
+                   max((select max(session_date) from tailcar_outbox.collection_window where dataset = name and session_date < $2)) as before,
+                   min((select min(session_date) from tailcar_outbox.collection_window where dataset = name and session_date > $2)) as after
               from unnest(array[$1, $3]) as name
             "#,
             dataset.name,

@@ -97,7 +97,7 @@ impl<'d> Night<'d> {
                    low as "low!", high as "high!"
               from night
              cross join lateral (select win.window_start, bar.close
-                                   from collection_window as win
+                                   from tailcar_outbox.collection_window as win
                                   -- "offset 0" makes the planner look up each bar, and stop at the first.
                                   cross join lateral (select close
                                                         from price_bar

@@ -28,7 +28,7 @@ pub(super) async fn lock(
         -- price::session::lock
         insert into trading_session (dataset, session_date)
         select distinct dataset, session_date
-          from (select dataset, session_date from collection_window where dataset = $1 and window_start = $2
+          from (select dataset, session_date from tailcar_outbox.collection_window where dataset = $1 and window_start = $2
                 union all
                 (select dataset, session_date
                    from scanned_window

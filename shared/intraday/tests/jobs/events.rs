@@ -16,7 +16,7 @@ fn publishing(mut pipeline: Pipeline, queue: &str) -> Pipeline {
 
 async fn events(pipeline: &Pipeline) -> Vec<Value> {
     pipeline
-        .rows("select body::jsonb from outbox_event where destination like 'moves%' order by sequence")
+        .rows("select body::jsonb from tailcar_outbox.outbox_event where destination like 'moves%' order by sequence")
         .await
 }
 
@@ -79,7 +79,7 @@ async fn bars_of_a_backfill_publish_nothing_even_through_later_jobs(db: PgPool) 
     for minute in empty.clone() {
         pipeline.collect(minute, &[]).await;
     }
-    sqlx::query("delete from job").execute(&pipeline.db).await.unwrap();
+    sqlx::query("delete from tailcar_outbox.job").execute(&pipeline.db).await.unwrap();
     for (minute, close) in [(-1_171, "90"), (1, "100"), (32, "102")] {
         pipeline.collect(minute, &[("AAPL", close)]).await;
     }
@@ -91,7 +91,7 @@ async fn bars_of_a_backfill_publish_nothing_even_through_later_jobs(db: PgPool) 
         pipeline.backfill(minute, &[("AAPL", "103")]).await;
     }
     pipeline.backfill(1, &[("AAPL", "100"), ("AMD", "5")]).await;
-    let mark = "insert into backfilled_window select dataset, window_start from collection_window where generation = 2;
+    let mark = "insert into backfilled_window select dataset, window_start from tailcar_outbox.collection_window where generation = 2;
                 update price_bar set from_backfill = close in (5, 103)";
     sqlx::raw_sql(mark).execute(&pipeline.db).await.unwrap();
     pipeline.collect(33, &[("AAPL", "102"), ("AMD", "10")]).await;

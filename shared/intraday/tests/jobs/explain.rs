@@ -173,8 +173,9 @@ async fn running_explain_job_locks_no_window(db: PgPool) {
 
     tokio::join!(slow.deliver_all("explain"), async {
         pause.reached.notified().await;
-        let free =
-            pipeline.rows("select to_jsonb(generation) from collection_window for update skip locked").await;
+        let free = pipeline
+            .rows("select to_jsonb(generation) from tailcar_outbox.collection_window for update skip locked")
+            .await;
         assert_eq!(free.len(), 2);
         pause.resume.notify_one();
     });

@@ -72,7 +72,7 @@ async fn revision_whose_job_came_again_after_its_row_was_purged_counts_once(db: 
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
     pipeline.deliver_all("news").await;
-    sqlx::query("update job set status = 'PENDING', finished_at = null, attempt_count = 0")
+    sqlx::query("update tailcar_outbox.job set status = 'PENDING', finished_at = null, attempt_count = 0")
         .execute(&pipeline.db)
         .await
         .unwrap();
@@ -135,7 +135,7 @@ async fn missing_document_ends_the_job_until_it_is_restored_and_one_out_of_reach
 async fn job_without_its_revision_or_window_is_dead_until_it_is_dismissed(db: PgPool) {
     let pipeline = Pipeline::new(db.clone());
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
-    let damage = "delete from news_revision; select tailcar_enqueue_job('price', destination => 'price')";
+    let damage = "delete from news_revision; select tailcar_outbox.tailcar_enqueue_job('price', destination => 'price')";
     sqlx::raw_sql(damage).execute(&db).await.unwrap();
 
     for (destination, reason) in [("news", "UNKNOWN_REVISION"), ("price", "NO_WINDOW")] {
@@ -159,7 +159,8 @@ mod long {
         }
         // A sequence is not rolled back, so it also counts the work of transactions that lost a deadlock.
         sqlx::query("alter table news_segment add written serial").execute(&db).await.unwrap();
-        let jobs: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
+        let jobs: Vec<String> =
+            sqlx::query_scalar("select job_id from tailcar_outbox.job").fetch_all(&db).await.unwrap();
         let jobs: Vec<JobId> = jobs.into_iter().map(|id| id.try_into().unwrap()).collect();
 
         join_all(jobs.chunks(80).map(async |share| {

@@ -215,11 +215,13 @@ impl Pipeline {
 
     /// The bodies of all messages ever sent to a destination, oldest first.
     pub async fn messages(&self, destination: &str) -> Vec<String> {
-        sqlx::query_scalar("select body from outbox_event where destination = $1 order by sequence")
-            .bind(destination)
-            .fetch_all(&self.db)
-            .await
-            .unwrap()
+        sqlx::query_scalar(
+            "select body from tailcar_outbox.outbox_event where destination = $1 order by sequence",
+        )
+        .bind(destination)
+        .fetch_all(&self.db)
+        .await
+        .unwrap()
     }
 
     /// Delivers the messages one by one, in this order.
@@ -239,8 +241,9 @@ impl Pipeline {
     }
 
     async fn deliver_by_type(&self, body: &[String]) {
-        let job_type =
-            sqlx::query_scalar::<_, String>("select job_type from job where job_id = $1::jsonb ->> 'job_id'");
+        let job_type = sqlx::query_scalar::<_, String>(
+            "select job_type from tailcar_outbox.job where job_id = $1::jsonb ->> 'job_id'",
+        );
         let (config, model) = (self.config.clone(), self.model.clone());
         match job_type.bind(&body[0]).fetch_one(&self.db).await.unwrap().as_str() {
             "choose" => self.run(ChooseHandler { config, model }, body).await,
@@ -255,15 +258,15 @@ impl Pipeline {
 
     /// The messages of the unfinished jobs of a destination, oldest first.
     pub async fn waiting(&self, destination: &str) -> Vec<String> {
-        let waiting = "select body from outbox_event join job using (job_id, destination)
+        let waiting =
+            "select body from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id, destination)
                         where destination = $1 and finished_at is null order by sequence";
         sqlx::query_scalar(waiting).bind(destination).fetch_all(&self.db).await.unwrap()
     }
 
     /// Runs jobs until none is left. None may fail for good.
     pub async fn settle(&self) {
-        let open =
-            "select to_jsonb(job) from job where finished_at is null or dead_reason <> 'STALE' limit 1";
+        let open = "select to_jsonb(job) from tailcar_outbox.job where finished_at is null or dead_reason <> 'STALE' limit 1";
         for _ in 0..20 {
             self.pass_time().await;
             for destination in DESTINATIONS {
@@ -284,7 +287,7 @@ impl Pipeline {
             () = doomed.deliver(destination, &messages) => {}
             () = pause.reached.notified() => {}
         }
-        sqlx::query("update job set lease_until = now() where status = 'CLAIMED'")
+        sqlx::query("update tailcar_outbox.job set lease_until = now() where status = 'CLAIMED'")
             .execute(&self.db)
             .await
             .unwrap();
@@ -306,7 +309,7 @@ impl Pipeline {
 
     /// Makes every job in RETRY due now, and lets a minute pass since the news were read and the moves found.
     pub async fn pass_time(&self) {
-        let later = "update job set next_attempt_at = now() where status = 'RETRY';
+        let later = "update tailcar_outbox.job set next_attempt_at = now() where status = 'RETRY';
                      update news_item set extracted_at = extracted_at - interval '1 min';
                      update price_trigger set created_at = now() - interval '1 min' where created_at > now() - interval '1 min'";
         sqlx::raw_sql(later).execute(&self.db).await.unwrap();
@@ -316,7 +319,7 @@ impl Pipeline {
     pub async fn jobs(&self, destination: &str) -> Vec<(String, i64)> {
         let rows = sqlx::query(
             "select coalesce(dead_reason, status) as state, count(*) as jobs
-               from job where destination = $1 group by 1 order by 1",
+               from tailcar_outbox.job where destination = $1 group by 1 order by 1",
         )
         .bind(destination)
         .fetch_all(&self.db)

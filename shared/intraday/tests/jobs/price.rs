@@ -233,7 +233,7 @@ mod long {
 
         pipeline.deliver_all("price").await;
 
-        let waiting = "select jsonb_build_array(status, attempt_count, blocked_count) from job where finished_at is null";
+        let waiting = "select jsonb_build_array(status, attempt_count, blocked_count) from tailcar_outbox.job where finished_at is null";
         assert_eq!(pipeline.rows(waiting).await, [json!(["RETRY", 0, 1])]);
         other.rollback().await.unwrap();
         pipeline.pass_time().await;
@@ -332,5 +332,8 @@ async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attem
         obstacle.rollback().await.unwrap();
     });
 
-    assert_eq!(pipeline.rows("select to_jsonb(attempt_count) from job where status = 'RETRY'").await, [0]);
+    assert_eq!(
+        pipeline.rows("select to_jsonb(attempt_count) from tailcar_outbox.job where status = 'RETRY'").await,
+        [0]
+    );
 }

@@ -17,7 +17,7 @@ async fn open_at(db: &PgPool, price: &str, headline: &str) -> Pipeline {
     }
     pipeline.deliver_all("price").await;
     sqlx::query("update price_trigger set created_at = $1").bind(at(2)).execute(db).await.unwrap();
-    sqlx::query("update job set enqueued_at = $1 where job_type = 'news'")
+    sqlx::query("update tailcar_outbox.job set enqueued_at = $1 where job_type = 'news'")
         .bind(at(0))
         .execute(db)
         .await

@@ -35,7 +35,7 @@ async fn claimed(db: &PgPool, number: i64) -> Claim {
 }
 
 async fn publish(db: &PgPool) {
-    sqlx::query!("update outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'")
+    sqlx::query!("update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'")
         .execute(db)
         .await
         .unwrap();
@@ -71,10 +71,13 @@ async fn balance_counts_every_job_once_where_it_stands(db: PgPool) {
 async fn job_that_no_event_can_wake_breaks_the_balance(db: PgPool) {
     commit(&db, 0..2).await;
     let job_id = identity(0).job_id();
-    sqlx::query!("delete from outbox_event where job_id = $1", job_id.as_str()).execute(&db).await.unwrap();
+    sqlx::query!("delete from tailcar_outbox.outbox_event where job_id = $1", job_id.as_str())
+        .execute(&db)
+        .await
+        .unwrap();
     let other = identity(1).job_id();
     sqlx::query!(
-        "update outbox_event set status = 'DEAD', dead_reason = 'MESSAGE_TOO_LARGE' where job_id = $1",
+        "update tailcar_outbox.outbox_event set status = 'DEAD', dead_reason = 'MESSAGE_TOO_LARGE' where job_id = $1",
         other.as_str()
     )
     .execute(&db)
@@ -91,7 +94,7 @@ async fn job_that_no_event_can_wake_breaks_the_balance(db: PgPool) {
 async fn event_of_an_older_generation_wakes_nobody(db: PgPool) {
     commit(&db, 0..1).await;
     publish(&db).await;
-    sqlx::query!("update job set redrive_generation = 1").execute(&db).await.unwrap();
+    sqlx::query!("update tailcar_outbox.job set redrive_generation = 1").execute(&db).await.unwrap();
 
     assert_eq!(balance(&db).await.unwrap().unwakeable, 1);
 }

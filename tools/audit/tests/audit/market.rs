@@ -8,7 +8,7 @@ use tailcar::Identity;
 /// One item, read once, that mentions ABC twice and XYZ once. ABC has a live trigger with its explanation,
 /// XYZ a withdrawn one without.
 const ONE_APPLICATION: &str = "
-    insert into artifact (key, state, sha256, size_bytes, owner)
+    insert into tailcar_outbox.artifact (key, state, sha256, size_bytes, owner)
     values ('a', 'REFERENCED', repeat('a', 64), 1, 'news');
 
     insert into news_revision (item_id, revision, dataset, feed, title, published_at,
@@ -100,7 +100,7 @@ async fn withdrawn_triggers_are_none(db: PgPool) {
 async fn committed_rows_imply_their_jobs(db: PgPool) {
     applied_once(&db).await;
     sqlx::raw_sql(
-        "insert into collection_window
+        "insert into tailcar_outbox.collection_window
                 (dataset, window_start, session_date, content_digest, bar_count, artifact_key, backfilled)
          values ('us8', '2018-04-04T15:00:00Z', '2018-04-04', repeat('a', 64), 1, 'a', false),
                 ('us8', '2018-04-04T15:01:00Z', '2018-04-04', repeat('a', 64), 0, null, false),

@@ -97,7 +97,7 @@ async fn enrol(
         -- coverage::enrol
         with unasked as materialized (
             select multirange(tstzrange(null, max(window_start) + interval '1 minute')) as gaps, $4::timestamptz as since
-              from collection_window
+              from tailcar_outbox.collection_window
              where dataset = $1 and $5 and exists (select from bar_coverage where dataset = $1)
             having max(window_start) is not null
         )

@@ -59,7 +59,8 @@ async fn minutes_that_outages_left_out_are_listed_and_collected_also_at_the_end_
         sqlx::query_as(AssertSqlSafe(query_of("WindowAge"))).fetch_all(&db).await.unwrap()
     };
     let age = async || {
-        let newest = sqlx::query_scalar("select max(window_start) from collection_window").fetch_one(&db);
+        let newest = sqlx::query_scalar("select max(window_start) from tailcar_outbox.collection_window")
+            .fetch_one(&db);
         lag(&market.bench.collector.config.datasets[0], newest.await.unwrap(), start(200))
     };
     for now in [2, 65, 200] {

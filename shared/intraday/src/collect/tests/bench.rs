@@ -125,13 +125,13 @@ impl CollectorBench {
     pub(super) async fn counts(&self) -> RowCounts {
         let row = sqlx::query!(
             r#"
-            select (select count(*) from collection_window) as "windows!",
+            select (select count(*) from tailcar_outbox.collection_window) as "windows!",
                    (select count(*) from price_bar) as "bars!",
-                   (select count(*) from job where job_type = 'price') as "price_jobs!",
-                   (select count(*) from job where job_type = 'news') as "news_jobs!",
-                   (select count(*) from outbox_event) as "events!",
+                   (select count(*) from tailcar_outbox.job where job_type = 'price') as "price_jobs!",
+                   (select count(*) from tailcar_outbox.job where job_type = 'news') as "news_jobs!",
+                   (select count(*) from tailcar_outbox.outbox_event) as "events!",
                    (select count(*) from news_revision) as "revisions!",
-                   (select count(*) from artifact where state = 'REFERENCED') as "artifacts!"
+                   (select count(*) from tailcar_outbox.artifact where state = 'REFERENCED') as "artifacts!"
             "#
         )
         .fetch_one(&self.collector.db)

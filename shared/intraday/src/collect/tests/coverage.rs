@@ -21,7 +21,7 @@ pub(super) async fn clear(db: &PgPool) {
 
 const WITHOUT_GAP: &str = "
     select symbol, extract(epoch from window_start - $1)::int / 60
-      from bar_coverage join collection_window on not window_start <@ gaps";
+      from bar_coverage join tailcar_outbox.collection_window on not window_start <@ gaps";
 
 fn disturb(provider: &mut Provider, random: &mut Rng, symbols: usize, now: i32) {
     match random.u8(..24) {
@@ -190,7 +190,10 @@ async fn locked_window_delays_no_other_and_is_corrected_by_the_next_run(db: PgPo
     market.run(1).await;
     market.provider().closes.insert((symbol(0), 0), 7);
     let mut consumer = db.begin().await.unwrap();
-    sqlx::query("select from collection_window for share").execute(&mut *consumer).await.unwrap();
+    sqlx::query("select from tailcar_outbox.collection_window for share")
+        .execute(&mut *consumer)
+        .await
+        .unwrap();
 
     let report = market.run(2).await;
     assert_eq!((report.windows.opened, report.windows.postponed), (vec![start(1)], vec![start(0)]));

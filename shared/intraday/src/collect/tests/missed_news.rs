@@ -90,6 +90,6 @@ async fn catch_up_waits_while_the_news_jobs_have_a_backlog(db: PgPool) {
     let mut missed = whole_morning(&wire);
 
     assert!((2_000..2_400).contains(&read(&wire, &mut missed, 0).await));
-    sqlx::query("delete from job").execute(&db).await.unwrap();
+    sqlx::query("delete from tailcar_outbox.job").execute(&db).await.unwrap();
     assert_eq!(read(&wire, &mut missed, 0).await, 2_400);
 }

@@ -34,8 +34,10 @@ async fn item_is_committed_with_its_artifact_job_and_event_outside_the_session_t
     let expected =
         RowCounts { news_jobs: 1, events: 1, revisions: 1, artifacts: 1, objects: 1, ..RowCounts::default() };
     assert_eq!(bench.counts().await, expected);
-    let artifact =
-        sqlx::query_scalar!(r#"select artifact_key as "key!" from job"#).fetch_one(&db).await.unwrap();
+    let artifact = sqlx::query_scalar!(r#"select artifact_key as "key!" from tailcar_outbox.job"#)
+        .fetch_one(&db)
+        .await
+        .unwrap();
     assert!(artifact.starts_with("artifacts/news/"), "{artifact}");
 }
 
@@ -252,11 +254,12 @@ async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     bench.at("22:00:00").await;
 
     assert_eq!((bench.counts().await.news_jobs, bench.counts().await.objects), (2, 1));
-    let places: Vec<(i64, i64)> =
-        sqlx::query_as("select artifact_offset, artifact_length from job order by artifact_offset")
-            .fetch_all(&db)
-            .await
-            .unwrap();
+    let places: Vec<(i64, i64)> = sqlx::query_as(
+        "select artifact_offset, artifact_length from tailcar_outbox.job order by artifact_offset",
+    )
+    .fetch_all(&db)
+    .await
+    .unwrap();
     assert_eq!((places[0].0, places[1].0), (0, places[0].1 + 1), "a line each");
 }
 

@@ -178,7 +178,7 @@ impl Market {
     /// What a reader of one symbol's bars, or of all triggers, is told once no job is open.
     pub(super) async fn is_complete(&self, symbol: Option<&str>, from: i32, to: i32) -> bool {
         let collector = &self.bench.collector;
-        sqlx::query("delete from job").execute(&collector.db).await.unwrap();
+        sqlx::query("delete from tailcar_outbox.job").execute(&collector.db).await.unwrap();
         let list = symbol.map_or("triggers?".to_owned(), |symbol| format!("bars?symbol={symbol}&"));
         let address = format!("/v1/{list}dataset=us8&from={}&to={}", text(start(from)), text(start(to)));
         self.bench.get(&address).await["complete"].as_bool().unwrap()

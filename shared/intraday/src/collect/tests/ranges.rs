@@ -129,7 +129,7 @@ async fn backfill_fills_windows_without_making_or_ending_a_job_and_a_replay_adop
     assert_eq!(report.windows.postponed, [instant("13:30:00")], "its job has not run");
     assert_eq!((bench.counts().await.price_jobs, ignored().await), (1, 2));
 
-    sqlx::query("delete from job").execute(&db).await.unwrap();
+    sqlx::query("delete from tailcar_outbox.job").execute(&db).await.unwrap();
     for (backfill, expected) in [(true, (0, 3)), (false, (2, 0)), (false, (0, 0))] {
         let report = bench.range("13:30:00", "13:31:00", backfill).await;
         assert_eq!((report.jobs, ignored().await), expected);

@@ -37,7 +37,7 @@ async fn window_is_committed_with_its_bars_artifact_job_and_event(db: PgPool) {
         sqlx::query_scalar!(r#"select close::text as "close!" from price_bar where symbol = 'AAPL'"#);
     assert_eq!(written.fetch_one(&db).await.unwrap(), "164.90");
     let payload: serde_json::Value =
-        sqlx::query_scalar("select payload from job").fetch_one(&db).await.unwrap();
+        sqlx::query_scalar("select payload from tailcar_outbox.job").fetch_one(&db).await.unwrap();
     assert_eq!(payload, json!({ "dataset": "us8", "window_start": "2018-04-04T13:30:00Z" }));
 }
 
@@ -221,8 +221,7 @@ async fn window_that_has_not_ended_is_never_closed(db: PgPool) {
     let range = json!({ "dataset": "us8", "from": "2261-04-04T14:31:00Z", "to": "2261-04-04T14:32:00Z" });
     let report = bench.ask(range).await.unwrap();
 
-    let future =
-        "select count(*) from collection_window where window_start > clock_timestamp() - interval '1 min'";
+    let future = "select count(*) from tailcar_outbox.collection_window where window_start > clock_timestamp() - interval '1 min'";
     assert_eq!(sqlx::query_scalar::<_, i64>(future).fetch_one(&db).await.unwrap(), 0);
     assert_eq!(report.next, Some("2261-04-04T14:31:00Z".parse().unwrap()), "says where to continue");
 }

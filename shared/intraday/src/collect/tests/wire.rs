@@ -168,15 +168,14 @@ async fn jobs_of_a_range_are_a_tenant_apart_from_the_schedules(db: PgPool) {
 
     wire.whole_range().await;
 
-    let tenants =
-        "select ordering_key, count(*) from outbox_event where destination = 'news' group by 1 order by 1";
+    let tenants = "select ordering_key, count(*) from tailcar_outbox.outbox_event where destination = 'news' group by 1 order by 1";
     let tenants: Vec<(Option<String>, i64)> = sqlx::query_as(tenants).fetch_all(&db).await.unwrap();
     assert_eq!(tenants, [(Some("catch-up".to_owned()), 6), (None, 2)]);
 }
 
 #[testkit::test(Shared)]
 async fn only_the_jobs_of_a_large_batch_are_bulk(db: PgPool) {
-    let bulk = "select count(*) from job where payload @> '{\"is_bulk\": true}'";
+    let bulk = "select count(*) from tailcar_outbox.job where payload @> '{\"is_bulk\": true}'";
     for (count, expected) in [(7, 0..1), (500, 400..501)] {
         Wire::new(&db, count, "limit=500", "").await.whole_range().await;
 

@@ -12,9 +12,9 @@ pub(super) async fn windows_in_use(db: &PgPool, dataset: &str) -> Result<Vec<Dat
     sqlx::query_scalar!(
         r#"
         -- collect::windows_in_use
-        select window_start as "start!" from job where destination = any($2) and dataset = $1 and finished_at is null
+        select window_start as "start!" from tailcar_outbox.job where destination = any($2) and dataset = $1 and finished_at is null
         union
-        select window_start from job
+        select window_start from tailcar_outbox.job
          where destination = any($2) and dataset = $1 and dead_reason <> 'STALE' and dismissed_at is null
         "#,
         dataset,

@@ -92,7 +92,8 @@ async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhi
     market.collect(0..30, "100", "100").await;
     market.collect(30..31, "102", "102").await;
     market.work().await;
-    let forget = "delete from price_checkpoint; update collection_window set bar_count = 20000";
+    let forget =
+        "delete from price_checkpoint; update tailcar_outbox.collection_window set bar_count = 20000";
     sqlx::raw_sql(forget).execute(&db).await.unwrap();
 
     market.collect(31..32, "98", "98").await;
@@ -107,7 +108,7 @@ async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhi
 #[testkit::test(Shared)]
 async fn price_job_costs_the_same_whatever_the_history(db: PgPool) {
     let history = "
-        insert into collection_window (dataset, window_start, session_date, content_digest, bar_count)
+        insert into tailcar_outbox.collection_window (dataset, window_start, session_date, content_digest, bar_count)
         select 'us8', start, start::date, repeat('0', 64), 0
           from generate_series('2018-01-01 00:00Z'::timestamptz, '2018-01-28', '1 minute') as start;
         analyze collection_window";
@@ -129,12 +130,12 @@ async fn cost_of_catch_up(mut pipeline: Pipeline, headlines: i32) -> i64 {
     sqlx::query("update price_trigger set created_at = now()").execute(&pipeline.db).await.unwrap();
     let reads = Arc::new(Reads::default());
     let probed = pipeline.probed(Probe::Count(Arc::clone(&reads)));
-    let bulk = r#"update job set payload = payload || '{"is_bulk": true}' where job_type = 'news' and finished_at is null"#;
+    let bulk = r#"update tailcar_outbox.job set payload = payload || '{"is_bulk": true}' where job_type = 'news' and finished_at is null"#;
     // An interval has ended when the next has a job.
-    let ended = "update job set enqueued_at = now(), next_attempt_at = now()
+    let ended = "update tailcar_outbox.job set enqueued_at = now(), next_attempt_at = now()
                   where job_type = 'explain' and finished_at is null
-                    and ($1 or created_at < (select max(created_at) from job where job_type = 'explain'))";
-    let due = "select to_jsonb(body) from outbox_event join job using (job_id)
+                    and ($1 or created_at < (select max(created_at) from tailcar_outbox.job where job_type = 'explain'))";
+    let due = "select to_jsonb(body) from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id)
                 where job_type = 'explain' and finished_at is null and job.enqueued_at <= now()";
 
     for number in 1..=headlines {

@@ -12,18 +12,18 @@ use crate::pipeline::Pipeline;
 /// 20,000 finished jobs of each destination, and 60 days with two symbols, a text and its finding in each minute.
 const HISTORY: &str = "
     set session_replication_role = replica;
-    insert into job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, finished_at)
+    insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, finished_at)
     select encode(sha256((destination || n)::bytea), 'hex'), destination, destination, 'SUCCEEDED', 1, 8, '{}', now()
       from generate_series(1, 20000) as n, unnest(array['news', 'price', 'explain']) as destination;
-    insert into collection_window (dataset, window_start, session_date, content_digest, bar_count, artifact_key)
+    insert into tailcar_outbox.collection_window (dataset, window_start, session_date, content_digest, bar_count, artifact_key)
     select 'us8', day + minute * interval '1 minute', day::date, repeat('a', 64), 2, 'x'
       from generate_series('2018-02-04 13:30Z', '2018-04-04 13:30Z', interval '1 day') as day, generate_series(0, 390) as minute;
     insert into price_bar (dataset, symbol, window_start, open, high, low, close, volume)
     select dataset, symbol, window_start, 10, 11, 9, 10, 1
-      from collection_window, unnest(array['AAPL', 'AMD']) as symbol;
+      from tailcar_outbox.collection_window, unnest(array['AAPL', 'AMD']) as symbol;
     insert into news_revision (item_id, revision, dataset, feed, title, published_at, artifact_key, artifact_offset, artifact_length)
     select id, id, dataset, 'news/a', 'Apple', window_start, 'x', 0, 1
-      from collection_window, encode(sha256(window_start::text::bytea), 'hex') as id;
+      from tailcar_outbox.collection_window, encode(sha256(window_start::text::bytea), 'hex') as id;
     insert into news_item select item_id, revision, sequence, title, link, published_at from news_revision;
     insert into news_finding select item_id, revision, 0, 0, 'AAPL', 'EARNINGS', 1, 'Apple' from news_revision;
     insert into mention_bucket select 'AAPL', date_trunc('hour', published_at), count(*) from news_item group by 2;
