@@ -12,6 +12,7 @@ mod consumer {
     mod statements;
 
     mod long {
+        mod silence;
         mod slow_jobs;
     }
 }
@@ -82,6 +83,7 @@ mod worker {
         mod neighbours;
         mod own_commit;
         mod releases;
+        mod silence;
         mod stalls;
         mod transactions;
         mod upkeep;

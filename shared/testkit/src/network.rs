@@ -2,7 +2,10 @@
 //! full pooler. It passes TLS on, and counts round trips.
 
 mod statements;
+mod sweep;
+mod trips;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -13,6 +16,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use statements::Statements;
+pub use sweep::silence_each_round_trip;
+use trips::Trips;
 
 /// `ReadyForQuery`, which ends a response, without its last byte: the state of the transaction.
 const READY: &[u8] = b"Z\0\0\0\x05";
@@ -74,6 +79,26 @@ impl Network {
         self.events.send_replace(Event::Silence);
     }
 
+    /// The names of the round trips so far, such as `leases::renew` or `ping after leases::renew`. Not under TLS.
+    pub fn trip_names(&self) -> BTreeSet<String> {
+        self.link.trip_names.lock().unwrap().clone()
+    }
+
+    /// Swallows the one connection that makes the next round trip of this name, before the server gets the request.
+    pub fn swallow_at(&self, trip_name: &str) {
+        *self.link.to_swallow.lock().unwrap() = Some(trip_name.to_owned());
+    }
+
+    /// Whether the round trip of [`Self::swallow_at`] has come.
+    pub fn has_swallowed(&self) -> bool {
+        self.link.to_swallow.lock().unwrap().is_none()
+    }
+
+    /// How many swallowed connections their clients have not closed.
+    pub fn silent_connections(&self) -> usize {
+        self.link.silent.load(Ordering::Relaxed)
+    }
+
     /// The server executes the next statement that contains `text`, which may be a COMMIT. In place of the response, its
     /// connection is closed. Not under TLS.
     pub fn lose_response(&self, text: &str) {
@@ -96,6 +121,9 @@ impl Network {
 struct Link {
     upstream: (String, u16),
     to_lose: Mutex<Option<String>>,
+    to_swallow: Mutex<Option<String>>,
+    trip_names: Mutex<BTreeSet<String>>,
+    silent: AtomicUsize,
     refusals: Mutex<Vec<&'static str>>,
     lost: AtomicUsize,
     trips: AtomicUsize,
@@ -118,33 +146,50 @@ impl Link {
         let is_losing = AtomicBool::new(false);
         let event = tokio::select! {
             biased;
-            _ = events.changed() => *events.borrow(),
-            ended = self.requests(from_client, to_server, &is_losing) => return ended,
+            _ = events.changed() => {
+                let event = *events.borrow();
+                self.silent.fetch_add(usize::from(event == Event::Silence), Ordering::Relaxed);
+                event
+            }
+            ended = self.requests(from_client, to_server, &is_losing) => ended?,
             ended = self.responses(from_server, to_client, &is_losing) => return ended,
         };
         drop(server);
         if event == Event::Silence {
-            std::future::pending::<()>().await;
+            // Reading on acknowledges the client's bytes, as a proxy does, so that TCP never gives up.
+            drop(io::copy(&mut client, &mut io::sink()).await);
+            self.silent.fetch_sub(1, Ordering::Relaxed);
         }
         Ok(())
     }
 
+    /// Passes requests on, and returns what has ended the connection.
     async fn requests(
         &self,
         mut from: ReadHalf<'_>,
         mut to: WriteHalf<'_>,
         is_losing: &AtomicBool,
-    ) -> io::Result<()> {
-        let (mut buffer, mut statements) = (vec![0; 1 << 16], Statements::default());
+    ) -> io::Result<Event> {
+        let (mut buffer, mut statements, mut trips) =
+            (vec![0; 1 << 16], Statements::default(), Trips::default());
         while let length @ 1.. = from.read(&mut buffer).await? {
             self.trips.fetch_add(1, Ordering::Relaxed);
-            for statement in statements.read(&buffer[..length]) {
+            let executed = statements.read(&buffer[..length]);
+            if let Some(name) = trips.name(&buffer[..length], &executed) {
+                let mut to_swallow = self.to_swallow.lock().unwrap();
+                if to_swallow.take_if(|chosen| *chosen == name).is_some() {
+                    self.silent.fetch_add(1, Ordering::Relaxed);
+                    return Ok(Event::Silence);
+                }
+                self.trip_names.lock().unwrap().insert(name);
+            }
+            for statement in executed {
                 let chosen = self.to_lose.lock().unwrap().take_if(|text| statement.contains(text.as_str()));
                 is_losing.fetch_or(chosen.is_some(), Ordering::Relaxed);
             }
             to.write_all(&buffer[..length]).await?;
         }
-        Ok(())
+        Ok(Event::Down)
     }
 
     async fn responses(

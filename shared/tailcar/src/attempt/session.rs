@@ -11,11 +11,11 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use futures::FutureExt;
 use self_cell::{MutBorrow, self_cell};
-use sqlx::pool::PoolConnection;
 use sqlx::postgres::PgRow;
-use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction, Postgres, Row};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction, Row};
 
 use crate::database::backend::Backend;
+use crate::database::pooled::Pooled;
 use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
 
@@ -30,7 +30,7 @@ self_cell!(
     /// A transaction that owns its pooled connection, like one from `Pool::begin`. Unlike that one, it can also close the
     /// connection instead of returning it to the pool.
     struct Lent {
-        owner: MutBorrow<PoolConnection<Postgres>>,
+        owner: MutBorrow<Pooled>,
         #[not_covariant]
         dependent: Begun,
     }
@@ -50,7 +50,7 @@ impl Lent {
     }
 
     fn close(self) {
-        drop(self.into_owner().into_inner().detach());
+        self.into_owner().into_inner().close();
     }
 }
 
@@ -73,7 +73,7 @@ impl Open {
     ///
     /// A short transaction comes first, which reads the identity of the server process, the role and the search path. One round
     /// trip commits that transaction and begins the job's, so both run in the same server process, even behind a pooler.
-    pub(crate) async fn begin(connection: PoolConnection<Postgres>, beginning: String) -> sqlx::Result<Self> {
+    pub(crate) async fn begin(connection: Pooled, beginning: String) -> sqlx::Result<Self> {
         let (mut lent, begun_at) = (Lent::new(MutBorrow::new(connection), |_| None), Instant::now());
         let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
         let message =

@@ -27,6 +27,7 @@ use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
 use crate::attempt::{Attempt, Ready, Unfinished, claim};
 use crate::database::pool;
 use crate::database::retries::Retries;
+use crate::database::watchdog::{ANSWER_TIME, within};
 use crate::handler::mode::Writes;
 
 /// How many jobs may be retrying their transaction or their completion at once, after a lock or an outage has made it fail.
@@ -74,7 +75,7 @@ async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
 
 async fn roll_back_unused(begun: Option<Open>) {
     if let Some(mut unused) = begun
-        && unused.roll_back().await.is_err()
+        && !matches!(within(ANSWER_TIME, unused.roll_back()).await, Ok(Ok(())))
     {
         unused.close();
     }

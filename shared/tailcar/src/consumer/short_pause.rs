@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use sqlx::{PgConnection, PgPool};
+use sqlx::PgConnection;
 
 use super::rule::Needs;
 use crate::Error;
@@ -21,13 +21,12 @@ pub(super) enum Claimed {
 
 /// Claims the jobs for `lease`. A consumer that must not sleep passes no `time_left`.
 pub(super) async fn claim_unless_paused(
-    db: &PgPool,
+    db: &mut PgConnection,
     destination: &str,
     (asked, needs): (&[JobRef], Needs),
     lease: Duration,
     time_left: Option<Duration>,
 ) -> Result<Claimed, Error> {
-    let db = &mut *db.acquire().await?;
     let won = match needs {
         Needs::Nothing => claim::claim_new(&mut *db, destination, asked, lease).await?,
         _ => vec![None; asked.len()],

@@ -1,6 +1,6 @@
 //! The statements for messages whose jobs this invocation has not claimed: sorting them, and handing them back.
 
-use sqlx::PgPool;
+use sqlx::PgConnection;
 use tracing::error;
 
 use super::delivery::Delivery;
@@ -12,7 +12,7 @@ use crate::job::Message;
 
 /// Returns the messages in the order in which their jobs should start, each with what its job needs.
 pub(super) async fn sort<'d>(
-    db: &PgPool,
+    db: &mut PgConnection,
     deliveries: &[&'d Delivery],
 ) -> Result<Vec<(&'d Delivery, Needs)>, Error> {
     let rows = sqlx::query!(
@@ -32,7 +32,7 @@ pub(super) async fn sort<'d>(
 ///
 /// Keeping the old messages would be simpler. But SQS counts their deliveries, and would dead-letter those that only waited.
 pub(super) async fn hand_back(
-    db: &PgPool,
+    db: &mut PgConnection,
     destination: &str,
     deliveries: &[&Delivery],
 ) -> Result<Vec<MessageAction>, Error> {

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sqlx::pool::PoolConnection;
-use sqlx::{PgConnection, PgPool, Postgres};
+use sqlx::{PgConnection, PgPool};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::pooled::Pooled;
 use super::watchdog::{ANSWER_TIME, Watchdog, silence, within};
 use super::{login, pool};
 use crate::Error;
@@ -23,7 +23,7 @@ pub(crate) const SPARE_TIME: Duration = Duration::from_millis(20);
 
 /// A connection that is kept for the next statement. It counts towards the bound until it is dropped.
 pub(crate) struct Kept {
-    connection: PoolConnection<Postgres>,
+    connection: Pooled,
     permits: Vec<OwnedSemaphorePermit>,
     acquired_at: Instant,
 }
@@ -106,7 +106,7 @@ impl BoundedPool {
     /// Runs `statements` on a connection that the caller has acquired.
     pub async fn run_on<T>(
         &self,
-        connection: PoolConnection<Postgres>,
+        connection: Pooled,
         limit: Duration,
         statements: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Error>,
     ) -> Result<T, Error> {
@@ -119,17 +119,17 @@ impl BoundedPool {
     /// shows either symptom, the pool's other connections probably have it too, so the idle ones are closed along with it.
     async fn run_and_return<T>(
         &self,
-        mut connection: PoolConnection<Postgres>,
+        mut connection: Pooled,
         limit: Duration,
         statements: impl AsyncFnOnce(&mut PgConnection) -> Result<T, Error>,
-    ) -> Result<(T, PoolConnection<Postgres>), Error> {
+    ) -> Result<(T, Pooled), Error> {
         let watched = Box::pin(self.watchdog.watch(Box::pin(statements(&mut connection))));
         let error = match within(limit, watched).await.unwrap_or_else(|_| Err(silence())) {
             Ok(Err(Error::Database(error))) if is_read_only(&error) => error,
             Ok(answer) => return Ok((answer?, connection)),
             Err(error) => error,
         };
-        drop(connection.detach());
+        connection.close();
         pool::close_idle(self.db());
         login::report_failure();
         Err(error.into())

@@ -1,7 +1,7 @@
 //! Connects to the outbox's database, installs its schema, and records which code runs on it.
 //!
 //! - Connections: `pool` opens and checks them, and `login` keeps their credentials current. `bounded_pool` limits how many of
-//!   them Tailcar's own statements use, and `watchdog` and `backend` detect a connection that has been lost. `url`
+//!   them Tailcar's own statements use, and `watchdog`, `backend` and `pooled` detect a connection that has been lost. `url`
 //!   reads a database URL, and `pooler` finds out whether other clients share a connection's server process.
 //! - Schema: `migrate` applies the migrations, mostly as a `script` that runs in a locked `session`. `version` checks that the
 //!   schema is new enough, and `roles` creates the users that log in.
@@ -21,6 +21,7 @@ pub mod login;
 pub mod migrate;
 mod permissions;
 pub mod pool;
+pub(crate) mod pooled;
 mod pooler;
 pub(crate) mod retries;
 pub mod roles;

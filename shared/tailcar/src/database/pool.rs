@@ -11,11 +11,11 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
-use sqlx::{Connection, PgConnection, PgPool, Postgres, Row};
+use sqlx::{Connection, PgConnection, PgPool, Row};
 
 use super::login;
+use super::pooled::Pooled;
 pub use super::url::parse;
 use super::watchdog::within;
 use crate::Error;
@@ -132,13 +132,13 @@ pub(crate) fn lazy_with_limits(
 ///
 /// An idle connection should be available at once. If it is not, its server is assumed to have stopped responding, and all idle
 /// connections are closed. Otherwise sqlx would spend its whole acquire timeout on each of them.
-pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<PoolConnection<Postgres>> {
+pub(crate) async fn acquire(db: &PgPool) -> sqlx::Result<Pooled> {
     let mut retries = Retries::lasting(db.options().get_acquire_timeout());
     loop {
         let limit = if db.num_idle() > 0 { IDLE_ACQUIRE_TIMEOUT } else { Duration::MAX };
         match within(limit, Box::pin(db.acquire())).await {
             Ok(Err(error)) if is_turned_away(&error) && retries.wait().await => {}
-            Ok(acquired) => return acquired.inspect_err(|_| login::report_failure()),
+            Ok(acquired) => return acquired.map(Pooled::new).inspect_err(|_| login::report_failure()),
             Err(_) => close_idle(db),
         }
     }
@@ -208,7 +208,7 @@ impl Pools {
     /// Fails unless each pool can provide a connection that works.
     pub async fn ping(&self) -> sqlx::Result<()> {
         for pool in self.all() {
-            pool.acquire().await?.ping().await?;
+            Pooled::new(pool.acquire().await?).ping().await?;
         }
         Ok(())
     }
@@ -217,7 +217,7 @@ impl Pools {
     #[cfg(feature = "lambda")]
     pub async fn open(&self) -> sqlx::Result<()> {
         for pool in self.all().into_iter().filter(|pool| pool.size() == 0) {
-            pool.acquire().await?;
+            Pooled::new(pool.acquire().await?);
         }
         Ok(())
     }

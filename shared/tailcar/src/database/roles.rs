@@ -6,6 +6,7 @@
 
 use sqlx::PgPool;
 
+use super::pool;
 pub use super::shared_layout::ROLES;
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -45,7 +46,7 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
         "#,
         components as &[&str],
     );
-    Ok(roles.fetch_all(db).fault_point("roles::lacking").await?)
+    Ok(roles.fetch_all(&mut *pool::acquire(db).await?).fault_point("roles::lacking").await?)
 }
 
 /// Whether the roles have been created. They are missing if the outbox's owner may not create roles, or if the database was copied
@@ -54,7 +55,7 @@ pub(crate) async fn exist(db: &PgPool) -> Result<bool, Error> {
     let exist = sqlx::query_scalar!(
         "-- roles::exist\nselect to_regrole(tailcar_outbox.tailcar_role('consumer')) is not null as \"exist!\""
     );
-    Ok(exist.fetch_one(db).fault_point("roles::exist").await?)
+    Ok(exist.fetch_one(&mut *pool::acquire(db).await?).fault_point("roles::exist").await?)
 }
 
 /// Creates a database user for each of Tailcar's components, such as the relay, that has none yet.

@@ -3,9 +3,9 @@
 use sqlx::PgPool;
 use sqlx::migrate::Migration;
 
-use super::citus;
 use super::layout::MIGRATOR;
 use super::shared_layout::{has_market, is_base};
+use super::{citus, pool};
 use crate::Error;
 use crate::fault::FaultPoint;
 
@@ -59,7 +59,7 @@ pub async fn applied(db: &PgPool) -> Result<Vec<(i64, String)>, Error> {
          order by version
         ",
     )
-    .fetch_all(db)
+    .fetch_all(&mut *pool::acquire(db).await?)
     .fault_point("migrate::applied")
     .await;
     match applied {

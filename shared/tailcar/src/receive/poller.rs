@@ -59,8 +59,9 @@ impl Poller {
     /// Fails if the queue belongs to a stack that shares this outbox, whose functions would then miss their messages.
     async fn refuse_stacks_own_queue(&self) -> Result<(), Failed> {
         let name = self.queue.name();
+        let record = self.db.watchdog.watch(Box::pin(stacks::read(self.db.db()))).await??;
         // A stack's id ends with `stack/NAME/UUID`.
-        for stack in stacks::read(self.db.db()).await?.stacks.iter().filter_map(|id| id.split('/').nth(1)) {
+        for stack in record.stacks.iter().filter_map(|id| id.split('/').nth(1)) {
             if own_queues(stack, self.destinations.iter()).iter().any(|own| own == name) {
                 return Err(format!("{name} is one of the stack's own queues").into());
             }

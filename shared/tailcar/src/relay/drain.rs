@@ -181,7 +181,10 @@ impl<'a, S: Sender> Pass<'a, S> {
             db.run(async |db| outbox::read_due(db, destination, after, bounds).await).await
         };
         let mut batch = batch.map_err(Stop::Database)?;
-        gate.sift(db.db(), &mut batch.events, |event| &event.key.event_id).await.map_err(Stop::Database)?;
+        if gate.has_rate() && !batch.events.is_empty() {
+            let sift = db.run(async |db| gate.sift(db, &mut batch.events, |event| &event.key.event_id).await);
+            sift.await.map_err(Stop::Database)?;
+        }
         let is_empty = batch.events.is_empty();
         self.lane.update_report(|report| {
             report.reads += 1;

@@ -8,8 +8,7 @@ use std::io::ErrorKind;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use sqlx::pool::PoolConnection;
-use sqlx::{PgPool, Postgres};
+use sqlx::PgPool;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
@@ -18,6 +17,8 @@ use super::poll_schedule::IDLE_POLL;
 use super::rescans::{Polled, Reader, Rescans};
 use super::run_time::RunTime;
 use crate::Error;
+use crate::database::pool;
+use crate::database::pooled::Pooled;
 use crate::fault::FaultPoint;
 use crate::job::values::interval;
 use crate::process::telemetry::Chain;
@@ -40,7 +41,7 @@ pub(super) struct Watch<'a> {
     rescans: &'a Rescans,
     suspended_until: Instant,
     /// The connection of the last poll. It is kept, because the pool would test it with an extra statement each time.
-    connection: Option<PoolConnection<Postgres>>,
+    connection: Option<Pooled>,
 }
 
 impl<'a> Watch<'a> {
@@ -78,7 +79,7 @@ impl<'a> Watch<'a> {
     async fn try_announce(&self) -> Result<(), Error> {
         // Acquire the connection before reading the time left. Otherwise `watched_until` would be too late by the time that
         // connecting took.
-        let mut connection = self.db.acquire().await?;
+        let mut connection = pool::acquire(self.db).await?;
         sqlx::query!(
             r#"
             -- watch::announce
@@ -125,7 +126,7 @@ impl<'a> Watch<'a> {
     async fn poll(&mut self) -> Result<Polled, Error> {
         let mut connection = match self.connection.take() {
             Some(kept) => kept,
-            None => self.db.acquire().await?,
+            None => pool::acquire(self.db).await?,
         };
         let (began, rescan, time_left) = (Instant::now(), self.rescans.due(), self.time.left());
         let limit =
@@ -137,7 +138,7 @@ impl<'a> Watch<'a> {
             self.rescans.record(rescan, began.elapsed());
         }
         let Ok(polled) = polled else {
-            drop(connection.detach());
+            connection.close();
             return Err(sqlx::Error::Io(ErrorKind::TimedOut.into()).into());
         };
         // Keep the connection for the next poll only if no destination has work and the pool can spare it. Otherwise a loop

@@ -19,6 +19,7 @@ use super::metrics::{Metrics, Outbox};
 use super::status::Status;
 use crate::api::{self, Caller, Problem};
 use crate::database::bounded_pool::BoundedPool;
+use crate::database::pool;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
@@ -64,7 +65,7 @@ async fn health(State((readers, status)): State<(BoundedPool, Arc<Status>)>) -> 
         let line = status.health()?;
         // The worker's status alone could miss an outage. A worker that has no room for more jobs runs no statement that could
         // fail, and one that waits for a connection has no error yet. So the check also pings the database.
-        match timeout(PING_TIME, async { readers.db().acquire().await?.ping().await }).await {
+        match timeout(PING_TIME, async { pool::acquire(readers.db()).await?.ping().await }).await {
             Ok(Ok(())) => Ok(line),
             Ok(Err(error)) => Err(format!("cannot reach the database: {}", Chain(&error))),
             Err(_) => Err(NO_CONNECTION.to_owned()),
@@ -106,7 +107,7 @@ async fn needs_database(
     let only_reads = request.method().is_safe();
     let reserve = async {
         let permits = if only_reads { readers.reserve().await } else { Vec::new() };
-        readers.db().acquire().await.map(|_| permits)
+        pool::acquire(readers.db()).await.map(|_| permits)
     };
     let Ok(permits) = timeout(READ_TIME, reserve).await else {
         let problem = Problem::unavailable(&NO_CONNECTION);

@@ -221,7 +221,7 @@ pub async fn claim_new_first(
     asked: &[JobRef],
     lease: Duration,
 ) -> Result<Vec<Answered>, Error> {
-    let mut connection = db.acquire().await?;
+    let mut connection = crate::database::pool::acquire(db).await?;
     let won = claim_new(&mut *connection, destination, asked, lease).await?;
     let left = unanswered(asked, &won);
     fill_in(won, claim_batch(&mut *connection, destination, &left, lease).await)

@@ -40,7 +40,8 @@ pub(super) async fn require(db: &PgPool) -> Result<(), Error> {
     ));
     // `query!` cannot be used, because the database against which it checks statements lacks Citus's catalogs.
     let statement = format!("-- citus::require\ndo $require$ begin {checks} end $require$");
-    sqlx::raw_sql(AssertSqlSafe(statement)).execute(db).fault_point("citus::require").await?;
+    let mut connection = super::pool::acquire(db).await?;
+    sqlx::raw_sql(AssertSqlSafe(statement)).execute(&mut *connection).fault_point("citus::require").await?;
     Ok(())
 }
 

@@ -24,13 +24,14 @@ pub(crate) struct Record {
 }
 
 pub(crate) async fn read(db: &PgPool) -> Result<Record, Error> {
+    let db = &mut *crate::database::pool::acquire(db).await?;
     let lanes = sqlx::query!(
         r#"
         -- runner::stacks::last_relay
         select max(relayed_at) as relayed_at, now() as "now!" from tailcar_outbox.lane
         "#
     );
-    let lanes = lanes.fetch_optional(db).fault_point("runner::stacks::last_relay").await;
+    let lanes = lanes.fetch_optional(&mut *db).fault_point("runner::stacks::last_relay").await;
     let Some(lanes) = if_readable(lanes)? else { return Ok(Record::default()) };
     let runner = sqlx::query!(
         r#"
