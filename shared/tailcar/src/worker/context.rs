@@ -34,7 +34,7 @@ impl Context {
     ) -> Self {
         Self {
             pools,
-            leases: Arc::new(leases),
+            leases: Arc::clone(status.leases.get_or_init(|| Arc::new(leases))),
             status,
             transactions: Transactions::new(permits),
             exclusion: Arc::default(),

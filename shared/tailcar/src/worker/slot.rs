@@ -77,10 +77,15 @@ impl Slot {
 
     /// Keeps the message hidden from other workers while its job runs, by hiding it for another lease again and again. If that
     /// fails, no harm is done: a worker that receives the message finds that the job is still claimed, and does not run it.
+    ///
+    /// It pauses while the worker cannot renew its leases. The renewal is also what tells a job that its connection is gone, so the
+    /// job may be stuck, and only the message lets another worker take it over.
     pub async fn keep_hidden(&self, leases: &Leases) -> Infallible {
         loop {
             sleep(leases.until_hiding()).await;
-            self.settle(MessageAction::keep_for(leases.length));
+            if !leases.is_overdue() {
+                self.settle(MessageAction::keep_for(leases.length));
+            }
         }
     }
 

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
 use super::capacity::Capacity;
+use super::leases::Leases;
 use super::metrics::Attempts;
 use super::receiving::Progress;
 use crate::api::workers::WorkerState;
 use crate::database::login;
+
+const NOT_RENEWED: &str = "cannot renew leases, so other workers may take over its jobs: check that the database \
+                           accepts a new connection from this worker";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -69,6 +73,8 @@ pub(super) struct Status {
     /// The count of the worker's child processes. It is `None` if the handlers run in the worker's own process.
     pub capacity: Option<Capacity>,
     pub receiving: Progress,
+    /// The worker's leases, once it has started. The thread that renews them cannot report that it is stuck, so they are asked.
+    pub leases: OnceLock<Arc<Leases>>,
     phase: watch::Sender<Phase>,
     activities: Mutex<BTreeMap<&'static str, Activity>>,
     /// The error that currently keeps the outcomes of finished attempts from being written, if there is one.
@@ -81,6 +87,7 @@ impl Default for Status {
         Self {
             capacity: None,
             receiving: Progress::default(),
+            leases: OnceLock::new(),
             phase: watch::Sender::new(Phase::Starting(String::new())),
             activities: Mutex::default(),
             recording_error: Mutex::default(),
@@ -184,9 +191,9 @@ impl Status {
         if let Some(why) = &*self.recording_error.lock().unwrap_or_else(PoisonError::into_inner) {
             return Some(format!("cannot record job outcomes: {why}"));
         }
-        let activities = self.activities();
-        let (name, why) =
-            activities.iter().find_map(|(name, activity)| Some((name, activity.trouble.as_ref()?)))?;
-        Some(format!("cannot take jobs for {name}: {why}"))
+        let of_destination = self.activities().iter().find_map(|(name, activity)| {
+            Some(format!("cannot take jobs for {name}: {}", activity.trouble.as_ref()?))
+        });
+        of_destination.or_else(|| self.leases.get()?.is_overdue().then(|| NOT_RENEWED.to_owned()))
     }
 }

@@ -60,6 +60,7 @@ impl Hold {
             claim: claim.clone(),
             since,
             certain_until: since + worker.leases.length / 2,
+            confirmed_at: Instant::now(),
             is_completed: false,
             backend: None,
             stop_at: None,

@@ -135,6 +135,8 @@ struct Held {
     since: Instant,
     /// Until this time, at least a third of the lease is known to be left, so work may start without extending the lease first.
     certain_until: Instant,
+    /// When the database last confirmed the claim, by granting or renewing it.
+    confirmed_at: Instant,
     /// Whether the handler has completed the job itself. It may then run to its end, although the claim is gone.
     is_completed: bool,
     /// The PostgreSQL server process that runs the job's transaction, while there is one.
@@ -190,6 +192,11 @@ impl Leases {
         self.contact.uninterrupted_for(self.length / 2)
     }
 
+    /// Whether a claim has gone without a renewal for a whole lease, so that other workers may take its job over.
+    pub fn is_overdue(&self) -> bool {
+        self.held().values().any(|held| !held.is_completed && held.confirmed_at.elapsed() > self.length)
+    }
+
     /// Whether the worker has started less than a lease ago.
     pub fn is_new(&self) -> bool {
         self.created_at.elapsed() < self.length
@@ -219,7 +226,9 @@ impl Leases {
         let certain_until = Instant::now() + self.length / 3;
         let kept = HashSet::from_iter(renew(&mut *db, claims, self.length, self.length * 2 / 3).await?);
         for holder in &kept {
-            self.held().entry(*holder).and_modify(|held| held.certain_until = certain_until);
+            if let Some(held) = self.held().get_mut(holder) {
+                (held.certain_until, held.confirmed_at) = (certain_until, Instant::now());
+            }
         }
 
         // A claim that was not renewed is usually lost, and removing it from `held` stops its handler. But a claim also ends when
