@@ -3,7 +3,8 @@
 import random
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakSet
 
@@ -86,7 +87,18 @@ class Database:
             _session_settings.set_limits(raw, limits)
         if self._checks_client:
             self._local_settings = _session_settings.check_client(raw)
+            # Only a pooler needs local settings, and the process id that it announces is not a backend's.
+            if not self._local_settings:
+                _watchdog.watch(raw.fileno(), partial(self._is_backend_gone, raw.info.backend_pid))
         self._already_set_up.add(raw)
+
+    def _is_backend_gone(self, pid: int) -> bool:
+        """Asks the server on a further connection. Any thread may call this."""
+        if not (parameters := self._parameters()):
+            return False
+        with closing(libpq().connect(**parameters)) as raw, raw.cursor() as cursor:
+            cursor.execute("select from pg_stat_get_activity(%s)", [pid])
+            return bool(cursor.rowcount == 0)
 
     def connection_to_lend(self) -> Connection:
         """Returns the connection for a handler's transaction.
