@@ -15,6 +15,7 @@ from ._errors import Blocked, Busy, Conflict, GroupBusy, Later, PayloadError, Pe
 from ._events import UNSENDABLE
 from ._frames import last_frames
 from ._libpq import libpq
+from ._masking import mask_urls
 
 # These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
 TRANSIENT_CLASSES = ("08", "53")
@@ -119,7 +120,7 @@ def has_lost_outbox(error: BaseException) -> bool:
 
 
 def explain(error: BaseException) -> str:
-    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store."""
+    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store, with its URLs masked."""
     text = ""
     for cause in causes(error):
         try:
@@ -130,7 +131,7 @@ def explain(error: BaseException) -> str:
         # Skip a message that the text has already, since an ORM's error quotes the driver's error that caused it.
         if not message or message not in text:
             text += ": " + (message if is_ours and message else f"{type(cause).__name__}: {message}".removesuffix(": "))
-    return _storable(text.removeprefix(": "))
+    return _storable(mask_urls(text.removeprefix(": ")))
 
 
 def _refusal(error: BaseException) -> str | None:

@@ -9,9 +9,12 @@ from ._claim import Claim
 from ._failure import Failure, explain
 from ._frames import from_handler
 from ._handler import Handler
+from ._masking import mask_record
 from ._one_line import one_line
 
 log = logging.getLogger("tailcar")
+# Every module of the library logs here, so one filter covers them all, whichever handlers the service has.
+log.addFilter(mask_record)
 
 current_job: ContextVar[Claim | None] = ContextVar("tailcar_job", default=None)
 
@@ -93,6 +96,8 @@ def _log(
     log.log(level, text, *arguments, exc_info=exception, extra=fields)
     if report_to:
         try:
-            report_to.report_death(log.makeRecord(log.name, level, __file__, 0, text, arguments, exception, extra=fields))
+            record = log.makeRecord(log.name, level, __file__, 0, text, arguments, exception, extra=fields)
+            mask_record(record)
+            report_to.report_death(record)
         except Exception as of_report:
             _log(logging.WARNING, claim, ": failed to report the dead job: %s", explain(of_report))

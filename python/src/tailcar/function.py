@@ -14,6 +14,7 @@ from ._driver import Psycopg
 from ._failure import is_obstacle
 from ._libraries import QuietLibraries
 from ._login import Login
+from ._masking import masking_errors
 
 __all__ = ["handler"]
 
@@ -25,6 +26,8 @@ class _Function:
     reports such a failure itself: as a metric that fires a CloudWatch alarm, and as a row that Tailcar's web console shows.
     """
 
+    # Lambda's runtime logs what these two methods raise.
+    @masking_errors()
     def __init__(self) -> None:
         self._destination = os.environ["TAILCAR_FUNCTION"].removesuffix("-consumer")
         self._has_started = self._was_invoked = False
@@ -46,6 +49,7 @@ class _Function:
             self._report(error)
             raise
 
+    @masking_errors()
     def __call__(self, event: Any, context: Any) -> dict[str, Any]:
         left = context.get_remaining_time_in_millis() / 1000
         # After a crash, or if the import takes over ten seconds, Lambda starts the process within its first invocation.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use sqlx::postgres::types::PgInterval;
 
 /// The most characters of an error's text that a row stores. That is enough for a chain of causes.
+#[cfg(feature = "_engine")]
 const ERROR_TEXT_MAX: usize = 2_000;
 
 /// A thousand years, in effect for ever. PostgreSQL can add it to any timestamp we use. A longer interval
@@ -34,9 +35,11 @@ pub(crate) fn unsigned(rows: i64) -> u64 {
     u64::try_from(rows).unwrap_or(0)
 }
 
-/// Shortens an error text and removes NUL, which `text` refuses. Otherwise the statement that records a job's failure would
-/// itself fail, and the job would stay claimed.
+/// Prepares an error text for storing. It masks the secrets in URLs, shortens the text, and removes NUL, which `text` refuses.
+/// Otherwise the statement that records a job's failure would itself fail, and the job would stay claimed.
+#[cfg(feature = "_engine")]
 pub(crate) fn error_text(text: &str) -> String {
+    let text = crate::process::masking::mask_urls(text);
     text.chars().filter(|&character| character != '\0').take(ERROR_TEXT_MAX).collect()
 }
 
@@ -44,6 +47,7 @@ pub(crate) fn error_text(text: &str) -> String {
 mod tests {
     use super::*;
 
+    #[cfg(feature = "_engine")]
     #[test]
     fn error_text_is_bounded_and_free_of_nul() {
         assert_eq!(error_text("a\0b"), "ab");

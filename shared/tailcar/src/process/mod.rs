@@ -1,6 +1,7 @@
 //! What every process needs, in Lambda or not: its settings, the time it has left, logs and metrics.
 
 pub(crate) mod function;
+pub(crate) mod masking;
 pub mod metrics;
 pub mod settings;
 pub mod telemetry;

@@ -21,6 +21,8 @@ use sqlx::error::DatabaseError;
 #[cfg(feature = "lambda")]
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
+use super::masking::mask_urls;
+
 /// Starts logging and metrics. Call it first in every `main`.
 ///
 /// Calling it again does nothing. If the program has installed a `tracing` subscriber before, that subscriber is kept.
@@ -82,13 +84,13 @@ pub fn failed(error: impl Error + 'static) -> super::Failed {
     chain.into()
 }
 
-/// The text of a panic that was caught.
-pub(crate) fn panic_message(panic: &Box<dyn Any + Send>) -> &str {
+/// The text of a panic that was caught, with its URLs masked.
+pub(crate) fn panic_message(panic: &Box<dyn Any + Send>) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default()
+    mask_urls(text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default())
 }
 
-/// Displays an error and each of its sources, joined by `: `.
+/// Displays an error and each of its sources, joined by `: `. Passwords and query values in URLs are masked.
 ///
 /// An error's own text leaves out its source, and a JSON log line prints only that text. So use this for
 /// every error that is logged or stored.
@@ -110,7 +112,7 @@ impl fmt::Display for Chain<'_> {
         if let Some(error) = causes().find_map(|cause| cause.downcast_ref::<Box<dyn DatabaseError>>()) {
             text = text.replace(&error.to_string(), error.message());
         }
-        f.write_str(&text)
+        f.write_str(&mask_urls(&text))
     }
 }
 

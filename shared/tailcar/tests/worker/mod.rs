@@ -6,6 +6,7 @@ mod fixtures;
 mod hook;
 mod large_payloads;
 mod log;
+mod masking;
 mod migrating;
 mod receiving;
 mod refusals;

@@ -12,13 +12,14 @@ use aws_sdk_sqs::config::interceptors::BeforeTransmitInterceptorContextMut;
 use aws_sdk_sqs::config::retry::RetryConfig;
 use aws_sdk_sqs::config::timeout::TimeoutConfig;
 use aws_sdk_sqs::config::{ConfigBag, Intercept, RuntimeComponents};
-use aws_sdk_sqs::error::{BoxError, DisplayErrorContext, ProvideErrorMetadata, SdkError};
+use aws_sdk_sqs::error::{BoxError, ProvideErrorMetadata, SdkError};
 use aws_sdk_sqs::types::{
     BatchResultErrorEntry, MessageAttributeValue, MessageSystemAttributeNameForSends,
     MessageSystemAttributeValue, QueueAttributeName, SendMessageBatchRequestEntry,
 };
 
 use crate::fault::FaultPoint;
+use crate::process::telemetry::Chain;
 use crate::relay::batch::CALL_BYTES_MAX;
 use crate::relay::classify;
 use crate::relay::sender::{BatchEntry, Refused, SendError, SendReply, Sender};
@@ -151,6 +152,6 @@ where
             code: Some(classify::code_of(refusal.raw().status().as_u16(), error.code())),
             message: error.message().unwrap_or("the queue gave no reason").to_owned(),
         },
-        _ => SendError::unanswered(DisplayErrorContext(error).to_string()),
+        _ => SendError::unanswered(Chain(error).to_string()),
     }
 }

@@ -1,0 +1,97 @@
+"""Masks the passwords and query values in the URLs of an error, before it is stored or logged.
+
+HTTP clients and database drivers quote the URL that failed, with its API key or password. `tests/masking.toml` has the cases, which
+the Rust library is tested against too.
+"""
+
+import logging
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from traceback import format_exception
+
+MASK = "***"
+# A URL ends at white space, at a character that quotes it, or at an escaped line break.
+WORD = re.compile(r'(?:[^\s"<>`\\]|\\(?!n))+')
+# At the end of a word, these belong to the sentence around the URL.
+PUNCTUATION = ")]}'.,:;\\"
+# Only a slash is required before the query, since some clients quote a path without its host. A fragment can hold a token too.
+BEFORE_QUERY = re.compile(r"[^/]*/[^?#]*[?#]")
+# The user of an HTTP URL is often a token, so it is masked as well.
+HTTP_LOGIN = re.compile(r"(https?://)[^/?#]*@", re.IGNORECASE | re.ASCII)
+# A colon that is not followed by a port.
+BEFORE_PASSWORD = re.compile(r"://[^/?#:\[]*:(?![0-9]+[/?#])")
+
+
+def mask_urls(text: str) -> str:
+    return WORD.sub(lambda word: _mask_word(word[0]), text)
+
+
+def _mask_word(word: str) -> str:
+    url = word.rstrip(PUNCTUATION)
+    return _mask_login(_mask_query(url)) + word[len(url) :]
+
+
+def _mask_query(url: str) -> str:
+    if not (before := BEFORE_QUERY.match(url)):
+        return url
+    pairs = (pair.partition("=") for pair in url[before.end() :].split("&"))
+    return before[0] + "&".join(name + equals + (value and MASK) for name, equals, value in pairs)
+
+
+def _mask_login(url: str) -> str:
+    url = HTTP_LOGIN.sub(rf"\1{MASK}@", url)
+    # The password reaches to the last @, since it may contain any character that nobody has percent-encoded.
+    login, _, host = url.rpartition("@")
+    before = BEFORE_PASSWORD.search(login)
+    return f"{login[: before.end()]}{MASK}@{host}" if before else url
+
+
+def mask_record(record: logging.LogRecord) -> bool:
+    """A logging filter that masks the record's message and its exception."""
+    if (masked := mask_urls(record.getMessage())) != record.getMessage():
+        record.msg, record.args = masked, ()
+    if record.exc_info and (error := record.exc_info[1]):
+        safe = _masked(error)
+        record.exc_info = (type(safe), safe, record.exc_info[2])
+    return True
+
+
+@contextmanager
+def masking_errors() -> Iterator[None]:
+    """Masks an exception that leaves the block, for a caller that logs it."""
+    try:
+        yield
+    except Exception as error:
+        if (safe := _masked(error)) is error:
+            raise
+        raise safe from safe.__cause__
+
+
+def _masked(error: BaseException) -> BaseException:
+    """Returns `error`, or a copy if its traceback would show a secret. The original stays as it is, since the hook gets it too."""
+    text = "".join(format_exception(error))
+    return error if mask_urls(text) == text else _copy(error, {})
+
+
+def _copy(error: BaseException, copies: dict[int, BaseException]) -> BaseException:
+    """Returns an exception that prints like `error`, with masked messages. Its class is new, since a class can define its text."""
+    if id(error) in copies:
+        return copies[id(error)]
+    kind = type(error)
+    names = {"__module__": kind.__module__, "__qualname__": kind.__qualname__}
+    copy: BaseException = type(kind.__name__, (Exception,), names)()
+    # A member of a group may have the group as its context.
+    copies[id(error)] = copy
+    with suppress(Exception):
+        copy.args = (mask_urls(str(error)),)
+    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821
+        members = [_copy(member, copies) for member in error.exceptions]
+        copy = copies[id(error)] = type(kind.__name__, (BaseExceptionGroup,), names)(mask_urls(error.message), members)  # noqa: F821
+    if notes := getattr(error, "__notes__", None):
+        vars(copy)["__notes__"] = [mask_urls(str(note)) for note in notes]
+    chained = (error.__cause__, error.__context__)
+    copy.__cause__, copy.__context__ = (None if each is None else _copy(each, copies) for each in chained)
+    copy.__suppress_context__ = error.__suppress_context__
+    return copy.with_traceback(error.__traceback__)
