@@ -3,6 +3,7 @@
 //! `make test` starts an emulator.
 
 mod order;
+mod proxy;
 mod wire;
 
 use std::time::Duration;
