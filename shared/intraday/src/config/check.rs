@@ -100,10 +100,12 @@ fn dataset(name: String, mut table: Section) -> Dataset {
         session: Session::read(table.table("session"), zone),
         instruments: instruments(table.tables("instruments")),
         benchmark: None,
-        listing: table.optional("instruments_from", TEXT, text).map(|place| Listing {
-            place,
-            shape: Shape::read("instruments", &mut table.table("instruments_format")),
-            warnings: Vec::new(),
+        listing: table.optional("instruments_from", "a path or an s3:// address", file).map(|place| {
+            Listing {
+                place,
+                shape: Shape::read("instruments", &mut table.table("instruments_format")),
+                warnings: Vec::new(),
+            }
         }),
         names_from: None,
         thresholds: thresholds(table.table("thresholds")),
@@ -214,6 +216,11 @@ pub(super) fn seconds(count: u32) -> Duration {
 pub(super) fn text(value: &Value) -> Option<String> {
     let text = value.as_str()?;
     (!text.trim().is_empty() && !text.contains(char::is_control)).then(|| text.to_owned())
+}
+
+/// Any other URL would be shown in the error about the missing file.
+fn file(value: &Value) -> Option<String> {
+    text(value).filter(|place| place.starts_with("s3://") || !place.contains("://"))
 }
 
 pub(super) fn symbol(value: &Value) -> Option<String> {

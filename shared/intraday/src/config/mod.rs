@@ -11,6 +11,7 @@ mod model;
 mod pace;
 mod phrase;
 pub mod request;
+pub(crate) mod secrets;
 mod section;
 mod session;
 pub mod shape;

@@ -8,6 +8,7 @@ use url::Url;
 
 use super::Key;
 use super::check::{TEXT, text};
+use super::secrets::Secrets;
 use super::section::Section;
 
 /// The language model that reads news and words or chooses causes, and its limits.
@@ -36,7 +37,7 @@ pub struct ModelSettings {
 /// A server with the chat completions API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelServer {
-    /// The base URL, such as `http://localhost:11434/v1`. It holds no secret.
+    /// The base URL, such as `http://localhost:11434/v1`.
     pub url: Url,
     pub key: Option<Key>,
 }
@@ -84,7 +85,9 @@ impl ModelSettings {
 impl fmt::Display for ModelSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.server {
-            Some(server) => write!(f, "{} at {}", self.id, server.url),
+            Some(ModelServer { url, .. }) => {
+                write!(f, "{} at {}", self.id, Secrets::default().with_url(url).mask_document(url.as_str()))
+            }
             None => write!(f, "{} on Amazon Bedrock", self.id),
         }
     }
@@ -132,6 +135,13 @@ mod tests {
             let config = Config::load(&format!("{BUNDLED}id = 'm'\nurl = 'https://e.org{path}'")).unwrap();
             assert_eq!(config.model.unwrap().to_string(), "m at https://e.org/v1");
         }
+    }
+
+    #[test]
+    fn token_in_the_path_of_a_gateway_is_not_shown() {
+        let config =
+            Config::load(&format!("{BUNDLED}id = 'm'\nurl = 'https://e.org/made0up0token/v1'")).unwrap();
+        assert_eq!(config.model.unwrap().to_string(), "m at https://e.org/***/v1");
     }
 
     #[test]

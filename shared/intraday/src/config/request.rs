@@ -2,6 +2,8 @@
 
 use serde_json_path::JsonPath;
 
+use super::secrets::may_be_token;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// With `{symbol}`, `{name}`, `{from}`, `{to}`, `{month}`, `{page}`, `{extended}` and `{key}`.
@@ -41,6 +43,12 @@ pub enum Key {
 }
 
 impl Key {
+    /// For messages.
+    pub(crate) fn name(&self) -> &str {
+        let (Self::Secret(name) | Self::Environment(name)) = self;
+        shown(name)
+    }
+
     pub fn named(text: &str) -> Option<Self> {
         match text.split_once(':').filter(|(_, name)| !name.is_empty())? {
             ("secret", name) => Some(Self::Secret(name.to_owned())),
@@ -52,8 +60,14 @@ impl Key {
 
 /// The configuration or the key has no value for a placeholder.
 #[derive(Debug, thiserror::Error)]
-#[error("no value for {{{0}}}")]
+#[error("no value for {{{}}}", shown(.0))]
 pub struct NoValue(String);
+
+/// People paste the key itself where its name belongs, as in `env:KEY` or `{KEY}`.
+fn shown(name: &str) -> &str {
+    let is_arn = name.starts_with("arn:");
+    if !is_arn && (may_be_token(name) || name.contains("://")) { "***" } else { name }
+}
 
 /// `text` with each `{name}` replaced by its value.
 pub fn filled(text: &str, value: impl Fn(&str) -> Option<String>) -> Result<String, NoValue> {

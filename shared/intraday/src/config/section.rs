@@ -9,6 +9,11 @@ use std::ops::RangeInclusive;
 
 use toml::{Table, Value};
 
+use super::secrets::may_be_token;
+
+/// No error quotes the value of these entries, since it may be a key.
+const SECRET_ENTRIES: [&str; 5] = ["url", "history_url", "headers", "key", "webhook"];
+
 /// One table. Reading an entry removes it; what is left when the table is dropped is reported as unknown.
 pub(super) struct Section<'f> {
     path: String,
@@ -149,8 +154,11 @@ impl<'f> Section<'f> {
         read: impl Fn(&Value) -> Option<T>,
     ) -> Option<T> {
         let read = read(value);
+        let is_secret = SECRET_ENTRIES.iter().any(|entry| at.split('[').next() == Some(entry))
+            || value.as_str().is_some_and(|text| text.contains("://") || may_be_token(text));
         match value {
             _ if read.is_some() => {}
+            _ if is_secret => self.error(at, format_args!("this {} is not {expected}", value.type_str())),
             Value::String(text) => self.error(at, format_args!("\"{text}\" is not {expected}")),
             Value::Integer(number) => self.error(at, format_args!("{number} is not {expected}")),
             other => self.error(at, format_args!("this {} is not {expected}", other.type_str())),

@@ -83,7 +83,10 @@ fn location(table: &mut Section) -> Location {
     if ["folder", "s3", "url"].into_iter().filter(|key| table.has(key)).count() != 1 {
         table.error("folder", "expected exactly one of folder, s3 and url");
     }
-    let folder = table.optional("folder", TEXT, text).map(|path| Location::Folder(path.into()));
+    // A URL would be shown in the error about the missing folder.
+    let path = |value: &Value| text(value).filter(|path| !path.contains("://"));
+    let folder =
+        table.optional("folder", "a path on this machine", path).map(|path| Location::Folder(path.into()));
     let s3 = table.optional("s3", "of the form s3://bucket/prefix", |value| s3_address(value.as_str()?));
     let s3 = s3.map(|(bucket, prefix)| Location::S3 { bucket, prefix });
     let url = table.optional("url", TEXT, text);

@@ -4,9 +4,11 @@
 //! [`InputErrors`] stays small however long the input is.
 
 use std::fmt;
+use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::config::secrets::Secrets;
 use crate::input::printable::{printable, shortened};
 use crate::input::records::Position;
 
@@ -115,12 +117,14 @@ pub struct Origin {
     pub source: String,
     /// The file, object or address within the source.
     pub file: String,
+    /// What its server may have repeated of the request.
+    pub(crate) secrets: Arc<Secrets>,
 }
 
 impl Origin {
     /// The name of `file` comes from outside and is made printable.
     pub fn new(source: &str, file: &str) -> Self {
-        Self { source: source.to_owned(), file: printable(file) }
+        Self { source: source.to_owned(), file: printable(file), secrets: Arc::default() }
     }
 
     /// For something left out because of `field`.
@@ -153,6 +157,7 @@ impl Origin {
         let field: Vec<String> = row.into_iter().chain(field.map(str::to_owned)).collect();
         let field = (!field.is_empty()).then(|| field.join(", "));
         let (source, file) = (self.source.clone(), Some(self.file.clone()));
+        let message = self.secrets.mask_quotes(&message);
         InputError { severity, source, file, line, field, message }
     }
 }

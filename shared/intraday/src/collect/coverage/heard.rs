@@ -62,6 +62,7 @@ impl<'d> Heard<'d> {
         for reply in fetched.replies {
             let own = Fetched {
                 documents: documents.by_ref().take(reply.documents).collect(),
+                secrets: fetched.secrets.clone(),
                 ..Fetched::default()
             };
             let mut found = FoundBars::default();

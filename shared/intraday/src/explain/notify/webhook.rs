@@ -64,7 +64,7 @@ impl Webhook {
 /// The URL at `place`.
 pub(super) async fn address(place: &Key) -> Result<Url, String> {
     let text = secret(place).await.map_err(|error| format!("the webhook has no URL: {}", Chain(&*error)))?;
-    let (Key::Secret(name) | Key::Environment(name)) = place;
+    let name = place.name();
     let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
     url.ok_or_else(|| format!("the webhook URL in {name} is not an http:// or https:// URL"))
 }

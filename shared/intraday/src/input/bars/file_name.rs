@@ -12,6 +12,9 @@ use crate::input::detect;
 use crate::input::error::quoted;
 use crate::input::records::{Row, Rows};
 
+/// The name of a response that is not about one symbol.
+pub(crate) const RESPONSE: &str = "response";
+
 /// These words of a path name no company: a date, the length of the bars, or what the file is.
 static FILLER: LazyLock<Regex> = LazyLock::new(|| {
     let date = r"20[0-3]\d(0[1-9]|1[0-2])?|\d{8}.*";
@@ -44,6 +47,9 @@ pub(super) fn symbol_of_file(file: &str, dataset: &Dataset, symbols: &Symbols) -
         symbols.fixed.as_deref().filter(|fixed| *fixed != "{symbol}").or_else(|| dataset.symbol(file))
     {
         return Ok(symbol.to_owned());
+    }
+    if file == RESPONSE {
+        return Err("has no symbol; set `symbol` for this source, or map its column in `fields`".to_owned());
     }
     let configured = |word: &str| dataset.symbol(symbols.meaning(word));
     let mut names = without_extension(file).rsplit(['/', '\\']);
@@ -78,6 +84,10 @@ pub(super) fn symbol_of_file(file: &str, dataset: &Dataset, symbols: &Symbols) -
         .or(folder.filter(|folder| is_like_ticker(folder)))
         .or(word);
     Ok(symbol.or_else(|| words(stem).next()).unwrap_or(stem).to_owned())
+}
+
+pub(crate) fn configured_symbol_of_file(file: &str, dataset: &Dataset, symbols: &Symbols) -> Option<String> {
+    dataset.symbol(&symbol_of_file(file, dataset, symbols).ok()?).map(str::to_owned)
 }
 
 /// Finds those of `files`, each a path with its bytes and their shape, that would share a symbol which was only guessed from their paths, although

@@ -20,6 +20,7 @@ use tailcar::sha256_hex;
 pub use file::parse;
 pub(super) use file::{check_names, count};
 pub use file_name::ambiguous_files;
+pub(crate) use file_name::{RESPONSE, configured_symbol_of_file};
 
 use crate::input::error::{InputErrors, Origin};
 use crate::input::records::Position;

@@ -264,35 +264,35 @@ impl<'f> FeedReader<'f> {
 
     /// `None` for an entry without title and text.
     fn item(&mut self, entry: &FeedEntry) -> Option<FeedItem> {
+        let secrets = self.origin.secrets.clone();
         let headline = entry.title.as_deref().unwrap_or_default();
         let body = entry.content.as_deref().or(entry.summary.as_deref()).unwrap_or_default();
-        let (title, text) = title_and_text(headline, body)?;
+        let (title, _) = title_and_text(&secrets.mask_for_id(headline), &secrets.mask_for_id(body))?;
 
         self.without_title += usize::from(entry.title.is_none() && self.has_rows);
 
-        // The identity follows from what the feed says, before any repair: stored items must keep theirs.
-        let link = entry.link.as_deref().and_then(|link| link::address(None, link));
-        let guid = entry
-            .guid
-            .as_deref()
-            .map(str::trim)
-            .filter(|guid| (1..=link::ADDRESS_BYTES_MAX).contains(&guid.len()));
+        // The identity follows from what the feed says, and not from what is shown: stored items must keep theirs.
+        let link = entry.link.as_deref().and_then(|link| link::address(None, &secrets.mask_for_id(link)));
+        let guid = entry.guid.as_deref().map(|guid| secrets.mask_for_id(guid.trim()));
+        let guid = guid.as_deref().filter(|guid| (1..=link::ADDRESS_BYTES_MAX).contains(&guid.len()));
         let page = link.as_ref().filter(|_| !(self.guid_is_identity && guid.is_some()));
         let item_id = identity::item_id(page, guid, &title);
         let id_without_link = Some(identity::item_id(None, guid, &title)).filter(|id| *id != item_id);
 
-        let (title, text) = match (encoded_twice(headline), encoded_twice(body)) {
-            (None, None) => (title, text),
-            (title, text) => {
-                title_and_text(title.as_deref().unwrap_or(headline), text.as_deref().unwrap_or(body))?
-            }
-        };
+        let (headline, body) = (secrets.mask_document(headline), secrets.mask_document(body));
+        let (title, text) = title_and_text(
+            encoded_twice(&headline).as_deref().unwrap_or(&headline),
+            encoded_twice(&body).as_deref().unwrap_or(&body),
+        )?;
         let summary = entry.summary.as_deref().filter(|_| self.subject.is_some());
-        let title = summary.and_then(|summary| filing::headline(&title, summary)).unwrap_or(title);
+        let title = summary
+            .and_then(|summary| filing::headline(&title, &secrets.mask_document(summary)))
+            .unwrap_or(title);
         let link = link.or_else(|| link::completed(entry, self.base.as_ref()));
         if link.is_none() && self.bad_link.is_none() {
             self.bad_link = entry.link.as_deref().map(quoted);
         }
+        let link = link.and_then(|link| Url::parse(&secrets.mask_document(link.as_str())).ok());
         let text_digest = sha256_hex(format!("{title}\n{text}").as_bytes());
         let published_at = self.date(entry);
         let guid = guid.filter(|_| id_without_link.is_some() && published_at.is_some());

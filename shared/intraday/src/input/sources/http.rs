@@ -18,7 +18,6 @@ use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::Value;
 use tailcar::FaultPoint;
 use tokio::time::{Instant, timeout_at};
-use url::form_urlencoded::byte_serialize;
 
 use super::ask::Ask;
 use super::batches::{Sent, send_all};
@@ -30,6 +29,7 @@ use super::pauses::{Pauses, retry_after};
 use super::public::{PrivateAddress, PublicOnly, is_private};
 use super::request::{self, Question, Request};
 use crate::config::request::filled;
+use crate::config::secrets::Secrets;
 use crate::config::{Dataset, InputSource};
 use crate::input::error::{InputError, Severity, quoted};
 use crate::input::text::{end_last_line, from_response, unpacked};
@@ -95,6 +95,10 @@ impl Http {
             Err(error) => return Fetched::failed(source, &error),
         };
         let mut fetched = send_all(source, asks, |ask| run.send(dataset, ask, end, timeout)).await;
+        for error in &mut fetched.errors.kept {
+            error.message = run.secrets.mask_message(&error.message).into_owned();
+        }
+        fetched.secrets = Arc::new(run.secrets);
         fetched.requests = run.requests.into_inner();
         // Waiting may never help with a provider that has not answered once.
         fetched.limit.take_if(|_| self.pauses.is_refused(&request.url));
@@ -128,6 +132,7 @@ impl Http {
             http: self,
             request,
             source,
+            secrets: request::secrets(request, &key),
             key,
             paging: Paging { request, shape: &source.shape, kind },
             repeats_first_page: AtomicBool::new(false),
@@ -146,6 +151,7 @@ struct Run<'r> {
     request: &'r Request,
     source: &'r InputSource,
     key: KeyTexts,
+    secrets: Secrets,
     paging: Paging<'r>,
     /// Either there is only one, or the provider ignores the number.
     repeats_first_page: AtomicBool,
@@ -236,7 +242,7 @@ impl Run<'_> {
         Ok(bytes)
     }
 
-    /// The body, unpacked and without the key.
+    /// The body, unpacked.
     async fn body(&self, mut response: Response) -> Result<Vec<u8>, FetchError> {
         let has_length =
             response.content_length().is_some() || response.headers().contains_key(TRANSFER_ENCODING);
@@ -249,8 +255,7 @@ impl Run<'_> {
         let bytes = unpacked(bytes, self.bytes_left.load(Ordering::Relaxed)).map_err(FetchError::Packed)?;
         self.count(bytes.len().saturating_sub(packed))?;
         let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let bytes = from_response(bytes, content_type.unwrap_or_default(), self.source.shape.encoding);
-        let mut bytes = self.without_key(bytes);
+        let mut bytes = from_response(bytes, content_type.unwrap_or_default(), self.source.shape.encoding);
         if has_length {
             end_last_line(&mut bytes);
         }
@@ -303,7 +308,7 @@ impl Run<'_> {
                 Some(next) if next.host() != url.host() && is_private(&next) => {
                     return Err(FetchError::unreadable(PrivateAddress));
                 }
-                Some(next) if next.origin() != url.origin() && self.has_key(&next) => {
+                Some(next) if next.origin() != url.origin() && self.secrets.has_key(&next) => {
                     return Err(FetchError::Redirect("to another host with the key in the address"));
                 }
                 Some(next) => at = next,
@@ -331,32 +336,16 @@ impl Run<'_> {
         Ok(headers)
     }
 
-    /// The texts of the key that nobody may see. Shorter ones are not secret, and could occur in any answer.
-    fn secrets(&self) -> impl Iterator<Item = &str> {
-        self.key.values().map(String::as_str).filter(|secret| secret.len() >= 8)
-    }
-
-    fn has_key(&self, url: &Url) -> bool {
-        let encoded = |secret: &str| byte_serialize(secret.as_bytes()).collect::<String>();
-        self.secrets().any(|secret| url.as_str().contains(secret) || url.as_str().contains(&encoded(secret)))
-    }
-
-    /// Some providers quote the key when they refuse it, and we quote their answers.
-    fn without_key(&self, bytes: Vec<u8>) -> Vec<u8> {
-        let text = String::from_utf8_lossy(&bytes);
-        if !self.secrets().any(|secret| text.contains(secret)) {
-            return bytes;
-        }
-        self.secrets().fold(text.into_owned(), |text, secret| text.replace(secret, "***")).into_bytes()
-    }
-
     /// Quotes the `body` of a response at the end of an error.
     fn said(&self, body: &[u8]) -> String {
         let json = (body.len() <= ERROR_BYTES_MAX).then(|| serde_json::from_slice(body).ok()).flatten();
-        // JSON's escapes may have hidden the key so far.
-        let sentence = json.as_ref().and_then(sentence).map(|text| self.without_key(text.into()));
-        let text = String::from_utf8_lossy(sentence.as_deref().unwrap_or(body).trim_ascii());
-        if text.is_empty() { text.into() } else { format!("; it says {}", quoted(&text)) }
+        let said = json.as_ref().and_then(sentence).map_or(body, str::as_bytes).trim_ascii();
+        let text = String::from_utf8_lossy(&said[..said.len().min(ERROR_BYTES_MAX)]);
+        if text.is_empty() {
+            text.into()
+        } else {
+            format!("; it says {}", quoted(&self.secrets.mask_message(&text)))
+        }
     }
 }
 

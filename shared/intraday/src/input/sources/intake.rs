@@ -3,12 +3,14 @@
 //! If a file that is left out may hold what is needed, the source is reported as incomplete.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::ask::Reply;
 use super::sorting::{EXTENSIONS, has_usual_extension, may_have_data};
+use crate::config::secrets::Secrets;
 use crate::config::{Dataset, InputSource};
 use crate::input::error::{InputError, InputErrors, Origin, Severity};
 use crate::input::text::end_last_line;
@@ -74,6 +76,8 @@ pub struct Fetched {
     pub(crate) limit: Option<Limit>,
     /// How much of `requests_per_minute` was used.
     pub(crate) requests: usize,
+    /// The documents are as they arrived, since ids and further pages depend on that. Their readers mask these.
+    pub(crate) secrets: Arc<Secrets>,
 }
 
 /// If a fetch reaches several, the last in this order counts.
@@ -138,10 +142,10 @@ pub(super) enum FetchError {
     Throttled(u16, String),
     #[error("needs more than its {0} requests per minute; the rest will wait for the next run")]
     Budget(usize),
-    #[error("failed to read its key {0}")]
-    Key(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("failed to read its secret {0}; to try it without AWS, use env:NAME")]
-    Secret(String, #[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("failed to read its key {0}: {1}")]
+    Key(String, &'static str),
+    #[error("failed to read its secret {0}; to try it without AWS, use env:NAME: {1}")]
+    Secret(String, String),
 }
 
 impl FetchError {

@@ -2,9 +2,11 @@
 //! at once.
 
 use std::collections::HashMap;
+use std::env::VarError;
 
 use serde_json::{Map, Value};
 use tailcar::lambda::aws;
+use tailcar::lambda::telemetry::Chain;
 use tailcar::{Failed, FaultPoint};
 
 use super::intake::FetchError;
@@ -15,14 +17,22 @@ pub(super) type KeyTexts = HashMap<String, String>;
 
 pub(super) async fn read(key: &Key) -> Result<KeyTexts, FetchError> {
     let text = match key {
-        Key::Environment(name) => {
-            std::env::var(name).map_err(|error| FetchError::Key(name.clone(), error.into()))?
-        }
+        Key::Environment(name) => std::env::var(name).map_err(|error| {
+            // The error's own text would quote the value.
+            let cause = if error == VarError::NotPresent {
+                "environment variable not found"
+            } else {
+                "it is not UTF-8"
+            };
+            FetchError::Key(key.name().to_owned(), cause)
+        })?,
         Key::Secret(name) => {
             let client = aws_sdk_secretsmanager::Client::new(&aws::load().await);
             let asked = client.get_secret_value().secret_id(name).send();
             let answer = asked.fault_point("source::get_secret").await;
-            let answer = answer.map_err(|error| FetchError::Secret(name.clone(), error.into()))?;
+            let answer = answer.map_err(|error| {
+                FetchError::Secret(key.name().to_owned(), Chain(&error).to_string().replace(name, key.name()))
+            })?;
             answer.secret_string.unwrap_or_default()
         }
     };

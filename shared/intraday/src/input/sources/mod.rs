@@ -116,7 +116,8 @@ pub fn read_each(
         is_complete &= !fetched.incomplete;
         errors.append(fetched.errors);
         for mut document in fetched.documents {
-            let origin = Origin::new(&source.name, &document.name);
+            let origin =
+                Origin { secrets: fetched.secrets.clone(), ..Origin::new(&source.name, &document.name) };
             document.bytes = match unpacked(document.bytes, source.max_bytes) {
                 Ok(bytes) => bytes,
                 Err(message) => {

@@ -3,6 +3,7 @@
 use std::iter::successors;
 
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
+use url::Url;
 use url::form_urlencoded::byte_serialize;
 
 use super::ask::Ask;
@@ -11,14 +12,16 @@ use super::key::KeyTexts;
 use crate::config::calendar::WINDOW;
 pub use crate::config::request::{Key, Request};
 use crate::config::request::{NoValue, filled};
+use crate::config::secrets::{PLACEHOLDER, Secrets};
 use crate::config::{Dataset, InputSource};
+use crate::input::bars::{RESPONSE, configured_symbol_of_file};
 use crate::input::records::{self, Shape};
 
 /// One question to a provider, which may be answered in several pages.
 #[derive(Clone, Debug)]
 pub(super) struct Question {
-    /// Its symbol if it has only one, else the last part of the address. Names the documents, and is the symbol of
-    /// bars that have none.
+    /// Its symbol if it has only one. Names the documents, and is the symbol of bars that have none. It is shown and
+    /// stored, so it takes nothing from the URL but a configured symbol.
     pub name: String,
     symbols: String,
     /// What headlines call its first company, or else that one's symbol.
@@ -56,7 +59,10 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
     let company = ask.instruments.first().map(|at| &dataset.instruments[*at]);
     Question {
         company: company.map(|one| one.names.first().unwrap_or(&one.symbol).clone()).unwrap_or_default(),
-        name: if let [symbol] = symbols[..] { symbol.to_owned() } else { last_part(request) },
+        name: match symbols[..] {
+            [symbol] => symbol.to_owned(),
+            _ => symbol_in_url(request, source, dataset).unwrap_or_else(|| RESPONSE.to_owned()),
+        },
         symbols: spelled.join(","),
         month: ask.from.with_timezone(&dataset.zone).format("%Y-%m").to_string(),
         is_extended: dataset.is_extended(),
@@ -71,10 +77,24 @@ pub(super) fn is_throttled(request: &Request, response: &[u8], shape: &Shape) ->
     })
 }
 
-/// The last part of the path, or the host without user and password.
-fn last_part(request: &Request) -> String {
-    let path = request.url.split(['?', '#']).next().unwrap_or_default();
-    path.rsplit(['/', '@']).find(|part| !part.is_empty()).unwrap_or_default().to_owned()
+/// `AAPL` for a URL that ends in `/AAPL.csv`.
+fn symbol_in_url(request: &Request, source: &InputSource, dataset: &Dataset) -> Option<String> {
+    let file = request.url.split(['?', '#']).next()?.rsplit('/').find(|part| !part.is_empty())?;
+    configured_symbol_of_file(file, dataset, &source.shape.symbols)
+}
+
+/// Whatever in the requests may be secret.
+pub(super) fn secrets(request: &Request, key: &KeyTexts) -> Secrets {
+    let mut secrets = Secrets::of_keys(key.values().map(String::as_str));
+    let literal = |text: &str| filled(text, |_| Some(PLACEHOLDER.to_owned())).unwrap_or_default();
+    // With the key too, which is sent in base64 if it is the URL's user or password.
+    let with_key = filled(&request.url, |name| {
+        Some(key.get(name).map_or(PLACEHOLDER.to_owned(), |text| byte_serialize(text.as_bytes()).collect()))
+    });
+    for url in [literal(&request.url), with_key.unwrap_or_default()].iter().flat_map(|url| Url::parse(url)) {
+        secrets = secrets.with_url(&url);
+    }
+    request.headers.iter().fold(secrets, |secrets, (name, value)| secrets.with_header(name, &literal(value)))
 }
 
 /// The address of a page; `None` is the first.

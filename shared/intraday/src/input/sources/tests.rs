@@ -2,6 +2,7 @@
 
 mod presets;
 mod provider;
+mod secrets;
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -261,7 +262,7 @@ async fn folder_that_is_not_there_fails_alone() {
 #[tokio::test]
 async fn web_address_returns_one_document() {
     let fetched = fetch_answer("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await;
-    assert_eq!(fetched.documents, [Document { name: "AAPL.csv".to_owned(), bytes: b"ok\n".to_vec() }]);
+    assert_eq!(fetched.documents, [Document { name: "AAPL".to_owned(), bytes: b"ok\n".to_vec() }]);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use url::Host;
 use self::response::{Rejection, Response};
 use super::client::{Answer, AskError, BLAMES_THE_SCHEMA};
 use super::prompt::Prompt;
+use crate::config::secrets::Secrets;
 use crate::config::{ModelServer, ModelSettings};
 use crate::input::sources::secret;
 
@@ -71,7 +72,8 @@ impl Chat {
                 self.takes.iter().zip(options).for_each(|(takes, is_taken)| takes.store(is_taken, Relaxed));
                 return Ok(Answer { is_prompt_cut: context::is_cut(prompt, answer.input_tokens), ..answer });
             }
-            let rejection = Rejection::new(&response, key.as_deref());
+            let rejection =
+                Rejection::new(&response, &Secrets::of_keys(key.as_deref()).with_url(&self.server.url));
             let error = rejection.error(&self.model);
             let is_blamed = |words: &[&str]| match words {
                 [] => matches!(error, AskError::Invalid(_)),
@@ -161,7 +163,7 @@ impl Chat {
 /// Leaves out the key.
 impl fmt::Debug for Chat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Chat").field("server", &self.server).finish_non_exhaustive()
+        f.debug_struct("Chat").field("model", &self.model).finish_non_exhaustive()
     }
 }
 

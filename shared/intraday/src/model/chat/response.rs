@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::config::secrets::Secrets;
 use crate::input::printable::{printable, shortened};
 use crate::input::sources::retry_after;
 use crate::model::client::{ANSWER_CHARS_MAX, Answer, AskError, BLAMES_THE_TEXT};
@@ -74,7 +75,7 @@ pub(super) struct Rejection {
 }
 
 impl Rejection {
-    pub(super) fn new(response: &Response, key: Option<&str>) -> Self {
+    pub(super) fn new(response: &Response, secrets: &Secrets) -> Self {
         let (status, body) = (response.status, json(&response.body));
         // Google wraps its error in a list.
         let body = body.get(0).unwrap_or(&body);
@@ -92,7 +93,7 @@ impl Rejection {
         let inner = body["error"]["code"].as_u64().and_then(|code| code.try_into().ok());
         Self {
             status: inner.filter(|code| status == 200 && (400..600).contains(code)).unwrap_or(status),
-            shown: key.map_or_else(|| message.clone(), |key| message.replace(key, "…")),
+            shown: secrets.mask_message(&message).into_owned(),
             message,
             is_of_the_api: body.get("choices").is_some() || body["error"].is_object(),
             wait: wait.and_then(|wait| wait.to_std().ok()),
@@ -166,7 +167,7 @@ mod tests {
         let wait = |header: Option<&str>| {
             let response =
                 Response { status: 429, retry_after: header.map(str::to_owned), body: body.clone().into() };
-            Rejection::new(&response, None).wait.map(|wait| wait.as_secs())
+            Rejection::new(&response, &Secrets::default()).wait.map(|wait| wait.as_secs())
         };
         assert_eq!([Some("7"), Some("0.2"), Some("-1"), None].map(wait), [Some(7), Some(1), None, Some(46)]);
     }
@@ -201,7 +202,8 @@ mod tests {
         ] {
             assert_eq!(completion(status, body.as_bytes()), None);
             let response = Response { status, retry_after: None, body: body.clone().into() };
-            let error = format!("{:?}", Rejection::new(&response, Some("t0ken")).error("qwen"));
+            let error =
+                format!("{:?}", Rejection::new(&response, &Secrets::of_keys(["t0ken"])).error("qwen"));
             assert!(error.starts_with(kind) && !error.contains("t0k"), "{body}: {error}");
         }
     }

@@ -3,14 +3,14 @@
 use super::*;
 
 /// A variable that Cargo sets for every test. Its value serves as the key.
-const KEY: &str = "CARGO_MANIFEST_DIR";
+pub(super) const KEY: &str = "CARGO_MANIFEST_DIR";
 
-fn key() -> String {
+pub(super) fn key() -> String {
     std::env::var(KEY).unwrap()
 }
 
 /// The address of a server that answers each request with what `answer` returns, and the requests it got.
-fn provider(answer: impl Fn(&str) -> String + Send + 'static) -> (String, Receiver<String>) {
+pub(super) fn provider(answer: impl Fn(&str) -> String + Send + 'static) -> (String, Receiver<String>) {
     let (heard, said) = std::sync::mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -31,12 +31,12 @@ fn provider(answer: impl Fn(&str) -> String + Send + 'static) -> (String, Receiv
     (address, said)
 }
 
-fn answer(status: &str, headers: &str, body: &str) -> String {
+pub(super) fn answer(status: &str, headers: &str, body: &str) -> String {
     format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len())
 }
 
 /// The source that `declaration` describes.
-fn declared(declaration: &str) -> InputSource {
+pub(super) fn declared(declaration: &str) -> InputSource {
     let text = BUNDLED.replace("folder = \"input/bars\"", declaration);
     Config::load(&text).unwrap().datasets.remove(0).bars.remove(0)
 }
@@ -311,11 +311,6 @@ async fn answer_that_did_not_change_is_not_sent_again() {
 
 #[tokio::test]
 async fn key_in_an_answer_is_removed() {
-    let (address, _said) = provider(|_| answer("200 OK", "", &format!("no calls left for {}", key())));
-    let source = declared(&format!("url = '{address}/v1?key={{key}}'\nkey = 'env:{KEY}'"));
-    let fetched = fetcher().fetch(&source, wanted(FileKind::Bars), MOST).await;
-    assert_eq!(fetched.documents[0].bytes, b"no calls left for ***\n");
-
     let (address, _said) =
         provider(|_| answer("401 No", "", &format!("{{\"error\": \"{} is unknown\"}}", key())));
     let source = declared(&format!("url = '{address}/v1?key={{key}}'\nkey = 'env:{KEY}'"));
