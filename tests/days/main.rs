@@ -102,7 +102,9 @@ impl Handler for CallAndWrite {
     type Prepared = ();
 
     fn job_type(&self) -> JobType {
-        JobType { name: "write", ..Work::TYPE }
+        let mut job_type = Work::TYPE;
+        job_type.name = "write";
+        job_type
     }
 
     async fn prepare(&self, job: &Job<Work>) -> Result<(), Failure> {

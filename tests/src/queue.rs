@@ -5,7 +5,7 @@ use aws_sdk_sqs::operation::delete_message::DeleteMessageError;
 use aws_sdk_sqs::types::{
     Message, MessageSystemAttributeName, QueueAttributeName, SendMessageBatchRequestEntry,
 };
-use tailcar::consumer::SqsQueue;
+use tailcar::lambda::sqs::SqsQueue;
 
 use crate::Result;
 

@@ -14,13 +14,17 @@ pub const DESTINATION: &str = "news";
 pub const CONSUMER: &str = "news-consumer";
 pub const ATTEMPTS_MAX: i32 = 3;
 
-pub const JOB_TYPE: JobType = JobType::new("subject").destination(DESTINATION).max_attempts(ATTEMPTS_MAX);
+const fn job_type(name: &'static str) -> JobType {
+    JobType::new(name).destination(DESTINATION).max_attempts(ATTEMPTS_MAX)
+}
+
+pub const JOB_TYPE: JobType = job_type("subject");
 /// A second type in the same queue, so that the consumer has to choose a handler.
-pub const FOLLOW_UP: JobType = JobType { name: "follow-up", ..JOB_TYPE };
+pub const FOLLOW_UP: JobType = job_type("follow-up");
 /// The jobs whose name begins with this type's have it instead, and get the failure job [`FAILED`] when they die.
-pub const WATCHED: JobType = JobType { name: "watched", ..JOB_TYPE };
+pub const WATCHED: JobType = job_type("watched");
 /// It has so many attempts that no fault ends it.
-pub const FAILED: JobType = JobType { name: "failed", max_attempts: 50, ..JOB_TYPE };
+pub const FAILED: JobType = job_type("failed").max_attempts(50);
 
 /// The migration of the test program notes each claim beyond it.
 pub const LIMIT: Limit = Limit::concurrency(2);
@@ -32,7 +36,7 @@ pub const RECEIVED_QUEUE: &str = "others";
 pub struct Received(tailcar::ReceivedMessage);
 
 impl tailcar::Payload for Received {
-    const TYPE: JobType = JobType { name: "received", ..JOB_TYPE };
+    const TYPE: JobType = job_type("received");
 }
 
 pub const OUTAGE: Duration = Duration::from_hours(6);

@@ -116,7 +116,7 @@ async fn document_whose_job_dies_is_failed_until_a_redrive_starts_it(db: PgPool)
 
 #[test]
 fn template_has_what_the_code_declares() {
-    tailcar_testkit::template::assert_pipeline(
+    testkit::template::assert_pipeline(
         include_str!("../template.yaml"),
         &pipeline(async |_| Ok(Service::default())),
     );

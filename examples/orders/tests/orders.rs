@@ -133,5 +133,5 @@ async fn order_of_a_service_in_another_language_is_the_same_job(db: PgPool) {
 
 #[test]
 fn template_has_what_the_code_declares() {
-    tailcar_testkit::template::assert_pipeline(include_str!("../template.yaml"), &orders::pipeline());
+    testkit::template::assert_pipeline(include_str!("../template.yaml"), &orders::pipeline());
 }

@@ -1,6 +1,6 @@
 //! Makes a job for a test that calls a handler directly.
 
-use tailcar::consumer::claim::ClaimedJob;
+use tailcar::attempt::claim::ClaimedJob;
 use tailcar::{Job, JobRequest, Payload};
 
 /// Returns the [`Job`] that a handler would get in its first attempt. It needs no database.

@@ -30,15 +30,15 @@ use std::time::Duration;
 use serde_json::Value;
 use sqlx::PgPool;
 use sqlx::migrate::Migrator;
-use tailcar::consumer::claim::{ClaimedJob, JobRef, claim_suspect};
+use tailcar::attempt::claim::{ClaimedJob, JobRef, claim_suspect};
 use tailcar::consumer::{Engine, Limits};
 use tailcar::database::migrate;
 use tailcar::job::{JobStatus, Message};
 use tailcar::process::time_left::TimeLeft;
-use tailcar::{Handler, Job, JobId, JobRequest, NewJob, ReceivedMessage, enqueue_one};
+use tailcar::{Handler, Job, JobId, JobRequest, NewJob, ReceivedMessage};
 
-use crate::inbox::{self, Inbox};
 use crate::number;
+use crate::queue::{self, ManualQueue};
 
 /// The time limit of a simulated Lambda invocation, which is longer than any test runs.
 const INVOCATION: Duration = Duration::from_mins(1);
@@ -48,7 +48,7 @@ const INVOCATION: Duration = Duration::from_mins(1);
 pub struct HandlerKit<H> {
     /// The test's database, which has the outbox.
     pub db: PgPool,
-    engine: Engine<H, Inbox>,
+    engine: Engine<H, ManualQueue>,
     /// If set, `deliver_all` delivers only jobs of this type. Other types may share the handler's destination (its queue), but
     /// they have other handlers, and this one would fail their jobs.
     only_type: Option<&'static str>,
@@ -71,7 +71,7 @@ impl<H: Handler> HandlerKit<H> {
 
     /// Makes a kit for `handler` on a database that has its tables already, such as for the second handler of a pipeline.
     pub fn beside(db: PgPool, handler: H) -> Self {
-        let engine = Engine::new(db.clone(), Inbox::default(), handler, Limits::default());
+        let engine = Engine::new(db.clone(), ManualQueue, handler, Limits::default());
         Self { db, engine, only_type: None }
     }
 
@@ -80,17 +80,9 @@ impl<H: Handler> HandlerKit<H> {
         self.engine.handler()
     }
 
-    /// Enqueues a typed job, with or without a key. Panics if the key exists with another payload.
+    /// Enqueues a job, with or without a key. Panics if the key exists with another payload.
     pub async fn add(&self, job: impl Into<JobRequest>) -> JobId {
         job.into().enqueue(&mut self.db.acquire().await.unwrap()).await.unwrap().id
-    }
-
-    /// Enqueues `job`. Panics if it exists with other content.
-    pub async fn enqueue(&self, job: &NewJob) -> JobId {
-        let mut tx = self.db.begin().await.unwrap();
-        enqueue_one(&mut tx, job).await.unwrap();
-        tx.commit().await.unwrap();
-        job.id()
     }
 
     /// Makes a job of a message from a [received](tailcar::Pipeline::receive) queue, and delivers it. A message with the id of an
@@ -230,7 +222,7 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     async fn consume(&self, messages: &[(&str, String)]) {
-        self.engine.run(&inbox::event(messages), TimeLeft::lasting(INVOCATION)).await.unwrap();
+        self.engine.run(&queue::event(messages), TimeLeft::lasting(INVOCATION)).await.unwrap();
     }
 
     /// Ends the job's lease or its wait, so that it can be claimed now.

@@ -25,11 +25,9 @@
 mod enqueued;
 mod first_attempt;
 pub mod handler;
-pub mod inbox;
-pub mod number;
-pub mod template;
+mod number;
+mod queue;
 
 pub use enqueued::{assert_enqueued, declare, enqueued, install, published};
 pub use first_attempt::first_attempt;
 pub use handler::HandlerKit;
-pub use inbox::Inbox;

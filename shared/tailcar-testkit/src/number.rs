@@ -1,10 +1,4 @@
 //! Reads a number from the database, whatever integer type the query returns.
-//!
-//! ```
-//! # async fn example(db: sqlx::PgPool) -> Result<(), tailcar::Failed> {
-//! assert_eq!(tailcar_testkit::number::whole(&db, "select count(*) from receipt").await, 1);
-//! # Ok(()) }
-//! ```
 
 use sqlx::postgres::PgRow;
 use sqlx::{Column, PgPool, Row, TypeInfo};
@@ -14,7 +8,7 @@ use sqlx::{Column, PgPool, Row, TypeInfo};
 /// # Panics
 ///
 /// Panics if the query returns anything else. The message says what it returned, and how to change the query.
-pub async fn whole(db: &PgPool, query: &'static str) -> i64 {
+pub(crate) async fn whole(db: &PgPool, query: &'static str) -> i64 {
     let row = match sqlx::query(query).fetch_optional(db).await {
         Ok(row) => row.unwrap_or_else(|| panic!("{query}: no rows returned; a count always returns one")),
         Err(error) => panic!("{query}: {error}"),

@@ -82,8 +82,6 @@ pub mod api;
 #[cfg(feature = "lambda")]
 pub mod artifact;
 #[cfg(feature = "_engine")]
-mod attempt;
-#[cfg(feature = "_engine")]
 mod handler;
 #[cfg(feature = "lambda")]
 pub mod lambda;
@@ -91,8 +89,6 @@ pub mod lambda;
 mod pipeline;
 #[cfg(feature = "lambda")]
 pub mod serve;
-#[cfg(feature = "worker")]
-mod worker;
 #[cfg(feature = "lambda")]
 pub mod workflow;
 
@@ -112,10 +108,10 @@ pub use handler::{
 pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
-    Backoff, Cancellation, DeadReason, Death, Enqueued, EnqueuedJob, Error, EventId, Identity, JobId,
-    JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part, Payload,
-    Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish,
-    publish_traced, reschedule, wake,
+    Backoff, Cancellation, DeadReason, Death, Enqueued, EnqueuedJob, Error, EventId, Identity, InvalidJob,
+    JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part,
+    Payload, Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state,
+    publish, publish_traced, reschedule, wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]
@@ -134,16 +130,12 @@ pub use {
     worker::{StartError, Worker},
 };
 
-// These items have been released, so they must stay. They are hidden because a new program needs none of them.
+// These items are public only for Tailcar's own functions, tools and tests. They may change in any release.
 #[doc(hidden)]
-pub use fault::{FaultPoint, Guarded};
+pub use {fault::FaultPoint, job::identity::sha256_hex};
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
-pub use handler::{ExternalFn, TransactionFn, external_fn, transaction_fn};
-#[doc(hidden)]
-pub use job::{Transition, identity::sha256_hex, state::IllegalMove};
-
-// These items are public only for Tailcar's own functions, tools and tests. They may change in any release.
+pub mod attempt;
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod consumer;
@@ -181,3 +173,6 @@ pub mod relay;
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod repair;
+#[cfg(feature = "worker")]
+#[doc(hidden)]
+pub mod worker;

@@ -25,10 +25,11 @@ use sqlx::migrate::Migrator;
 pub use crate::attempt::claim::{Claim, ClaimedJob};
 #[doc(inline)]
 pub use crate::consumer::{
-    ConsumerSettings, Dispatch, Engine, Error as ConsumeError, EventError, Limits, Queue, SqsQueue, Start,
-    VisibilityChange,
+    ConsumerSettings, Engine, Error as ConsumeError, EventError, Limits, Queue, VisibilityChange,
 };
 use crate::handler::Handler;
+#[doc(inline)]
+pub use crate::handler::{Dispatch, Start};
 use crate::job::JobType;
 use crate::lambda::deploy::{self, Plan, Tables};
 use crate::lambda::functions;
@@ -38,6 +39,8 @@ pub use crate::lambda::functions::{consume, dead_letter, events, janitor, monito
 pub use crate::lambda::postgres::settings::{Access, Database, Pooler, Tls};
 #[doc(inline)]
 pub use crate::lambda::postgres::{Error as PostgresError, Postgres, SecretError};
+#[doc(inline)]
+pub use crate::lambda::sqs::SqsQueue;
 #[doc(inline)]
 pub use crate::process::Failed;
 #[doc(inline)]

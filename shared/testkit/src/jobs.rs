@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sqlx::PgPool;
-use tailcar::consumer::Answer;
-use tailcar::consumer::claim::{ClaimedJob, JobRef, claim_suspect};
-use tailcar::consumer::finish;
-use tailcar::consumer::give_back::{self, ClaimEnd};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{ClaimedJob, JobRef, claim_suspect};
+use tailcar::attempt::finish;
+use tailcar::attempt::give_back::{self, ClaimEnd};
 use tailcar::job::JobStatus;
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::{DeadReason, JobId, JobType, NewJob, enqueue};
@@ -77,6 +77,7 @@ pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
                 ClaimEnd::Dead
             );
         }
+        _ => panic!("no fixture leads to {status}"),
     }
 }
 

@@ -160,7 +160,7 @@ async fn url_after(db: &PgPool, statements: &str) -> String {
 #[testkit::test(OwnSchema)]
 async fn key_that_looks_like_an_id_names_its_job_unless_a_job_has_that_id(db: PgPool) {
     let id = |job_type, key| tailcar::Identity::new(job_type).text("key", key).job_id().to_string();
-    let (digest, first) = (tailcar::sha256_hex(b"content"), id("mail", "first"));
+    let (digest, first) = (tailcar::job::identity::sha256_hex(b"content"), id("mail", "first"));
     let enqueue = format!(
         "select tailcar_outbox.tailcar_enqueue_job('mail', key => key) from unnest('{{{digest}, first, {first}}}'::text[]) as key"
     );

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use audit::Balance;
-use tailcar::consumer::SqsQueue;
+use tailcar::lambda::sqs::SqsQueue;
 
 use crate::progress::Progress;
 use crate::stack::Stack;

@@ -174,16 +174,13 @@ pub(crate) fn s3_address(text: &str) -> Option<(String, String)> {
 }
 
 /// `job_type` with the retry settings of its destination.
-fn with_retries(job_type: JobType, mut table: Section) -> JobType {
+fn with_retries(mut job_type: JobType, mut table: Section) -> JobType {
     let base = table.number("backoff_base_seconds", 1..=BACKOFF_SECONDS_MAX, 2);
     let cap = table.number("backoff_cap_seconds", base..=BACKOFF_SECONDS_MAX, base.max(300));
     let max_age = table.number("max_age_seconds", 1..=AGE_SECONDS_MAX, 0);
-    JobType {
-        max_attempts: table.number("max_attempts", 1..=ATTEMPTS_MAX, 8).cast_signed(),
-        max_age: (max_age > 0).then(|| seconds(max_age)),
-        backoff: Backoff { base: seconds(base), cap: seconds(cap) },
-        ..job_type
-    }
+    job_type.max_attempts = table.number("max_attempts", 1..=ATTEMPTS_MAX, 8).cast_signed();
+    job_type.max_age = (max_age > 0).then(|| seconds(max_age));
+    job_type.backoff(Backoff { base: seconds(base), cap: seconds(cap) })
 }
 
 fn extraction(mut table: Section) -> Extraction {

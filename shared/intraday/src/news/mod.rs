@@ -69,7 +69,7 @@ impl<D: Documents> NewsHandler<D> {
             GetError::Missing => {
                 Failure::Permanent { reason: DeadReason::ArtifactMissing, source: Box::new(error) }
             }
-            GetError::Unavailable(_) => Failure::transient(error),
+            _ => Failure::transient(error),
         })?;
         let bad = |message| Failure::permanent("BAD_DOCUMENT", message);
         let document: ItemDocument = serde_json::from_slice(&bytes)

@@ -40,6 +40,7 @@ pub struct AuditRequest {
 
 /// What an audit has found so far in comparing the objects in the S3 bucket with their rows in the table `artifact`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct AuditReport {
     /// How many objects of the bucket were compared with the rows in the database.
     pub objects: usize,

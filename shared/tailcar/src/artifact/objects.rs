@@ -42,6 +42,7 @@ pub struct Artifacts {
 /// The object may or may not exist. You need not clean up, because Tailcar's regular cleanup, the sweeper, deletes an object that
 /// nothing refers to.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum WriteError {
     /// The database row that has to record the object before its upload could not be written, so the upload was not started.
     #[error("failed to write the artifact's row")]
@@ -53,6 +54,7 @@ pub enum WriteError {
 
 /// Why an *artifact*, an S3 object that a job refers to, could not be read.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum GetError {
     /// The object is gone for good. Retrying does not help, because an object is always written before any row refers to it.
     #[error("the artifact is missing")]
@@ -73,6 +75,7 @@ pub struct S3Error {
 
 /// An object as S3 lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ListedObject {
     /// The whole key, with its prefix.
     pub key: String,

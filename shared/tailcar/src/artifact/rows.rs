@@ -169,6 +169,7 @@ pub async fn postpone_deletion(db: impl PgExecutor<'_>, keys: &[String]) -> Resu
 
 /// Differences of one kind between the objects in the S3 bucket and their rows in the table `artifact`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Difference {
     /// The kind of difference: `WITHOUT_ROW` for an object that has no row, `WITHOUT_OBJECT` for a row that is in use
     /// (REFERENCED) and over an hour old but whose object is missing, or `OTHER_SIZE` if the two disagree about the size.

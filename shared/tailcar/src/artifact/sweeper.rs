@@ -27,6 +27,7 @@ const BATCH_TIME: Duration = Duration::from_secs(25);
 
 /// What one run of the sweeper, which deletes the S3 objects that nothing refers to, has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct SweeperReport {
     /// How many objects were marked for deletion, because no transaction had referred to them within the grace period.
     pub reclaimed: u64,
@@ -40,6 +41,7 @@ pub struct SweeperReport {
 /// Why the deletion of unused S3 objects, or an audit of the bucket, has stopped early. The next run of the deletion continues
 /// where this one has stopped.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The objects' rows in the database could not be read or changed.
     #[error(transparent)]

@@ -24,20 +24,15 @@
 //! | `host`, `deadline` | what differs between Lambda and a worker |
 //! | `run_time` | measures how long the handler has run |
 
-#[doc(hidden)]
 pub mod answer;
-#[doc(hidden)]
 pub mod claim;
 pub(crate) mod deadline;
 pub(crate) mod delegation;
 pub(crate) mod end;
-#[doc(hidden)]
 pub mod finish;
-#[doc(hidden)]
 pub mod give_back;
 pub(crate) mod host;
 mod own_commit;
-#[doc(hidden)]
 pub mod pause;
 mod policy;
 mod run_time;
@@ -172,7 +167,8 @@ impl Attempt {
         };
         self.backoff = handler.job_type().backoff;
         self.has_prepared = handler.prepares();
-        self.timeout = handlers.timeout_of(&claimed.job_type).unwrap_or(Duration::MAX);
+        let timeout_of_type = handlers.timeout_of(&claimed.job_type).or(handler.job_type().timeout);
+        self.timeout = timeout_of_type.unwrap_or(Duration::MAX);
         let window = claimed.window.clone();
         let prepare = self.around.run(caught(handler.prepare(claimed)));
         let (began, deadline) = (Instant::now(), host.deadline());

@@ -82,7 +82,6 @@ impl Policy<'_> {
     }
 
     async fn fail(&self, stage: &'static str, failure: Failure) -> Outcome {
-        let pauses_group = failure.pauses_group();
         match failure {
             Failure::Transient(source) if matches!(source.downcast_ref(), Some(ProcessError::Crashed(_))) => {
                 let why = source.to_string();
@@ -118,7 +117,7 @@ impl Policy<'_> {
                 info!("the job's subject has changed");
                 self.record(End::Bury(DeadReason::Stale), "its subject has changed").await
             }
-            Failure::Later { after, source } if pauses_group => {
+            Failure::GroupBusy { after, source } => {
                 let grown = || Backoff::DEFAULT.delay(self.attempt.claim.deferred_count() + 1, 1.0);
                 let (delay, why) =
                     (pause::backoff(Some(after.unwrap_or_else(grown))).base, with_causes(&*source));

@@ -18,6 +18,7 @@ use crate::process::telemetry::Chain;
 /// Why Lambda's SQS event cannot be read. The whole invocation then fails, because a partial batch response needs the id of
 /// each failed message.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum EventError {
     /// The event is not from SQS.
     #[error("invalid event: expected a list of records")]

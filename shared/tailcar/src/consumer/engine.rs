@@ -16,6 +16,7 @@ const CONCURRENCY: u32 = 10;
 
 /// Why an invocation fails as a whole. Lambda's poller then backs off, and every message is delivered again.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The invocation is not a batch from SQS.
     #[error("failed to parse the event")]

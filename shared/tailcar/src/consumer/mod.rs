@@ -44,14 +44,4 @@ pub use engine::{Engine, Error, Limits};
 pub use queue::{Queue, VisibilityChange};
 pub use settings::ConsumerSettings;
 
-// These items are defined elsewhere, but earlier releases have exported them here.
-pub use crate::attempt::answer::{self, Answer};
-pub use crate::attempt::{claim, finish, give_back, pause};
-pub use crate::handler::{
-    Dispatch, ExternalClosure, ExternalFn, ExternalHandler, Failure, FinishMode, Handler, Isolation, Job,
-    Start, TransactionClosure, TransactionFn, external, external_fn, transaction, transaction_fn,
-};
-#[cfg(feature = "lambda")]
-pub use crate::lambda::sqs::SqsQueue;
-#[cfg(feature = "worker")]
-pub use crate::worker::{leases, source::exchange};
+pub use crate::attempt::{claim, finish, give_back};

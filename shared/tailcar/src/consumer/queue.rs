@@ -22,6 +22,7 @@ const VISIBILITY_MIN: Duration = Duration::from_secs(1);
 
 /// A message that should come back later.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct VisibilityChange {
     /// The handle of the message's delivery.
     pub receipt_handle: String,

@@ -145,7 +145,7 @@ impl<'b, 'd> Round<'b, 'd> {
                 return Err(Unfinished::CutOff(stage, why));
             }
             Err(Unfinished::Failed(_, Failure::Busy { .. })) => progress.is_busy = true,
-            Err(Unfinished::Failed(_, failure)) if failure.pauses_group() => {
+            Err(Unfinished::Failed(_, Failure::GroupBusy { .. })) => {
                 progress.busy_groups.extend(attempt.claim.group().map(str::to_owned));
             }
             _ => {}

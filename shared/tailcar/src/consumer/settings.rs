@@ -10,6 +10,7 @@ use crate::process::settings::Reader;
 
 /// What a consumer reads from its environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumerSettings {
     /// `ARTIFACT_BUCKET`, for jobs that have artifacts.
     pub artifact_bucket: Option<String>,

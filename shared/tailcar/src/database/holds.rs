@@ -14,10 +14,11 @@ use sqlx::PgExecutor;
 use sqlx::types::Uuid;
 
 use super::{Declarations, limits};
+use crate::Error;
 use crate::fault::FaultPoint;
+use crate::job::identity::sha256_hex;
 use crate::job::values::{interval, milliseconds};
 use crate::process::function;
-use crate::{Error, sha256_hex};
 
 /// The holds of one host.
 #[derive(Debug)]

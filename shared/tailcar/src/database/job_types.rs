@@ -11,8 +11,9 @@ use serde::Serialize;
 use sqlx::PgExecutor;
 
 use crate::fault::FaultPoint;
+use crate::job::identity::sha256_hex;
 use crate::job::values::{interval, interval_text};
-use crate::{Error, JobType, sha256_hex};
+use crate::{Error, JobType};
 
 /// What a release stores in the database about a job type: its queue, its retry settings, its cron schedules, and the type of job
 /// to enqueue when one of its jobs dies.

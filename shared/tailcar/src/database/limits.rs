@@ -9,10 +9,11 @@ use std::time::Duration;
 use serde::Serialize;
 use sqlx::PgExecutor;
 
+use crate::Error;
 use crate::fault::FaultPoint;
+use crate::job::identity::sha256_hex;
 use crate::job::limit::{Limits, Turns};
 use crate::job::values::{interval, interval_text};
-use crate::{Error, sha256_hex};
 
 /// How long the limits that were written ahead of a deploy are protected against the old release. If the new release has not
 /// started and renewed them by then, the old release removes them again.

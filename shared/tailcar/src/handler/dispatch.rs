@@ -33,7 +33,7 @@ pub trait Dispatch: Send + Sync {
         None
     }
 
-    /// How long the handler of `job_type` may run in one attempt.
+    /// How long the handler of `job_type` may run in one attempt, if that overrides the type's own timeout.
     #[doc(hidden)]
     fn timeout_of(&self, _job_type: &str) -> Option<Duration> {
         None

@@ -15,6 +15,7 @@ use crate::process::Failed;
 /// what happens to the job. A handler whose errors should all be retried needs no `Failure`: it can return any error, such as the
 /// boxed [`Failed`](crate::Failed).
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Failure {
     /// The job may succeed later. It is retried after its type's backoff, until it has no attempts left.
     ///
@@ -48,6 +49,14 @@ pub enum Failure {
         /// The error of the service that was busy.
         source: Box<dyn Error + Send + Sync>,
     },
+    /// Something that the jobs of this job's [group](crate::JobRequest::group) need is throttled or down. The job is snoozed, no
+    /// other job of its group starts meanwhile, and the attempt does not count.
+    GroupBusy {
+        /// How long to wait, between 2 s and a day. By default the wait starts at 2 s, and doubles each time up to 5 min.
+        after: Option<Duration>,
+        /// The error of the service that was busy.
+        source: Box<dyn Error + Send + Sync>,
+    },
 }
 
 impl Failure {
@@ -77,10 +86,9 @@ impl Failure {
     /// Snoozes the job, and starts no other job of its [group](crate::JobRequest::group) while it waits. Use it for a `429` that
     /// concerns only one customer.
     ///
-    /// The result is a [`Later`](Self::Later), and a job without a group is simply snoozed. The wait is at least 2 s, and at most
-    /// a day.
+    /// A job without a group is simply snoozed.
     pub fn group_busy(after: Option<Duration>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self::later(after, GroupBusy(source.into()))
+        Self::GroupBusy { after, source: source.into() }
     }
 
     /// Gives the job up at once, with `word` as the reason that operators filter by. `word` must match `[A-Z][A-Z0-9_]*`; any
@@ -90,18 +98,13 @@ impl Failure {
         Self::Permanent { reason: DeadReason::Handler(word), source: source.into() }
     }
 
-    pub(crate) fn pauses_group(&self) -> bool {
-        let Self::Later { source, .. } = self else { return false };
-        std::iter::successors(Some(&**source as &dyn Error), |cause| (*cause).source())
-            .any(<dyn Error>::is::<GroupBusy>)
-    }
-
     fn cause(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
         match self {
             Self::Transient(source)
             | Self::Permanent { source, .. }
             | Self::Later { source, .. }
-            | Self::Busy { source, .. } => Some(&**source),
+            | Self::Busy { source, .. }
+            | Self::GroupBusy { source, .. } => Some(&**source),
             Self::Stale => None,
         }
     }
@@ -117,15 +120,10 @@ impl Failure {
             Self::Stale => Self::Stale,
             Self::Later { after, .. } => Self::Later { after: *after, source },
             Self::Busy { after, .. } => Self::Busy { after: *after, source },
+            Self::GroupBusy { after, .. } => Self::GroupBusy { after: *after, source },
         }
     }
 }
-
-/// Wraps the cause of a [`Failure::Later`] to say that the job's whole group should pause. It is a wrapper because a new variant
-/// of [`Failure`] would break the programs that match all of its variants.
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-struct GroupBusy(Failed);
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -210,12 +208,20 @@ mod tests {
         Caused(#[source] Failure),
     }
 
-    fn every_kind() -> [Failure; 6] {
+    fn every_kind() -> [Failure; 7] {
         let after = Some(Duration::from_secs(7));
         let [transient, later, busy] =
             [Failure::transient("no"), Failure::later(after, "no"), Failure::busy(after, "no")];
         let retry = Failure::retry_after(Duration::from_secs(7), "no");
-        [transient, retry, Failure::permanent("BOUNCED", "no"), Failure::Stale, later, busy]
+        [
+            transient,
+            retry,
+            Failure::permanent("BOUNCED", "no"),
+            Failure::Stale,
+            later,
+            busy,
+            Failure::group_busy(after, "no"),
+        ]
     }
 
     #[test]
@@ -233,8 +239,6 @@ mod tests {
             for failure in every_kind() {
                 assert_eq!(outcome(&failure), outcome(&Failure::from(wrap(failure))));
             }
-            assert!(Failure::from(wrap(Failure::group_busy(None, "no"))).pauses_group());
-            assert!(!Failure::from(wrap(Failure::later(None, "no"))).pauses_group());
         }
     }
 

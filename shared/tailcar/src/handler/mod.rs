@@ -1,7 +1,7 @@
 //! The types with which users write handlers.
 //!
-//! Every handler is a [`Handler`], which gets a [`Job`] and may return a [`Failure`]. `external`, `closure`, `two_steps` and
-//! `handler_fn` build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt
+//! Every handler is a [`Handler`], which gets a [`Job`] and may return a [`Failure`]. `external`, `closure` and
+//! `two_steps` build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt
 //! takes the steps below. "Window locked" applies only to a job that was made for a minute of correctable input data (see
 //! `job::window`).
 //!
@@ -16,7 +16,6 @@ pub(crate) mod closure;
 pub(crate) mod dispatch;
 mod external;
 mod failure;
-mod handler_fn;
 pub(crate) mod hook;
 mod job;
 pub(crate) mod mode;
@@ -33,7 +32,6 @@ pub use self::closure::{ExternalClosure, TransactionClosure, external, transacti
 pub use self::dispatch::Dispatch;
 pub use self::external::ExternalHandler;
 pub use self::failure::Failure;
-pub use self::handler_fn::{ExternalFn, TransactionFn, external_fn, transaction_fn};
 pub use self::hook::Hook;
 pub use self::job::Job;
 pub use self::mode::{FinishMode, Isolation};
@@ -135,7 +133,7 @@ pub trait Handler: Send + Sync {
     /// Does the slow work, such as HTTP calls or reading from S3. Tailcar holds no transaction and no connection for the job
     /// meanwhile.
     ///
-    /// Set a timeout on everything that it waits for, or use `Pipeline::timeout`. Otherwise it is stopped only a second before
+    /// Set a timeout on everything that it waits for, or use [`JobType::timeout()`]. Otherwise it is stopped only a second before
     /// the Lambda function's timeout, and a worker has no limit.
     fn prepare(
         &self,

@@ -70,6 +70,7 @@ impl FinishMode {
 
 /// An isolation level of PostgreSQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Isolation {
     /// Each statement sees what was committed before it began.
     ReadCommitted,

@@ -7,6 +7,7 @@ use crate::fault::FaultPoint;
 
 /// The result of cancelling a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Cancellation {
     /// The job will not run again, and none of its handler's rows are committed.
     ///

@@ -16,6 +16,7 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde_json::Value;
 use sqlx::PgConnection;
@@ -39,6 +40,8 @@ pub struct Part {
 }
 
 /// A job with all its fields. [`Payload`](crate::Payload) is the simpler, typed way to make one.
+///
+/// Start from [`NewJob::new`] and change what you need, since later releases may add fields.
 #[derive(Clone, Debug)]
 pub struct NewJob {
     /// The fields that distinguish this job from others. The job's id is computed from them.
@@ -66,6 +69,13 @@ pub struct NewJob {
     pub ordering_key: Option<String>,
     /// The trace that the job continues, as an `AWSTraceHeader`.
     pub trace_header: Option<String>,
+    /// The key that the console shows and searches, and that the handler gets from `Job::key`. Only `identity` decides whether
+    /// two jobs are the same.
+    pub key: Option<String>,
+    /// When the job is due, or `None` for now. See [`JobRequest::run_at`](crate::JobRequest::run_at).
+    pub run_at: Option<DateTime<Utc>>,
+    /// The job's group. See [`JobRequest::group`](crate::JobRequest::group).
+    pub group: Option<String>,
 }
 
 impl NewJob {
@@ -98,6 +108,9 @@ impl NewJob {
             max_age: job_type.max_age,
             ordering_key: None,
             trace_header: None,
+            key: None,
+            run_at: None,
+            group: None,
         }
     }
 
@@ -111,6 +124,7 @@ impl NewJob {
 ///
 /// The usual way, [`Payload`](crate::Payload), returns an [`EnqueuedJob`](crate::EnqueuedJob) instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Enqueued {
     /// The job and its outbox event were inserted.
     Created,
@@ -146,7 +160,7 @@ impl Enqueued {
 /// [`Error::Payload`] for the first invalid payload, [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back
 /// after any of them.
 pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enqueued>, Error> {
-    let rows = jobs.iter().map(|job| Row::new(job.id(), job, None, None)).collect::<Result<Vec<_>, _>>()?;
+    let rows = jobs.iter().map(|job| Row::new(job.id(), job)).collect::<Result<Vec<_>, _>>()?;
     write(tx, &rows).await
 }
 

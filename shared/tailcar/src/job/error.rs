@@ -18,6 +18,7 @@ const NO_MIGRATION: &str = "none";
 ///
 /// An expected outcome, such as finding that another consumer has taken a job over, is returned as a value and not as an error.
 /// An error does not prove that nothing happened: if only the response was lost, the statement may have been carried out.
+#[non_exhaustive]
 pub enum Error {
     /// PostgreSQL returned an error or could not be reached. [`Error::is_transient`] says whether to try again.
     Database(sqlx::Error),
@@ -27,11 +28,11 @@ pub enum Error {
     /// A job with this id exists already, with another type, destination, payload or window. That is a bug of the caller. Roll
     /// the transaction back.
     Conflict(JobId),
-    /// The job is invalid, and the error's text says why. That is a bug of the caller, and no statement was sent.
+    /// The job is invalid. That is a bug of the caller, and no statement was sent.
     ///
     /// Either the payload is not a JSON object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX) or would not
     /// reach its handler unchanged, or the name of the job's group is invalid.
-    Payload(JobId),
+    Payload(InvalidJob),
     /// SQS would not accept the integration event, or its id was published before with other content. That is a bug of the
     /// caller, and nothing was written.
     Event(sqlx::Error),
@@ -51,6 +52,16 @@ pub enum Error {
     Logins(sqlx::Error),
 }
 
+/// Which job an [`Error::Payload`] is about, and what is wrong with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InvalidJob {
+    /// The id that the job would have had.
+    pub id: JobId,
+    /// What is wrong, in words for a person. They may change in any release.
+    pub reason: String,
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -61,9 +72,7 @@ impl fmt::Display for Error {
                 "job {id} already exists with a different type, destination, payload or window; add the value that differs to its \
                  key or identity"
             ),
-            Self::Payload(id) => {
-                write!(f, "cannot enqueue job {id}: {}", id.remark().unwrap_or("its payload is invalid"))
-            }
+            Self::Payload(InvalidJob { id, reason }) => write!(f, "cannot enqueue job {id}: {reason}"),
             Self::Event(_) => f.write_str("cannot publish the event"),
             Self::Migration(_) => f.write_str("failed to apply migrations"),
             Self::SchemaTooOld { needed, there } => write!(

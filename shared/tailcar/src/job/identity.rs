@@ -12,12 +12,10 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::remark::Remark;
-
 /// A job's primary key: 64 lower-case hexadecimal digits.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct JobId(String, Remark);
+pub struct JobId(String);
 
 /// The error for a text that is no job id, because it is not 64 lower-case hexadecimal digits.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,21 +32,7 @@ impl JobId {
     /// hour, so jobs that are enqueued at about the same time have neighbouring ids, and touch only a few index pages.
     pub(super) fn random(now: DateTime<Utc>) -> Self {
         let quarter = now.timestamp().div_euclid(900).rem_euclid(0x1000);
-        Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]), Remark::default())
-    }
-
-    pub(super) fn with_remark(self, remark: String) -> Self {
-        Self(self.0, Remark::of(remark))
-    }
-
-    pub(super) fn remark(&self) -> Option<&str> {
-        self.1.text()
-    }
-}
-
-impl fmt::Debug for JobId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("JobId").field(&self.0).finish()
+        Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]))
     }
 }
 
@@ -63,11 +47,7 @@ impl TryFrom<String> for JobId {
 
     fn try_from(text: String) -> Result<Self, NotAJobId> {
         let hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
-        if text.len() == 64 && text.bytes().all(hex) {
-            Ok(Self(text, Remark::default()))
-        } else {
-            Err(NotAJobId)
-        }
+        if text.len() == 64 && text.bytes().all(hex) { Ok(Self(text)) } else { Err(NotAJobId) }
     }
 }
 
@@ -137,7 +117,7 @@ impl Identity {
 
     /// Returns the job's id, which is the SHA-256 of [`Self::canonical_json`].
     pub fn job_id(&self) -> JobId {
-        JobId(sha256_hex(self.canonical_json().as_bytes()), Remark::default())
+        JobId(sha256_hex(self.canonical_json().as_bytes()))
     }
 }
 

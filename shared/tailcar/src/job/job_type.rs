@@ -27,6 +27,7 @@ const WAIT_MAX: Duration = Duration::from_hours(1);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
+#[non_exhaustive]
 pub struct JobType {
     /// The name of the type. It is also the first field of its jobs' identities, and the type of their outbox events.
     pub name: &'static str,
@@ -41,14 +42,23 @@ pub struct JobType {
     pub max_age: Option<Duration>,
     /// The wait after a transient failure.
     pub backoff: Backoff,
+    /// How long the handler may run in one attempt, or `None` for no limit.
+    pub timeout: Option<Duration>,
 }
 
 impl JobType {
     /// Declares the job type `name`. Its jobs go to the destination of the same name, and have 8 attempts, the default backoff
-    /// and no maximum age.
+    /// and neither a maximum age nor a timeout.
     pub const fn new(name: &'static str) -> Self {
         assert!(!name.is_empty(), "a job type needs a name");
-        Self { name, destination: name, max_attempts: MAX_ATTEMPTS, max_age: None, backoff: Backoff::DEFAULT }
+        Self {
+            name,
+            destination: name,
+            max_attempts: MAX_ATTEMPTS,
+            max_age: None,
+            backoff: Backoff::DEFAULT,
+            timeout: None,
+        }
     }
 
     /// Sends the jobs to `destination`, instead of the destination that is named after the type.
@@ -111,39 +121,11 @@ impl JobType {
         Self { backoff, ..self }
     }
 
-    /// An alias of [`destination`](Self::destination()). Published versions have this alias and the next three, so this test
-    /// checks that they keep working:
-    ///
-    /// ```
-    /// use tailcar::{Backoff, JobType};
-    ///
-    /// let (mail, age, backoff) = (JobType::new("mail"), std::time::Duration::from_secs(60), Backoff::default());
-    /// assert_eq!(
-    ///     mail.sent_to("urgent").tried(3).within(age).backing_off(backoff),
-    ///     mail.destination("urgent").max_attempts(3).max_age(age).backoff(backoff),
-    /// );
-    /// ```
-    #[doc(hidden)]
-    pub const fn sent_to(self, destination: &'static str) -> Self {
-        self.destination(destination)
-    }
-
-    /// An alias of [`max_attempts`](Self::max_attempts()).
-    #[doc(hidden)]
-    pub const fn tried(self, max_attempts: i32) -> Self {
-        self.max_attempts(max_attempts)
-    }
-
-    /// An alias of [`max_age`](Self::max_age()).
-    #[doc(hidden)]
-    pub const fn within(self, max_age: Duration) -> Self {
-        self.max_age(max_age)
-    }
-
-    /// An alias of [`backoff`](Self::backoff()).
-    #[doc(hidden)]
-    pub const fn backing_off(self, backoff: Backoff) -> Self {
-        self.backoff(backoff)
+    /// Limits how long the handler may run in one attempt. A handler that reaches `timeout` is stopped, and its attempt counts as
+    /// failed. `Pipeline::timeout` overrides this value, and says which time counts.
+    pub const fn timeout(self, timeout: Duration) -> Self {
+        assert!(!timeout.is_zero(), "the timeout must be greater than zero");
+        Self { timeout: Some(timeout), ..self }
     }
 
     /// Starts the identity of a job of this type: the fields whose hash is the job's id. Add the fields that tell this job from
@@ -198,7 +180,7 @@ mod tests {
 
     #[test]
     fn identity_begins_with_the_name_and_not_with_the_destination() {
-        let identity = JobType::new("receipt").sent_to("mail").identity();
+        let identity = JobType::new("receipt").destination("mail").identity();
         assert_eq!(identity, Identity::new("receipt"));
     }
 }

@@ -52,8 +52,10 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// transaction that inserts or changes the row that the job is about: it is then enqueued only when that change happens.
     fn key(self, key: impl AsRef<str>) -> JobRequest {
         let key = key.as_ref();
+        let mut request = JobRequest::new(&self, keyed::<Self>(key));
         // PostgreSQL cannot store a NUL in text. Only the stored copy of the key is changed; the id is made from the original.
-        JobRequest { key: Some(key.replace('\0', "\u{fffd}")), ..JobRequest::new(&self, keyed::<Self>(key)) }
+        request.job.key = Some(key.replace('\0', "\u{fffd}"));
+        request
     }
 
     /// Makes a job without a key that waits until `time`. See [`JobRequest::run_at`].
@@ -114,9 +116,6 @@ pub struct JobRequest {
     id: JobId,
     has_random_id: bool,
     job: NewJob,
-    key: Option<String>,
-    run_at: Option<DateTime<Utc>>,
-    group: Option<String>,
     ignores_conflict: bool,
     /// Why the payload cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
     refusal: Option<Refusal>,
@@ -124,16 +123,7 @@ pub struct JobRequest {
 
 impl From<NewJob> for JobRequest {
     fn from(job: NewJob) -> Self {
-        Self {
-            id: job.id(),
-            has_random_id: false,
-            job,
-            key: None,
-            run_at: None,
-            group: None,
-            ignores_conflict: false,
-            refusal: None,
-        }
+        Self { id: job.id(), has_random_id: false, job, ignores_conflict: false, refusal: None }
     }
 }
 
@@ -157,7 +147,7 @@ impl JobRequest {
     /// Makes a request from plain JSON, for a job type that has no Rust struct, such as one of a Python pipeline.
     pub(crate) fn untyped(job_type: &JobType, key: &str, payload: serde_json::Value) -> Self {
         let job = NewJob::new(job_type, job_type.identity().text("key", key), payload);
-        Self { key: Some(key.to_owned()), ..job.into() }
+        NewJob { key: Some(key.to_owned()), ..job }.into()
     }
 
     /// Returns the id that the job will have. The same type and key always give the same id, in any process and also in SQL.
@@ -170,7 +160,7 @@ impl JobRequest {
     /// The job's age, which alarms and `max_age` use, counts from that time. If a job with this key exists already, it keeps its
     /// own time; use [`Payload::reschedule`] to change it.
     pub fn run_at(self, time: impl Into<DateTime<Utc>>) -> Self {
-        Self { run_at: Some(time.into().max(DateTime::UNIX_EPOCH)), ..self }
+        Self { job: NewJob { run_at: Some(time.into()), ..self.job }, ..self }
     }
 
     /// Puts the job into a group within its destination, such as the jobs of one customer or one document. A
@@ -178,7 +168,7 @@ impl JobRequest {
     ///
     /// `name` is any text of 1 to 256 characters without a NUL. If the job's key exists already, that job keeps its group.
     pub fn group(self, name: impl Into<String>) -> Self {
-        Self { group: Some(name.into()), ..self }
+        Self { job: NewJob { group: Some(name.into()), ..self.job }, ..self }
     }
 
     /// Ignores a conflict instead of failing: if a job with this key exists with another payload or destination, that job stays
@@ -249,9 +239,9 @@ impl JobRequest {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().of_job(self.id()));
         }
-        let mut row = Row::new(self.id(), &self.job, self.key.as_deref(), self.run_at)?;
+        let mut row = Row::new(self.id(), &self.job)?;
         row.has_random_id = self.has_random_id;
-        row.in_group(self.group.as_deref())
+        Ok(row)
     }
 }
 

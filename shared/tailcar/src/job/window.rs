@@ -13,7 +13,7 @@
 //! async fn replace(tx: &mut sqlx::PgConnection, minute: &NewWindow<'_>, seen: i32) -> Result<Option<i32>, Error> {
 //!     Ok(match window::correct(tx, minute, seen).await? {
 //!         Correction::Done { generation } => Some(generation),
-//!         Correction::Conflict => None,
+//!         _ => None,
 //!     })
 //! }
 //! ```
@@ -43,6 +43,7 @@ pub struct WindowRef {
 /// The process that fetches the series from its provider reads this first, to tell whether what it then fetches for that minute
 /// is a correction.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Seen {
     /// The version of the minute's data, which rises with each correction. Pass it to [`correct`], which succeeds only if it has
     /// not changed since.
@@ -76,6 +77,7 @@ pub struct NewWindow<'a> {
 
 /// The result of `open`, which inserts the row for one minute of a time series (a *window*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Opened {
     /// The row was inserted, with the version number (`generation`) 1.
     Opened,
@@ -85,6 +87,7 @@ pub enum Opened {
 
 /// The result of `correct`, which replaces the stored content of one minute of a time series (a *window*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Correction {
     /// The window's content was replaced.
     Done {
@@ -99,6 +102,7 @@ pub enum Correction {
 /// Whether a job's input, one minute of a time series (a *window*), is still in the version (*generation*) that the job was made
 /// for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum WindowState {
     /// The window has the job's generation, and keeps it until the transaction ends.
     Current,
@@ -256,6 +260,7 @@ pub async fn database_now(db: impl PgExecutor<'_>) -> Result<DateTime<Utc>, Erro
 
 /// Up to which minute a time series has been fetched and stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct NewestWindow {
     /// The name of the time series, such as the prices of one set of stocks. It is stored in windows of one minute each.
     pub dataset: String,

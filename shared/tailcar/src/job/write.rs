@@ -44,13 +44,10 @@ pub(crate) struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    pub(super) fn new(
-        job_id: JobId,
-        job: &'a NewJob,
-        key: Option<&'a str>,
-        run_at: Option<DateTime<Utc>>,
-    ) -> Result<Self, Error> {
-        let texts = (&job.payload, &job.job_type, &job.destination, &job.ordering_key, &job.trace_header);
+    pub(super) fn new(job_id: JobId, job: &'a NewJob) -> Result<Self, Error> {
+        job.group.as_deref().map_or(Ok(()), check_group).map_err(|refusal| refusal.of_job(job_id.clone()))?;
+        let texts =
+            (&job.payload, &job.job_type, &job.destination, &job.ordering_key, &job.trace_header, &job.key);
         let payload = payload::check(&texts).and_then(|()| payload::stored(&job.payload));
         Ok(Self {
             job_type: &job.job_type,
@@ -63,16 +60,11 @@ impl<'a> Row<'a> {
             max_age: job.max_age,
             ordering_key: job.ordering_key.as_deref(),
             trace_header: job.trace_header.as_deref(),
-            key,
-            run_at,
-            group: None,
+            key: job.key.as_deref(),
+            run_at: job.run_at.map(|time| time.max(DateTime::UNIX_EPOCH)),
+            group: job.group.as_deref(),
             has_random_id: false,
         })
-    }
-
-    pub(super) fn in_group(self, group: Option<&'a str>) -> Result<Self, Error> {
-        group.map_or(Ok(()), check_group).map_err(|refusal| refusal.of_job(self.job_id.clone()))?;
-        Ok(Self { group, ..self })
     }
 }
 

@@ -81,7 +81,7 @@ pub struct Pipeline {
     pub(crate) periodic: PeriodicJobs,
     /// The limits of each destination, and the location in the source code at which its first limit was declared.
     limits: BTreeMap<String, (Limits, String)>,
-    /// The timeout of each job type that has one.
+    /// The timeouts that override those of the job types.
     timeouts: BTreeMap<String, Duration>,
     /// The most jobs that one Lambda invocation runs at once, for each destination that declares it.
     batch_concurrency: BTreeMap<String, u32>,
@@ -231,7 +231,7 @@ impl Pipeline {
     }
 
     /// Limits how long the handler of `job_type` may run in one attempt. A handler that reaches `timeout` is stopped, and its
-    /// attempt counts as failed.
+    /// attempt counts as failed. This overrides the type's own [`timeout`](JobType::timeout()).
     ///
     /// The timeout covers the handler's two steps together: `prepare`, which runs outside any transaction, and `apply`, which
     /// runs in the job's transaction. Time that the job spends waiting before either of them, as for a database connection, does

@@ -49,7 +49,6 @@ mod claims;
 mod context;
 mod destination;
 mod fair_share;
-#[doc(hidden)]
 pub mod leases;
 mod metrics;
 mod options;
@@ -59,7 +58,7 @@ mod routes;
 mod runner;
 mod sending;
 mod slot;
-pub(crate) mod source;
+pub mod source;
 mod start;
 mod status;
 mod supervisor;

@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tailcar::api::{Caller, actions, router, routes};
-use tailcar::consumer::give_back;
+use tailcar::attempt::give_back;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, JobId};
 use testkit::jobs::{claimed, end_lease, put_in_state, queued_job, redrive, state_of};

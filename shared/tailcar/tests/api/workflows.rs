@@ -33,7 +33,7 @@ type Kit = HandlerKit<Starter<Service>>;
 
 async fn delivered(kit: &Kit, text: &str) -> JobId {
     let job = NewJob::new(&REVIEW, REVIEW.identity().text("name", "a"), json!({ "text": text }));
-    let job = kit.enqueue(&job).await;
+    let job = kit.add(job).await;
     kit.deliver(&job).await;
     job
 }

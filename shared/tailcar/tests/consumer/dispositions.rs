@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::finish;
+use tailcar::attempt::finish;
 use tailcar::job::JobStatus;
 use tailcar::{Identity, JobId, NewJob};
 use testkit::inbox::{body, event, kept};

@@ -8,7 +8,7 @@ use sqlx::{AssertSqlSafe, PgConnection, PgPool};
 use tailcar::database::runner;
 use tailcar::{
     Backoff, Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, Pipeline, enqueue_all,
-    external_fn, transaction_fn,
+    external, transaction,
 };
 use testkit::number::whole;
 use tokio::sync::Notify;
@@ -60,7 +60,7 @@ impl Handler for Sharing {
 }
 
 fn mailer() -> Pipeline {
-    Pipeline::new().handler(external_fn(async |_: &Job<Mail>| Ok(())))
+    Pipeline::new().handler(external(async |_: &Job<Mail>| Ok::<_, Failure>(())))
 }
 
 async fn execute(db: &PgPool, statements: &'static str) {
@@ -88,8 +88,8 @@ async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: Pg
     execute(&db, "create table done (job_type text, tx bigint)").await;
     let mix = || vec![JobRequest::from(Alone), Shared.into(), Mail.into(), Flaky.into()];
     add(&db, mix().into_iter().chain(mix())).await;
-    let flaky = external_fn(async |_: &Job<Flaky>| Err(Failure::transient("down")));
-    let pipeline = mailer().handler(transaction_fn(record::<Alone>)).handler(Sharing).handler(flaky);
+    let flaky = external(async |_: &Job<Flaky>| Err(Failure::transient("down")));
+    let pipeline = mailer().handler(transaction(record::<Alone>)).handler(Sharing).handler(flaky);
 
     pipeline.run_until(&db, until(&db, ALL_TRIED)).await.unwrap();
 
@@ -111,7 +111,7 @@ async fn handlers_of_a_test_run_connect_with_the_options_of_its_pool(db: PgPool)
         tailcar::database::pool::lazy((*db.connect_options()).clone().options([("search_path", "app")]), 1);
     let expected = sqlx::query("table done").execute(&in_app).await.is_ok();
     add(&db, [Alone]).await;
-    let pipeline = Pipeline::new().handler(transaction_fn(record::<Alone>));
+    let pipeline = Pipeline::new().handler(transaction(record::<Alone>));
 
     pipeline.run_until(&in_app, until(&db, ALL_TRIED)).await.unwrap();
 
@@ -143,17 +143,17 @@ async fn job_of_an_unknown_type_waits_whatever_its_age_and_one_of_an_unknown_des
 
     execute(&db, "update job set next_attempt_at = now(); update outbox_event set next_attempt_at = now()")
         .await;
-    let deployed = mailer().handler(external_fn(async |_: &Job<Flaky>| Ok(())));
+    let deployed = mailer().handler(external(async |_: &Job<Flaky>| Ok::<_, Failure>(())));
     deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from job")).await.unwrap();
 }
 
 #[testkit::test(OwnSchema)]
 async fn follow_up_job_is_enqueued_under_any_search_path(db: PgPool) {
     add(&db, [Alone]).await;
-    let follow_up = transaction_fn(async |tx: &mut PgConnection, _: &Job<Alone>| {
+    let follow_up = transaction(async |tx: &mut PgConnection, _: &Job<Alone>| {
         sqlx::query("set local search_path = ''").execute(&mut *tx).await?;
         Mail.enqueue(tx).await?;
-        Ok(())
+        Ok::<_, Failure>(())
     });
 
     mailer().handler(follow_up).run_until(&db, until(&db, ALL_DONE)).await.unwrap();
@@ -166,10 +166,10 @@ async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
     static STARTED: Notify = Notify::const_new();
     static STOPPED: Notify = Notify::const_new();
     add(&db, [Mail]).await;
-    let slow = external_fn(async |_: &Job<Mail>| {
+    let slow = external(async |_: &Job<Mail>| {
         STARTED.notify_one();
         STOPPED.notified().await;
-        Ok(())
+        Ok::<_, Failure>(())
     });
     let stop = async {
         STARTED.notified().await;
@@ -271,7 +271,7 @@ async fn schedule_that_cannot_work_stops_the_start_with_its_place(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
-    let kit = testkit::HandlerKit::install(db, external_fn(async |_: &Job<Mail>| Ok(()))).await;
+    let kit = testkit::HandlerKit::install(db, external(async |_: &Job<Mail>| Ok::<_, Failure>(()))).await;
     let job = kit.add(Mail.run_at(std::time::SystemTime::now() + DAY)).await;
 
     kit.deliver_all().await;

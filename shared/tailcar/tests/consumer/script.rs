@@ -93,7 +93,7 @@ impl Handler for Scripted {
 
     fn job_type(&self) -> JobType {
         let wait = Duration::from_secs(40);
-        JobType::new(DESTINATION).backing_off(Backoff { base: wait, cap: wait })
+        JobType::new(DESTINATION).backoff(Backoff { base: wait, cap: wait })
     }
 
     async fn prepare(&self, job: &Job<Item>) -> Result<i32, Failure> {

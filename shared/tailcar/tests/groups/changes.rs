@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::Limit;
-use tailcar::consumer::Answer;
+use tailcar::attempt::answer::Answer;
 use tailcar::database::limits::{Declaration, add_missing, keep};
 use tailcar::job::limit::Limits;
 
@@ -98,7 +98,7 @@ async fn after_forgetting_groups_no_job_needs_an_admission_ever_again(db: PgPool
     assert_eq!(outbox.text("select tailcar_outbox.tailcar_forget_groups()").await, "4");
 
     assert_eq!(outbox.due_events().await.len(), 3);
-    let _ = tailcar::consumer::give_back::retry(&outbox.db, &running, HOUR, "down").await.unwrap();
+    let _ = tailcar::attempt::give_back::retry(&outbox.db, &running, HOUR, "down").await.unwrap();
     testkit::jobs::redrive(&outbox.db, &outbox.id("a1").await).await;
     outbox.elapse(61).await;
     assert_eq!(outbox.due_events().await.len(), 6);

@@ -2,7 +2,7 @@
 
 use sqlx::PgPool;
 use tailcar::repair::reconciler::{Pace, Position, requeue};
-use tailcar::{Error, Limit, Payload};
+use tailcar::{Error, Limit, NewJob, Payload};
 
 use crate::groups::outbox::{Outbox, Sync, job};
 
@@ -28,6 +28,26 @@ async fn every_way_to_enqueue_joins_the_same_group_whatever_its_name(db: PgPool)
         assert_eq!(outbox.text("select distinct group_name from job").await, name);
         assert_eq!(outbox.drain().await, ["4", "3", "2", "1"]);
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn new_job_is_stored_with_its_group_key_and_time(db: PgPool) {
+    let mut connection = db.acquire().await.unwrap();
+    let plain = NewJob::new(&Sync::TYPE, Sync::TYPE.identity().integer("page", 1), serde_json::json!({}));
+    let job = NewJob {
+        group: Some("acme".to_owned()),
+        key: Some("page 1".to_owned()),
+        run_at: Some("2100-01-01T00:00:00Z".parse().unwrap()),
+        ..plain.clone()
+    };
+
+    let refused =
+        tailcar::enqueue_one(&mut connection, &NewJob { group: Some(String::new()), ..plain }).await;
+    tailcar::enqueue_one(&mut connection, &job).await.unwrap();
+
+    assert!(matches!(refused, Err(Error::Payload(invalid)) if invalid.id == job.id()));
+    let stored = "select concat_ws(', ', group_name, job_key, extract(year from enqueued_at at time zone 'UTC')) from job";
+    assert_eq!(Outbox { db }.text(stored).await, "acme, page 1, 2100");
 }
 
 #[testkit::test(OwnSchema)]

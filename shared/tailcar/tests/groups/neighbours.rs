@@ -5,8 +5,9 @@ use std::time::Duration;
 use chrono::Utc;
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::Limit;
-use tailcar::consumer::claim::claim_new_first;
-use tailcar::consumer::{Answer, give_back};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::claim_new_first;
+use tailcar::attempt::give_back;
 use tailcar::relay::admission::admit;
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};

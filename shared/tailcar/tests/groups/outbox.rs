@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool, Postgres, Transaction};
-use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_suspect};
-use tailcar::consumer::{Answer, finish, give_back};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_suspect};
+use tailcar::attempt::{finish, give_back};
 use tailcar::database::limits::{self, Declaration};
 use tailcar::job::limit::Limits;
 use tailcar::relay::admission::{self, Admission};

@@ -5,7 +5,7 @@ use axum::http::Request;
 use chrono::Utc;
 use serde_json::Value;
 use sqlx::PgPool;
-use tailcar::consumer::give_back;
+use tailcar::attempt::give_back;
 use tailcar::monitor::gauges;
 use tailcar::{Limit, Payload};
 use tower::ServiceExt;

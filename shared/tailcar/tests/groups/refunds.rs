@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::{Answer, give_back};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::give_back;
 use tailcar::{Limit, Payload};
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, jobs};

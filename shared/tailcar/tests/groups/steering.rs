@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::Utc;
 use sqlx::PgPool;
-use tailcar::consumer::give_back;
+use tailcar::attempt::give_back;
 use tailcar::relay::admission::admit_unroutable;
 use tailcar::repair::dead_letter::decide::decide;
 use tailcar::repair::operator::lane::{self, LaneOrder};

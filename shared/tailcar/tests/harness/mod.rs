@@ -1,5 +1,7 @@
 //! A database that the tests' harness uses again leaks nothing into the next test.
 
+mod template;
+
 use sqlx::{ConnectOptions, PgPool};
 use testkit::harness::{Database, Layout};
 use testkit::jobs::queued_job;

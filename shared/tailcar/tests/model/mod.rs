@@ -15,6 +15,7 @@ mod seen;
 mod seldom;
 mod shrink;
 mod subject;
+mod transitions;
 
 use std::cell::RefCell;
 

@@ -1,7 +1,7 @@
 //! What an operation returns, without ids and waits, which only the database knows.
 
-use tailcar::consumer::Answer;
-use tailcar::consumer::finish::Completion;
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::finish::Completion;
 use tailcar::job::window::{Correction, Opened};
 use tailcar::relay::burial::Burial;
 use tailcar::relay::lease::LaneWrite;

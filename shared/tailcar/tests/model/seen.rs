@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tailcar::consumer::Answer;
+use tailcar::attempt::answer::Answer;
 use tailcar::job::JobStatus;
 
 use crate::model::outcome::Outcome;

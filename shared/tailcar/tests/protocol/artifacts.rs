@@ -191,5 +191,7 @@ async fn audit_goes_on_after_an_empty_page_that_is_not_the_last(db: PgPool) {
     let time = TimeLeft::lasting(Duration::from_mins(5));
     let report = audit::run(&db, &bucket, AuditRequest::default(), time).await.unwrap();
 
-    assert_eq!(report, AuditReport { objects: 1, ..AuditReport::default() });
+    let mut expected = AuditReport::default();
+    expected.objects = 1;
+    assert_eq!(report, expected);
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::claim::{Claim, claim_batch};
-use tailcar::consumer::finish;
-use tailcar::consumer::give_back::{self, ClaimEnd};
-use tailcar::consumer::{Answer, pause};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{Claim, claim_batch};
+use tailcar::attempt::finish;
+use tailcar::attempt::give_back::{self, ClaimEnd};
+use tailcar::attempt::pause;
 use tailcar::job::JobStatus;
 use tailcar::relay::outbox::{Bounds, Cursor, read_due};
 use tailcar::{Backoff, JobId, NewJob};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::Answer::{
+use tailcar::attempt::answer::Answer::{
     self, Early, Exhausted, Expired, Finished, Held, InOutbox, Stale, Superseded, Suspect, Unmatched, Won,
 };
-use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_suspect};
-use tailcar::consumer::{finish, give_back};
+use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_suspect};
+use tailcar::attempt::{finish, give_back};
 use tailcar::job::JobStatus;
 use tailcar::{Identity, JobId, NewJob};
 use testkit::jobs::{

@@ -59,7 +59,7 @@ async fn rows_are_those_of_the_rust_call(db: PgPool) {
             max_age: full.then(|| std::time::Duration::from_secs(90)),
             ordering_key: full.then(|| "tenant".to_owned()),
             trace_header: full.then(|| "Root=1-0".to_owned()),
-            ..NewJob::new(&JobType::new("any").sent_to("mail"), case.identity(), payload.clone())
+            ..NewJob::new(&JobType::new("any").destination("mail"), case.identity(), payload.clone())
         };
         let more = format!(
             r#","artifact":{{"key":"k","offset":7,"length":9}},"window":{{"dataset":"{}","start":"{start}","generation":{}}},"max_attempts":3,"max_age_seconds":90,"ordering_key":"tenant","trace_header":"Root=1-0""#,

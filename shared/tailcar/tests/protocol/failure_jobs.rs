@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::consumer::Answer;
-use tailcar::consumer::claim::{Answered, JobRef, claim_batch, claim_new_first};
-use tailcar::consumer::give_back;
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_new_first};
+use tailcar::attempt::give_back;
 use tailcar::database::job_types::{Declaration, keep};
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, Job, JobId, JobType, NewJob};
@@ -248,5 +248,5 @@ fn type_without_a_failure_job_keeps_the_digest_that_releases_compute() {
     let time = |field: &str| declared[field].as_str().unwrap();
     let released = released.replace("BASE", time("backoff_base")).replace("CAP", time("backoff_cap"));
 
-    assert_eq!(declared["digest"], tailcar::sha256_hex(released.as_bytes()));
+    assert_eq!(declared["digest"], tailcar::job::identity::sha256_hex(released.as_bytes()));
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::artifact::rows::{reclaim, refer};
-use tailcar::consumer::claim::claim_suspect;
+use tailcar::attempt::claim::claim_suspect;
 use testkit::jobs::{DESTINATION, LEASE, asked, queued_job};
 use testkit::outbox::{buffers_in, fill};
 

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::JobId;
-use tailcar::consumer::claim::{JobRef, claim_suspect};
-use tailcar::job::{JobStatus, Transition, event_id};
+use tailcar::attempt::claim::{JobRef, claim_suspect};
+use tailcar::job::{JobStatus, event_id};
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::outbox::EventKey;
 use tailcar::repair::operator::dismiss::dismiss;
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::repair::reconciler::{self, Pace, Position};
 use testkit::jobs::{DESTINATION, LEASE, put_in_state, queued_job, redrive, row, state_of};
+use testkit::transition::Transition;
 
 /// Moves of a job by somebody who does not hold it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -119,13 +120,13 @@ async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgP
 
             step.make(&db, &id, 0).await;
 
-            match from.after(step.transition()) {
+            match step.transition().apply(from) {
                 Ok(to) => assert_eq!(state_of(&db, &id).await, to, "{step:?} from {from}"),
                 Err(_) => assert_eq!(row(&db, &id).await, before, "{step:?} from {from}"),
             }
             assert_eq!(
                 row(&db, &id).await != before,
-                from.after(step.transition()).is_ok(),
+                step.transition().apply(from).is_ok(),
                 "{step:?} from {from}"
             );
         }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sqlx::PgPool;
-use tailcar::consumer::Answer;
-use tailcar::consumer::claim::claim_new_first;
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::claim_new_first;
 use tailcar::{Error, Failure, Job, JobType, NewJob, PAYLOAD_BYTES_MAX, Payload, enqueue_one};
 use testkit::jobs::{DESTINATION, LEASE, age, asked, claimed, new_job, queued};
 use testkit::number::whole;
@@ -65,7 +65,8 @@ async fn refusal_has_its_reason_leaves_the_transaction_usable_and_is_permanent(d
         let error = job.enqueue(&mut tx).await.unwrap_err();
 
         assert!(
-            matches!(&error, Error::Payload(named) if *named == id) && error.to_string().contains(reason),
+            matches!(&error, Error::Payload(job) if job.id == id && job.reason.contains(reason))
+                && error.to_string().contains(reason),
             "{error}"
         );
         assert!(

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{DateTime, SubsecRound, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::consumer::finish::complete;
+use tailcar::attempt::finish::complete;
 use tailcar::monitor::gauges;
 use tailcar::relay::outbox::{self, Bounds, Cursor};
 use tailcar::repair::reconciler::{self, Pace, Position};

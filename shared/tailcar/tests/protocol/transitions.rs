@@ -4,15 +4,16 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::claim::{Claim, claim_suspect};
-use tailcar::consumer::finish;
-use tailcar::consumer::give_back::{self, ClaimEnd};
-use tailcar::job::{JobStatus, Transition};
+use tailcar::attempt::claim::{Claim, claim_suspect};
+use tailcar::attempt::finish;
+use tailcar::attempt::give_back::{self, ClaimEnd};
+use tailcar::job::JobStatus;
 use tailcar::{DeadReason, JobId};
 use testkit::jobs::{
     DESTINATION, LEASE, asked, claimed, dead_reason_of, end_lease, fence_of, put_in_state, queued_job,
     redrive, row, state_of,
 };
+use testkit::transition::Transition;
 
 /// The moves out of CLAIMED.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +58,7 @@ async fn move_on(db: &PgPool, id: &JobId, claim: &Claim, status: JobStatus) {
         JobStatus::Retry => Leave::Release,
         JobStatus::Succeeded => Leave::Complete,
         JobStatus::Pending | JobStatus::Dead => Leave::Bury,
+        _ => panic!("no move leads to {status}"),
     };
     assert!(leave.make(db, claim).await);
     if status == JobStatus::Pending {
@@ -76,7 +78,7 @@ async fn claim_moves_every_state_as_the_table_says(db: PgPool) {
 
         claim_suspect(&db, DESTINATION, &asked(&db, &id).await, LEASE).await.unwrap();
 
-        let expected = from.after(Transition::Claim);
+        let expected = Transition::Claim.apply(from);
         assert_eq!(state_of(&db, &id).await, *expected.as_ref().unwrap_or(&from), "claim from {from}");
         assert_eq!(fence_of(&db, &id).await != before, expected.is_ok(), "fence after claim from {from}");
     }
@@ -107,7 +109,7 @@ async fn move_out_of_claimed_happens_from_no_other_state(db: PgPool) {
             let holds = from == JobStatus::Claimed;
             assert_eq!(happened, holds, "{leave:?} from {from}");
             if holds {
-                assert_eq!(state_of(&db, &id).await, from.after(leave.transition()).unwrap(), "{leave:?}");
+                assert_eq!(state_of(&db, &id).await, leave.transition().apply(from).unwrap(), "{leave:?}");
             } else {
                 assert_eq!(row(&db, &id).await, before, "{leave:?} from {from}");
             }

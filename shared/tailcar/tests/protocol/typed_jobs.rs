@@ -28,7 +28,7 @@ async fn by_sql(db: &PgPool, arguments: &str) -> Result<(String, String), String
 
 #[test]
 fn id_of_a_key_never_changes() {
-    let expected = tailcar::sha256_hex(br#"{"job_type":"invoice","key":"acme:17"}"#);
+    let expected = tailcar::job::identity::sha256_hex(br#"{"job_type":"invoice","key":"acme:17"}"#);
     assert_eq!(invoice(17).key("acme:17").id().as_str(), expected);
 }
 

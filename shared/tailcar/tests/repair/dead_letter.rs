@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::consumer::claim::JobRef;
-use tailcar::job::{JobStatus, Transition};
+use tailcar::attempt::claim::JobRef;
+use tailcar::job::JobStatus;
 use tailcar::repair::dead_letter::decide::{Decision, Mismatch, SPACING, decide};
 use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Identity, JobId};
+use testkit::transition::Transition;
 
 use crate::repair::fixtures::{DESTINATION, events, job, job_in, order, pass, put, read};
 
@@ -35,7 +36,7 @@ async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is
         let verdict = verdict(&db, &job_id, 0).await;
 
         let event = &events(&db, &job_id).await[0];
-        let expected = match from.after(Transition::Requeue) {
+        let expected = match Transition::Requeue.apply(from) {
             Ok(_) => (Decision::Returned, "NEW", 1),
             Err(_) => (Decision::Finished, "PUBLISHED", 0),
         };

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sqlx::{PgPool, Postgres, Transaction};
-use tailcar::job::{JobStatus, Message, Transition};
+use tailcar::job::{JobStatus, Message};
 use tailcar::repair::operator::dismiss::dismiss;
 use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::redrive::{Redriven, redrive};
 use tailcar::{Identity, JobId};
+use testkit::transition::Transition;
 
 use crate::repair::fixtures::{events, job, job_in, order, pass, read, tie_to_window};
 
@@ -33,7 +34,7 @@ async fn job_in_every_state_is_redriven_exactly_as_the_table_says(db: PgPool) {
         let outcome = outcomes(&db, &order(&[&job_id])).await.remove(0);
 
         let after = read(&db, &job_id).await;
-        if let Ok(to) = from.after(Transition::Redrive) {
+        if let Ok(to) = Transition::Redrive.apply(from) {
             assert_eq!(outcome, redriven(&job_id, 1));
             assert_eq!((after.status.as_str(), after.redrive_generation), (to.as_str(), 1));
             assert_eq!((after.attempt_count, after.requeue_count, after.dead_reason), (0, 0, None));

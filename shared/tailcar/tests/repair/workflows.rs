@@ -41,7 +41,7 @@ impl Case {
         let starter = Starter::new(REVIEW, service.clone()).recording("insert into review values ($1, $2)");
         let kit = HandlerKit::beside(db.clone(), starter);
         let job = NewJob::new(&REVIEW, REVIEW.identity().text("name", name), json!({}));
-        let job = kit.enqueue(&NewJob { max_attempts: 2, ..job }).await;
+        let job = kit.add(NewJob { max_attempts: 2, ..job }).await;
         Self { kit, service, job }
     }
 

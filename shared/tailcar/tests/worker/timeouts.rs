@@ -55,6 +55,32 @@ async fn timeout_costs_an_attempt_stops_a_thread_and_keeps_no_rows_in_a_worker_o
 }
 
 #[testkit::test(OwnSchema)]
+async fn timeout_of_the_type_applies_unless_the_pipeline_overrides_it(db: PgPool) {
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Brief {}
+
+    impl tailcar::Payload for Brief {
+        const TYPE: tailcar::JobType = tailcar::JobType::new("brief").max_attempts(1).timeout(BRIEF);
+    }
+
+    let hang = async |_: Job<Brief>| std::future::pending::<anyhow::Result<()>>().await;
+    for (overriding, error) in [(None, ERROR.to_owned()), (Some(2 * BRIEF), ERROR.replace("200", "400"))] {
+        execute(&db, "delete from job; delete from job_failure").await;
+        add(&db, Brief {}, 1).await;
+        let jobs = move || {
+            overriding
+                .into_iter()
+                .fold(Pipeline::new().external(hang), |jobs, timeout| jobs.timeout("brief", timeout))
+        };
+
+        let failed = until_true(&db, "select exists (select from job_failure)");
+        Worker::new(pool(&db, 4), jobs).run_until(failed).await.unwrap();
+
+        assert_eq!(text(&db, "select distinct error from job_failure").await, error);
+    }
+}
+
+#[testkit::test(OwnSchema)]
 async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_attempt(db: PgPool) {
     add(&db, Call {}, 2).await;
     let service = Service::silent();

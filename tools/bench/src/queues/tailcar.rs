@@ -13,7 +13,7 @@ use tailcar::relay::outbox::{self, Bounds, Cursor};
 use tailcar::relay::{Relay, Settings};
 use tailcar::repair::janitor::{self, Retention};
 use tailcar::{ExternalHandler, Limit, Pipeline, Worker};
-use tailcar::{Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, enqueue_all, external_fn};
+use tailcar::{Failure, FinishMode, Handler, Job, JobRequest, JobType, Payload, enqueue_all, external};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
@@ -122,7 +122,7 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
     /// Runs consumers until the relay has ended. Without a transaction, the handler writes nothing.
     pub async fn consume(&self, messages: Messages, batch: usize, transaction: Option<Transaction>) {
         match transaction {
-            None => self.invoke(external_fn(do_nothing), messages, batch).await,
+            None => self.invoke(external(do_nothing), messages, batch).await,
             Some(transaction) => self.invoke(WriteRow(transaction, false), messages, batch).await,
         }
     }

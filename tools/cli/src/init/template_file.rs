@@ -107,7 +107,7 @@ impl TemplateFile {
     }
 
     fn actual_digest(&self) -> String {
-        tailcar::sha256_hex(self.generated.join("\n").as_bytes())[..16].to_owned()
+        tailcar::job::identity::sha256_hex(self.generated.join("\n").as_bytes())[..16].to_owned()
     }
 }
 

@@ -13,7 +13,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 use uuid::Uuid;
 
 use super::text;

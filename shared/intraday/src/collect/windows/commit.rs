@@ -124,11 +124,11 @@ impl<A: ObjectWriter> Run<'_, A> {
         let outcome = match content.seen {
             None => match window::open(&mut *tx, &new).await? {
                 Opened::Opened => WindowOutcome::Opened,
-                Opened::Exists => return Ok(WindowOutcome::ChangedMeanwhile),
+                _ => return Ok(WindowOutcome::ChangedMeanwhile),
             },
             Some(seen) => match window::correct(&mut *tx, &new, seen.generation).await? {
                 Correction::Done { generation } => WindowOutcome::Corrected { generation },
-                Correction::Conflict => return Ok(WindowOutcome::ChangedMeanwhile),
+                _ => return Ok(WindowOutcome::ChangedMeanwhile),
             },
         };
         content.changes.write(tx, dataset, content.start).await?;

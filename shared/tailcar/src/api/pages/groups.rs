@@ -12,7 +12,7 @@ use crate::api::groups::{self, Group, LISTED_MAX, Limit};
 use crate::api::page::{address, keyed_table, table};
 use crate::api::state::is_capped;
 use crate::api::{Problem, pipeline};
-use crate::sha256_hex;
+use crate::job::identity::sha256_hex;
 
 pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let (listed, limits) = (groups::listed(&db).await?, groups::limits(&db).await?);

@@ -17,7 +17,7 @@ pub use self::read::read;
 #[cfg(feature = "worker")]
 pub(crate) use self::text::EXPANDED_BYTES_MAX;
 pub(super) use self::text::stored;
-use super::{Error, JobId};
+use super::{Error, InvalidJob, JobId};
 
 /// Why a job cannot be enqueued as it is.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub(crate) struct Refusal(pub String);
 
 impl Refusal {
     pub(crate) fn of_job(self, id: JobId) -> Error {
-        Error::Payload(id.with_remark(self.0))
+        Error::Payload(InvalidJob { id, reason: self.0 })
     }
 }
 

@@ -228,6 +228,7 @@ impl From<DescribedType> for JobType {
             max_attempts: described.max_attempts,
             max_age: described.max_age.map(seconds),
             backoff: Backoff { base: seconds(described.backoff_base), cap: seconds(described.backoff_cap) },
+            timeout: None,
         }
     }
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::queue::MemoryQueue;
-use crate::consumer::{Engine, Start};
+use crate::consumer::Engine;
+use crate::handler::Start;
 use crate::pipeline::router::Router;
 use crate::pipeline::{Pipeline, foreign};
 use crate::process::Failed;

@@ -6,7 +6,6 @@
 //!
 //! To *settle* a message is to delete it, or to hide it until its job is due again.
 
-#[doc(hidden)]
 pub mod exchange;
 mod outbox;
 mod poller;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use tailcar::{Failure, Job, Pipeline, transaction_fn};
+use tailcar::{Failure, Job, Pipeline, transaction};
 use tokio::time::sleep;
 
 use super::cluster::{COORDINATOR, Cluster, NODES, until};
@@ -159,7 +159,7 @@ async fn job_whose_worker_crashes_just_after_its_apply_runs_again() {
         gate.crash(REMOTE).await;
         settle(&cluster, &[COORDINATOR]).await;
     };
-    Pipeline::new().handler(transaction_fn(write_and_wait)).run_until(db, Box::pin(crash)).await.unwrap();
+    Pipeline::new().handler(transaction(write_and_wait)).run_until(db, Box::pin(crash)).await.unwrap();
 
     assert_eq!(Counts::read(&cluster, &[COORDINATOR]).await, Counts::each_once(1));
 }

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
-use tailcar::{Backoff, Failure, Job, JobRequest, JobType, Limit, Payload, Pipeline, transaction_fn};
+use tailcar::{Backoff, Failure, Job, JobRequest, JobType, Limit, Payload, Pipeline, transaction};
 use testkit::number::whole;
 use tokio::sync::Barrier;
 
@@ -79,7 +79,7 @@ pub async fn with_pipelines(cluster: &Cluster, nodes: &[usize], work: impl Futur
     let run = |&node: &usize| {
         let stop = started.wait().then(|_| work.clone());
         Pipeline::new()
-            .handler(transaction_fn(write_receipt))
+            .handler(transaction(write_receipt))
             .limit(Receipt::TYPE.destination, Limit::in_order())
             .run_until(&cluster.owner[node], stop)
     };

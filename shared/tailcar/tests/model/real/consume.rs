@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use sqlx::Connection as _;
-use tailcar::consumer::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
-use tailcar::consumer::finish;
-use tailcar::consumer::give_back::{self, ClaimEnd};
-use tailcar::consumer::{Answer, leases, pause};
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
+use tailcar::attempt::finish;
+use tailcar::attempt::give_back::{self, ClaimEnd};
+use tailcar::attempt::pause;
 use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};
+use tailcar::worker::leases;
 use tailcar::{Backoff, DeadReason, Enqueued, WindowRef, enqueue};
 use testkit::windows::{digest, empty, first_minute};
 

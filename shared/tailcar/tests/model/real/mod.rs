@@ -17,7 +17,7 @@ use std::time::Duration;
 use sqlx::PgPool;
 use sqlx::types::Uuid;
 use tailcar::JobType;
-use tailcar::consumer::claim::Claim;
+use tailcar::attempt::claim::Claim;
 use tailcar::database::job_types::{self, Declaration};
 use tailcar::relay::lease::{self, Lease};
 use tailcar::relay::outbox::EventKey;

@@ -1,7 +1,7 @@
 //! A worker's exchange.
 
-use tailcar::consumer::exchange::{Content, Exchange};
 use tailcar::relay::outbox::EventKey;
+use tailcar::worker::source::exchange::{Content, Exchange};
 
 use super::relay::slotted;
 use super::{CLAIM_LEASE, Held, POSTPONED, Real};

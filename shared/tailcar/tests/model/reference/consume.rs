@@ -1,9 +1,10 @@
 //! Enqueuing, claiming, and the ways out of CLAIMED.
 
 use tailcar::Enqueued;
-use tailcar::consumer::Answer;
+use tailcar::attempt::answer::Answer;
+use tailcar::job::JobStatus;
 use tailcar::job::window::{Correction, Opened};
-use tailcar::job::{JobStatus, Transition};
+use testkit::transition::Transition;
 
 use super::{Event, Held, Instant, Job, Message, Reference};
 use crate::model::outcome::{Ended, Outcome};

@@ -14,7 +14,8 @@ mod worker;
 
 use std::collections::BTreeMap;
 
-use tailcar::job::{JobStatus, Transition};
+use tailcar::job::JobStatus;
+use testkit::transition::Transition;
 
 use crate::model::operations::Operation;
 use crate::model::outcome::Outcome;
@@ -249,7 +250,7 @@ impl Reference {
     fn make(&mut self, slot: Slot, transition: Transition) -> &mut Job {
         let now = self.now;
         let job = self.jobs.get_mut(&slot).unwrap();
-        job.status = job.status.after(transition).unwrap();
+        job.status = transition.apply(job.status).unwrap();
         (job.holder, job.lease) = (None, None);
         job.finished = job.status.is_terminal().then(|| job.finished.unwrap_or(now));
         job

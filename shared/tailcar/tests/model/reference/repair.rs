@@ -1,7 +1,8 @@
 //! Lost and forged messages, and the repairing functions: dead-letter, reconciler, operator.
 
-use tailcar::job::{JobStatus, Transition};
+use tailcar::job::JobStatus;
 use tailcar::repair::dead_letter::decide::Mismatch;
+use testkit::transition::Transition;
 
 use super::{Event, Job, Message, Reference};
 use crate::model::outcome::{Decision, Moved, Outcome};
@@ -158,7 +159,7 @@ impl Reference {
         let lost: Vec<_> = self.jobs.keys().copied().filter(|slot| self.is_lost(*slot)).collect();
         for slot in &lost {
             let job = self.jobs.get_mut(slot).unwrap();
-            job.status = job.status.after(Transition::Requeue).unwrap();
+            job.status = Transition::Requeue.apply(job.status).unwrap();
             (job.requeued, job.requeues) = (Some(self.now), job.requeues + 1);
             self.events
                 .entry((*slot, job.generation))

@@ -1,6 +1,6 @@
 //! A consumer in another language. It follows the same rules, but spends every wait in the outbox.
 
-use tailcar::consumer::Answer;
+use tailcar::attempt::answer::Answer;
 
 use super::Reference;
 use crate::model::operations::Operation;

@@ -1,7 +1,8 @@
 //! Scheduling and cancelling, and an operator's ways to hold and to hasten jobs.
 
-use tailcar::job::{JobStatus, Transition};
+use tailcar::job::JobStatus;
 use tailcar::{Cancellation, JobState, Rescheduling};
+use testkit::transition::Transition;
 
 use super::{Event, Reference};
 use crate::model::outcome::Outcome;

@@ -1,7 +1,7 @@
 //! A worker's exchange, as the steps of a consumer and a relay that it stands for.
 
-use tailcar::consumer::Answer;
-use tailcar::consumer::finish::Completion;
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::finish::Completion;
 use tailcar::job::JobStatus;
 
 use super::{Held, Message, Reference};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
-use tailcar::consumer::claim::claim_suspect;
+use tailcar::attempt::claim::claim_suspect;
 use tailcar::job::JobStatus;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::monitor::gauges;

@@ -1,6 +1,6 @@
 //! Jobs are completed and taken together: what that saves, and that none of them pays for another.
 
-use tailcar::consumer::exchange::Exchange;
+use tailcar::worker::source::exchange::Exchange;
 use testkit::rescans::slow_down_rescans_from_the_start;
 use tokio::time::sleep;
 
@@ -183,7 +183,7 @@ async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: P
     let first = take(2_000, None).run(&db).await.unwrap();
     let mut next = take(10, first.cursor);
     for (key, content) in &first.events[..10] {
-        let tailcar::consumer::exchange::Content::Claimed(job) = content else { panic!("it is new") };
+        let tailcar::worker::source::exchange::Content::Claimed(job) = content else { panic!("it is new") };
         next.done.push((&job.claim, key.clone()));
     }
     let mut tx = db.begin().await.unwrap();

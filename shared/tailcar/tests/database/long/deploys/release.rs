@@ -64,7 +64,7 @@ impl Release {
         for (name, declared) in NAMES.into_iter().zip(self.0) {
             let Some(Declared { concurrency, max_attempts, failure_job, .. }) = declared else { continue };
             let of_type = |job_type| {
-                let job_type = JobType { max_attempts, ..JobType::new(job_type).destination(name) };
+                let job_type = JobType::new(job_type).destination(name).max_attempts(max_attempts);
                 job_types::Declaration::new(&job_type, periodic.schedules_of(job_type.name))
             };
             all.job_types.push(of_type(name).on_failure(failure_job.map(str::to_owned)));

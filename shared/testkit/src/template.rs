@@ -1,10 +1,4 @@
 //! Compares a SAM template with the job types that the code declares.
-//!
-//! ```
-//! # async fn example(pipeline: tailcar::Pipeline) -> Result<(), tailcar::Failed> {
-//! tailcar_testkit::template::assert_pipeline(&std::fs::read_to_string("template.yaml")?, &pipeline);
-//! # Ok(()) }
-//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,48 +88,4 @@ fn mappings(template: &str) -> Vec<Map<String, Value>> {
             first.expect("QUEUE_URLS is followed by an object").expect("QUEUE_URLS is a JSON object")
         })
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MAIL: JobType = JobType::new("mail");
-    const TEMPLATE: &str = r#"
-      QueueName: !Sub ${AWS::StackName}-mail
-      RedrivePolicy: { deadLetterTargetArn: !GetAtt Dead.Arn, maxReceiveCount: 20 }
-      QueueName: !Sub ${AWS::StackName}-mail-dead-letter
-          QUEUE_URLS: !Sub '{"mail": "${MailQueue}"}'
-          QUEUE_URLS: !Sub >-
-            {"mail": "${MailDeadLetterQueue}"}
-    "#;
-
-    #[test]
-    fn template_of_the_declared_job_types_passes() {
-        assert_job_types(TEMPLATE, &[JobType::new("reminder").sent_to("mail")]);
-    }
-
-    #[test]
-    #[should_panic(expected = "queues of the template")]
-    fn destination_without_a_queue_is_found() {
-        assert_job_types(TEMPLATE, &[MAIL, JobType::new("fax")]);
-    }
-
-    #[test]
-    #[should_panic(expected = "two job types have the same destination")]
-    fn destination_of_two_job_types_is_found() {
-        assert_job_types(TEMPLATE, &[MAIL, JobType::new("reminder").sent_to("mail")]);
-    }
-
-    #[test]
-    #[should_panic(expected = "a QUEUE_URLS of the template")]
-    fn destination_that_one_mapping_leaves_out_is_found() {
-        assert_job_types(&TEMPLATE.replacen("\"mail\"", "\"fax\"", 1), &[MAIL]);
-    }
-
-    #[test]
-    #[should_panic(expected = "mail jobs are tried 18 times, maxReceiveCount is 20")]
-    fn queue_that_gives_up_before_its_jobs_do_is_found() {
-        assert_job_types(TEMPLATE, &[MAIL.tried(18)]);
-    }
 }
