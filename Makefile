@@ -50,7 +50,7 @@ test.python = python3 -m tools.stack.python test -m "not slow"
 test-slow.python = python3 -m tools.stack.python test -m slow
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-slow test-guarantees test-own-schema: export RUST_TEST_THREADS ?= 4
+test test-slow test-guarantees: export RUST_TEST_THREADS ?= 4
 
 .PHONY: check
 check: check-quick ## Check formatting, lints, types, generated files, the manual and the templates
@@ -232,5 +232,3 @@ calendars: ## Regenerate the built-in exchange calendars from the latest exchang
 .PHONY: picture
 picture: ## Take the README's screenshot of the console (needs Chromium)
 	$(TOOL) picture
-
-include tools/aliases.mk

@@ -5,7 +5,7 @@ import os
 import pytest
 
 TOO_OLD, *SUPPORTED = os.environ.get("DJANGO_TASKS_RELEASES", "").split(os.pathsep)
-pytestmark = pytest.mark.skipif(not SUPPORTED, reason="needs other packages: `make test-django-6` runs it")
+pytestmark = pytest.mark.skipif(not SUPPORTED, reason="needs other packages: `make test-e2e ONLY=python` runs it")
 
 
 def run_with(tasks, folder):

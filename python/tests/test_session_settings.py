@@ -1,4 +1,4 @@
-"""What a consumer or a worker's process sets in its database sessions. `make database-pooler` tries a real pgbouncer."""
+"""What a consumer or a worker's process sets in its database sessions. `make test-e2e ONLY=python` tries a real pgbouncer."""
 
 import json
 from contextlib import closing

@@ -1,4 +1,4 @@
-//! The functions of `make test-days` and `make bench-cost`, whose jobs wait, compute, hold memory and write as their payloads say.
+//! The functions of the `days` tests and `make bench-cost`, whose jobs wait, compute, hold memory and write as their payloads say.
 //!
 //! The function `plain-consumer` is the peer. It does the same work for each message with `lambda_runtime` alone.
 

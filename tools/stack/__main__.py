@@ -11,7 +11,6 @@ Usage: python3 -m tools.stack COMMAND
   sql STATEMENT            run a statement in the database of the last deploy and print its rows
   kill FUNCTION            kill every process of a function with SIGKILL and print how many there were
   watch [FUNCTION]         serve all functions by name with cargo lambda watch; QUEUE_URL is that of FUNCTION
-  watch-test               serve them on temporary servers and invoke each with its event from docs/events
   smoke [STACK]            try the local stack, or STACK in your AWS account, with jobs that have no effect; leave no traces
   down                     stop both servers; their data remains in .tailcar/
   run -- COMMAND …         run a command against temporary servers, then remove them
@@ -25,14 +24,10 @@ Usage: python3 -m tools.stack COMMAND
   new-template PIPELINE DESTINATION …
                            print a template for functions made with tailcar::serve; for a Pipeline use `tailcar init`
   walk PAGE …              run all commands of a documentation page in a copy of the project
-  check-template           lint and test template.yaml and its translation
   parameters               update the parameters in docs/reference.md from template.yaml
-  test-pages [WORD …]      test the pages in Chromium, against a temporary stack
   picture                  write docs/console.png, a screenshot of the console with made-up jobs
   tailcar ARGUMENT …       run the command `tailcar` for the running stack; `tailcar --help` explains it
   bootstraps [FOLDER]      check that each built function can start on AWS, and measure its size and start-up time
-  rehearse [NAME …]        deploy, upgrade, roll back and delete on separate emulators, with authorization on
-  selftest                 run the tests of this package and of the templates
 """
 
 import inspect
@@ -43,11 +38,11 @@ import sys
 from . import tools
 from .say import Failed, say
 
-WITH_SAM = {"watch", "watch-test", "check-template", "rehearse", "pytest", "selftest", "test-pages", "picture"}
+WITH_SAM = {"watch", "pytest", "picture"}
 """Commands that need SAM, cargo-lambda, the linters or pytest."""
 
 INTERNAL = ["lint", "server", "cluster"]
-"""Commands that only the Makefile and the tests call. Unlike those above, they may change."""
+"""Commands that only the Makefile and the tests call."""
 
 
 def main(name="help", *arguments):

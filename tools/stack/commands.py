@@ -10,7 +10,7 @@ from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from . import aws, pages, postgres, prepare as statements, process, scaffold, servers, sql as database, state, temporal, template
+from . import aws, pages, postgres, prepare as statements, process, scaffold, servers, sql as database, state, temporal
 from . import watched
 from .bootstraps import report as bootstraps  # noqa: F401, used as a command, like those below
 from .cargo_test import main as test  # noqa: F401
@@ -24,7 +24,6 @@ from .paths import HOME, PROJECT
 from .say import Failed, say
 from .smoke import run as smoke_test
 from .walk import walk  # noqa: F401
-from .watched import check as watch_test  # noqa: F401
 
 DEMO = HOME / "demo"
 """The demo has a separate stack, so that it does not disturb a developer's."""
@@ -180,19 +179,6 @@ def prepare(option=""):
         return work(now["postgres"])
 
 
-def check_template():
-    template.check()
-    return selftest()
-
-
-def test_pages(*words):
-    return pytest("tests/e2e/pages", f"--only={' '.join(words)}")
-
-
-def rehearse(*words):
-    return pytest("tests/e2e/rehearsal", f"--only={' '.join(words)}")
-
-
 def picture():
     return subprocess.call([sys.executable, "-m", "e2e.pages.picture"], cwd=PROJECT / "tests")
 
@@ -201,10 +187,6 @@ def tailcar(*arguments):
     now = _running()
     build(["tailcar"], HOME / "logs/build.log")
     return subprocess.call([program("tailcar"), *arguments], env={**os.environ, **now["aws"]})
-
-
-def selftest():
-    return pytest("--quiet", "tests/e2e/stack", "tests/e2e/template")
 
 
 def _running():

@@ -1,4 +1,4 @@
-//! What both services do with repeated starts. `make test-workflows` runs it with a real Temporal server and the emulator's
+//! What both services do with repeated starts. `make test-e2e ONLY=features` runs it with a real Temporal server and the emulator's
 //! Step Functions; `make faults` kills a starter between its steps.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
@@ -32,7 +32,7 @@ async fn assert_repeated_starts_are_one_run(service: impl Workflows) {
 }
 
 async fn state_machine(kind: StateMachineType) -> Result<StepFunctions, String> {
-    std::env::var_os("AWS_ENDPOINT_URL").expect("run it with `make test-workflows`");
+    std::env::var_os("AWS_ENDPOINT_URL").expect("run it with `make test-e2e ONLY=features`");
     let aws = aws::load().await;
     let create = Client::new(&aws).create_state_machine().name(Uuid::new_v4().to_string()).r#type(kind);
     let arn = create.definition(DEFINITION).role_arn("").send().await.unwrap().state_machine_arn;
@@ -51,7 +51,7 @@ fn temporal(address: &str, namespace: &str) -> Temporal {
 }
 
 fn server() -> String {
-    std::env::var("TEMPORAL_ADDRESS").expect("run it with `make test-workflows`")
+    std::env::var("TEMPORAL_ADDRESS").expect("run it with `make test-e2e ONLY=features`")
 }
 
 #[tokio::test]

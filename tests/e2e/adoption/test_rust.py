@@ -91,12 +91,6 @@ class TestTutorial:
             service.run(service.build("sign-up"))
             self.assert_kills_lose_and_double_nothing(program)
 
-    def test_from_git_by_the_earlier_package_names(self, service):
-        for name in ("testkit", "cli"):
-            service.run("cargo", "add", "--quiet", name, "--git", service.environment["TAILCAR"])
-        service.write("src/lib.rs", "pub use {cli::signed, testkit::{HandlerKit, Inbox, handler, template}};")
-        assert "do $tailcar$" in service.run(service.build("tailcar", "-pcli", "-pshop"), "migrate", "--print")
-
     def test_from_the_packages_with_a_subscriber_of_its_own(self, service, packages):
         service.write(".cargo/config.toml", f"patch.crates-io.tailcar.path = '{packages['tailcar']}'")
         page = re.sub(r'(\S+) --git "\$TAILCAR"', lambda found: f"--path {packages[found[1]]}", TUTORIAL.read_text())

@@ -37,8 +37,8 @@ def anchors(page):
 
 
 def subcommands_named(program):
-    """The words after `program`, where it begins a code span or a line of a code block."""
-    text = "\n".join(page.read_text() for page in PAGES)
+    """The words after `program`, where it begins a code span or a line of a code block. The changelog names old commands too."""
+    text = "\n".join(page.read_text() for page in PAGES if page.name != "CHANGELOG.md")
     blocks = "\n".join(re.findall(r"(?ms)^```.*?^```|^    [^\n]*", text))
     command = rf"{program}\s+([a-z][a-z0-9-]*)"
     return {*re.findall(f"`{command}", text), *re.findall(f"(?m)^ *{command}", blocks)}
@@ -51,7 +51,7 @@ class Commands(unittest.TestCase):
         self.assertEqual(named - set(known), set())
 
     def test_make_targets_exist(self):
-        text = "".join((PROJECT / file).read_text() for file in ("Makefile", "tools/aliases.mk"))
+        text = (PROJECT / "Makefile").read_text()
         self.assert_exist("make", re.findall(r"(?m)^([a-z0-9-]+):", text))
 
     def test_commands_of_the_local_stack_exist(self):

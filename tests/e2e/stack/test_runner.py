@@ -13,11 +13,11 @@ from e2e.support import pages
 from e2e.support.programs import running, until
 from tools.stack.paths import PROJECT
 
-STEPS = ["compat", "faults N=1", "test-adoption"]
+STEPS = ["compat", "faults N=1", "test-slow"]
 COMMAND = [sys.executable, "-m", "tools.stack.runner", "--keep-going", *STEPS]
-ALL = ["compat", "faults1", "test-adoption"]
+ALL = ["compat", "faults1", "test-slow"]
 MAKEFILE = """
-compat test-adoption:
+compat test-slow:
 \t@echo ran $@; touch .tailcar/$@
 faults:
 \t@echo ran $@$(N); sh -c "$$FAULTS"
@@ -51,7 +51,7 @@ def test_earlier_pass_does_not_count():
 
 
 def test_targets_run_side_by_side():
-    assert run(FAULTS="timeout 60 sh -c 'until [ -e .tailcar/test-adoption ]; do sleep 0.05; done'")[0] == 0
+    assert run(FAULTS="timeout 60 sh -c 'until [ -e .tailcar/test-slow ]; do sleep 0.05; done'")[0] == 0
 
 
 @pytest.mark.parametrize(

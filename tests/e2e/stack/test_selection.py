@@ -6,8 +6,10 @@ import sys
 import pytest
 
 
-@pytest.mark.parametrize("arguments", ["test-pages typo", "test-pages keyboard typo", "rehearse typo"])
+@pytest.mark.parametrize("arguments", ["pages typo", "pages keyboard typo", "rehearsal typo"])
 def test_word_that_matches_no_test_is_an_error(arguments):
-    ended = subprocess.run([sys.executable, "-m", "tools.stack", *arguments.split()], capture_output=True, text=True, check=False)
+    folder, _, words = arguments.partition(" ")
+    command = [sys.executable, "-m", "tools.stack", "pytest", f"tests/e2e/{folder}", f"--only={words}"]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
     assert ended.returncode != 0
     assert "no test matches typo" in ended.stderr

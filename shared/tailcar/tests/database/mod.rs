@@ -1,7 +1,7 @@
 //! How functions connect to the database: which logins and servers are accepted, and what happens with an old
 //! schema, a failover or a restore.
 //!
-//! The tests with TLS and secrets need a server with TLS and passwords: `make database-tls`.
+//! The tests with TLS and secrets need a server with TLS and passwords: `make test-e2e ONLY=database`.
 
 mod citus;
 mod failover;
@@ -36,7 +36,7 @@ async fn attempt(url: &str, root: Option<&str>) -> Result<(), String> {
 }
 
 fn variable(name: &str) -> String {
-    std::env::var(name).expect("run it with `make database-tls`")
+    std::env::var(name).expect("run it with `make test-e2e ONLY=database`")
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! When the database secret is read: at the first event, and again when PostgreSQL refuses the login.
 //!
-//! Needs a server with verified TLS and passwords: `make database-tls`.
+//! Needs a server with verified TLS and passwords: `make test-e2e ONLY=database`.
 
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};

@@ -6,7 +6,7 @@ use sqlx::Connection;
 use sqlx::postgres::PgPoolOptions;
 
 #[tokio::test]
-#[ignore = "needs a server whose tokens expire within seconds: make database-tls"]
+#[ignore = "needs a server whose tokens expire within seconds: make test-e2e ONLY=database"]
 async fn pool_opens_connections_after_its_first_token_has_expired() {
     let lifetime = Duration::from_secs(std::env::var("TOKEN_SECONDS").unwrap().parse().unwrap());
     let db = tailcar::connect(PgPoolOptions::new().max_connections(1)).await.unwrap();

@@ -1,4 +1,4 @@
-//! An outbox on Citus. The tests that need a cluster run with `make test-citus`.
+//! An outbox on Citus. The tests that need a cluster run with `make test-e2e ONLY=citus`.
 
 mod cluster;
 mod crashes;
