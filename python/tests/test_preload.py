@@ -181,9 +181,3 @@ def test_worker_replaces_a_fork_server_that_hangs(site):
     (site.folder / "gate").unlink()
 
     assert site.succeeded(job_id) == (2, 1) and has_ended(server)
-
-
-def test_library_that_cannot_preload_is_refused(site):
-    older = "described = pipeline._describe(); del described['can_preload']; pipeline._describe = lambda: described"
-
-    assert site.start(module=older).wait(60) == 2 and "too old for --preload" in site.log()

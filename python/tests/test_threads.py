@@ -338,9 +338,3 @@ def test_shutdown_lets_jobs_finish_and_releases_the_rest_without_an_attempt(site
 
     assert worker.wait(60) == 0 and has_ended(process)
     assert [(job.status, job.attempt_count) for job in map(outbox.job, jobs)] == [("SUCCEEDED", 1)] * 2 + [("RETRY", 0)] * 2
-
-
-def test_library_without_threads_is_refused(site: Site) -> None:
-    older = "described = pipeline._describe(); del described['can_thread']; pipeline._describe = lambda: described"
-
-    assert site.start(THREADS, module=older).wait(60) == 2 and "too old for --threads" in site.log()

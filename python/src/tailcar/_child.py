@@ -13,7 +13,7 @@ from . import _app, _green, _lifeline, _log, _memory, _output, _watchdog
 from ._failure import explain, is_obstacle
 from ._lifespan import LifespanFailed
 from ._login import DEFAULTS, Fetch, Login, of_url
-from ._pipeline import WORKER_PROTOCOL, Pipeline
+from ._pipeline import PROTOCOL, Pipeline
 from ._preload.fork_server import ForkServer
 from ._worker import solo, threads
 from ._worker.attempts import Attempts
@@ -27,20 +27,19 @@ def main(app: str, at_end: ExitStack) -> None:
     if start is None:
         return
     try:
-        if start["protocol"] != WORKER_PROTOCOL:
+        if start["protocol"] != PROTOCOL:
             raise SystemExit("the library is not compatible with the CLI: install the same version of tailcar and tailcar-cli")
-        parent.reads_waits = start.get("reads_waits", False)
         _lifeline.hold(start["lifeline"])
-        lease, shutdown = timedelta(seconds=start["lease"]), Shutdown(start.get("shutdown"))
-        fork_server = ForkServer(start["lifeline"]) if start.get("preload") else None
+        lease, shutdown = timedelta(seconds=start["lease"]), Shutdown(start["shutdown"])
+        fork_server = ForkServer(start["lifeline"]) if start["preload"] else None
         loaded = _app.load_for_command(app)
         pipeline = loaded.pipeline
         # Set logging up only after the import, so that a configuration which the user's code has made is respected.
-        _output.start(app, as_json=start.get("logs_json", False))
+        _output.start(app, as_json=start["logs_json"])
         login = _log_in(loaded)
-        if fork_server or start.get("threads", 1) > 1:
+        if fork_server or start["threads"] > 1:
             _import_the_rest(pipeline)
-        _green.warn_of_async(pipeline._handlers.values(), side_by_side=start.get("threads", 1) > 1)
+        _green.warn_of_async(pipeline._handlers.values(), side_by_side=start["threads"] > 1)
         if fork_server:
             fork_server.prepare()
             at_end.callback(fork_server.skip_destructors)
@@ -54,8 +53,7 @@ def main(app: str, at_end: ExitStack) -> None:
         clock = solo.SignalClock(lease)
         clock.listen()
         attempts = Attempts(pipeline, login, lease, shutdown)
-        # A parent process before 0.1.6 would take the report of an unrunnable job for a fault.
-        attempts.expects_other_releases = start.get("reads_unrunnable", False)
+        attempts.expects_other_releases = True
         attempts.start()
     except LifespanFailed as error:
         # The worker keeps trying, since a server that the lifespan connects to may be unavailable only for now.

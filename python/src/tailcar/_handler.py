@@ -107,8 +107,6 @@ class Handler:
         timeout = self.timeout.total_seconds() if self.timeout else None
         return self.job_type._describe() | {
             "has_transaction": self.has_transaction,
-            "checks_kind": True,
-            "reads_death": True,
             "is_movable": self.is_movable,
             "timeout": timeout,
         }

@@ -26,8 +26,8 @@ P = TypeVar("P")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-DESCRIPTION_VERSION = 5
-WORKER_PROTOCOL = 1
+PROTOCOL = 6
+"""The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
 # These keep a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
 More = ParamSpec("More")
@@ -226,12 +226,7 @@ class Pipeline(Generic[Db]):
             if not any(handler.serves(destination) for handler in self._handlers.values()):
                 raise Error(f"{destination!r} has a batch concurrency, but no job type uses this destination")
         return {
-            # Report the lowest version that has all the features in use. An older `tailcar` command refuses a version that it does
-            # not know, and should do so only if it would otherwise ignore a feature that this pipeline needs.
-            "version": DESCRIPTION_VERSION if self._subscriptions else 4 if self._failure_jobs else 3 if self._for_workers else 2,
-            "worker_protocol": WORKER_PROTOCOL,
-            "can_preload": True,
-            "can_thread": True,
+            "version": PROTOCOL,
             "has_lifespan": self._lifespan is not None,
             "runtime": f"python{sys.version_info.major}.{sys.version_info.minor}",
             "job_types": [handler.describe() for handler in self._handlers.values()],

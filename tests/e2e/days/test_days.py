@@ -3,17 +3,12 @@
 Most functions here have a third of the default timeout, and their jobs are shorter by as much.
 """
 
-import shutil
 import time
 from contextlib import ExitStack, closing
-from dataclasses import replace
 
 import pytest
 
-from e2e.compat.workspace import released
-from e2e.support.release import LAST
 from tools.bench.days.day import Day, python, rust
-from tools.stack.paths import PROJECT
 
 in_each_language = pytest.mark.parametrize("consumer", [rust(), python(AT_ONCE="10")], ids=["rust", "python"])
 
@@ -73,20 +68,10 @@ def test_jobs_that_call_and_then_write_lose_no_attempt_and_write_once(day):
     assert day.rows("select count(*) from effect") == [[40]]
 
 
-def released_rust():
-    """Builds the same jobs with the last release's crate, under a name that today's workspace does not have."""
-    manifest = shutil.copytree(PROJECT / "tests/days", LAST.source() / "examples/days", dirs_exist_ok=True) / "Cargo.toml"
-    manifest.write_text(manifest.read_text().replace('"days"', '"released-days"'))
-    released(LAST).build("released-days")
-    return replace(rust(), path=released(LAST).program("released-days"))
-
-
 FLEETS = {
     "rust": lambda: [rust()],
     "python": lambda: [python(AT_ONCE="10")],
     "serial": lambda: [python()],
-    "beside_released_python": lambda: [rust(), python(library=LAST.source() / "python/src")],
-    "beside_released_rust": lambda: [rust(), released_rust()],
 }
 
 

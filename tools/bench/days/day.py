@@ -42,9 +42,9 @@ def rust(function: str = "work-consumer", **settings: str) -> Program:
     return Program(deploy.program("days"), (), {"TAILCAR_FUNCTION": function, **settings})
 
 
-def python(handler: str = "tailcar.function.handler", library: Path = PROJECT / "python/src", **settings: str) -> Program:
+def python(handler: str = "tailcar.function.handler", **settings: str) -> Program:
     folder = PROJECT / "tests/days"
-    paths = {"PYTHONPATH": f"{library}:{folder}", "LAMBDA_TASK_ROOT": str(folder)}
+    paths = {"PYTHONPATH": f"{PROJECT}/python/src:{folder}", "LAMBDA_TASK_ROOT": str(folder)}
     names = {"TAILCAR_FUNCTION": "work-consumer", "TAILCAR_APP": "jobs:pipeline"}
     return Program(VENV / "bin/python", ["-m", "awslambdaric", handler], paths | names | settings)
 

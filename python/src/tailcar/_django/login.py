@@ -5,7 +5,6 @@ file or several hosts, and a database backend may fetch tokens.
 """
 
 import hashlib
-import os
 from contextlib import closing
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -20,8 +19,6 @@ PASSED = (
     *("sslmode", "sslrootcert", "sslcrl", "sslcrldir", "sslcert", "sslkey", "ssl_min_protocol_version"),
     *("channel_binding", "gssencmode", "require_auth", "options"),
 )
-# The default file of root certificates, which libpq and the `tailcar` executable trust unless `sslrootcert` is given.
-DEFAULT_ROOTS = "~/.postgresql/root.crt"
 
 
 def url_of(database: Any, application_name: str = "") -> str:
@@ -33,10 +30,6 @@ def url_of(database: Any, application_name: str = "") -> str:
     login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
     # Name even the default mode. The executable reads no service file, and so refuses to guess the mode while PGSERVICE is set.
     login["sslmode"] = login["sslmode"] or "prefer"
-    if login["sslrootcert"] == "system" and not os.path.exists(os.path.expanduser(DEFAULT_ROOTS)):
-        # Leave `sslrootcert=system` out of the URL. Without a file of root certificates, the `tailcar` executable trusts the public
-        # authorities anyway, and its releases before 0.1.4 would mistake `system` for a file's name.
-        del login["sslrootcert"]
     if role != "none":
         escaped = role.replace("\\", "\\\\").replace(" ", "\\ ")
         login["options"] = f"{login['options'] or ''} -c role={escaped}"

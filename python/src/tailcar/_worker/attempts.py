@@ -92,11 +92,10 @@ class Attempts(Runner):
         Returns whether the process can take another job.
         """
         # The request says whether the handler had a transaction when the worker started, which reveals code that has changed since.
-        # Older releases of the `tailcar` command leave this field out.
-        has_transaction = request.pop("has_transaction", None)
+        has_transaction = request.pop("has_transaction")
         claim = Claim("RUN", **request)
         handler = self._pipeline._handlers.get(claim.job_type)
-        if handler is None or has_transaction not in (None, handler.has_transaction):
+        if handler is None or has_transaction != handler.has_transaction:
             snooze = Later(OTHER_CODE.format(claim.job_type))
             _report(claim, Failure("later", str(snooze)), snooze, control)
             return True

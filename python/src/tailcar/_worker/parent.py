@@ -24,8 +24,6 @@ class Parent:
 
         Standard input then becomes /dev/null, so that neither a handler nor a program that it starts can read from the socket.
         """
-        self.reads_waits = False
-        """Whether the parent process knows the message `waited`, as releases from 0.1.5 do."""
         self.descriptor = os.dup(0)
         self.socket = socket.socket(fileno=self.descriptor)
         self._lines = self.socket.makefile("wb")

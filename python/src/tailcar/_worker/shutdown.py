@@ -15,18 +15,14 @@ from .._stop import StopSignal
 
 
 class Shutdown:
-    def __init__(self, pipe: int | None) -> None:
-        """Takes a pipe whose other end the worker's parent process closes when it begins to shut down.
-
-        `pipe` is `None` under older releases of the `tailcar` command.
-        """
+    def __init__(self, pipe: int) -> None:
+        """Takes a pipe whose other end the worker's parent process closes when it begins to shut down."""
         self.has_begun = False
         self.terminated_at = float("-inf")
         """When SIGTERM last reached this process."""
         self._pipe = pipe
         self._signals: set[StopSignal] = set()
-        if pipe is not None:
-            os.set_inheritable(pipe, False)
+        os.set_inheritable(pipe, False)
 
     def listen(self) -> None:
         # Only record SIGTERM, and do not exit. systemd and Heroku send it to every process, but the worker's parent process decides
@@ -34,8 +30,7 @@ class Shutdown:
         signal.signal(signal.SIGTERM, self._record_termination)
         # Restore SIGTERM in processes that a handler forks, since a `multiprocessing` pool ends its workers with that signal.
         os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
-        if self._pipe is not None:
-            threading.Thread(target=self._wait, args=[self._pipe], name="tailcar-shutdown", daemon=True).start()
+        threading.Thread(target=self._wait, name="tailcar-shutdown", daemon=True).start()
 
     @contextmanager
     def setting(self, stop: StopSignal) -> Iterator[None]:
@@ -48,8 +43,8 @@ class Shutdown:
         finally:
             self._signals.discard(stop)
 
-    def _wait(self, pipe: int) -> None:
-        wait_for_input(pipe)
+    def _wait(self) -> None:
+        wait_for_input(self._pipe)
         self.has_begun = True
         for stop in self._signals.copy():
             stop._set(is_final=False)

@@ -79,8 +79,7 @@ class _Thread:
         except RuntimeError as error:
             self._send({"refused": {"error": explain(error), "is_passing": True}})
             return
-        if self._parent.reads_waits:
-            job.signal._postpone = lambda seconds: self._send({"waited": {"milliseconds": round(1000 * seconds)}})
+        job.signal._postpone = lambda seconds: self._send({"waited": {"milliseconds": round(1000 * seconds)}})
         self._current = job
         self._jobs.put(job)
 

@@ -72,7 +72,7 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
     let (console, database) = (console.transpose()?, Database::from_environment(&Account::default()).await?);
     let db = database.unchecked_pool(CONNECTIONS);
     let description = options.pipeline.describe()?;
-    let described = Described::read(&description, &options)?;
+    let described = Described::read(&description)?;
     if let Some(hazard) = &described.fork_hazard {
         warn!("{hazard}");
         options.preload = false;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::Options;
 use super::exit::Exit;
 use super::options::LogFormat;
-use super::protocol::{Message, Start, VERSION};
+use super::protocol::{Message, Start};
 
 /// How long a process that is told to end gets before it is killed. It needs that time to run Python's `finally` blocks, and to
 /// send what libraries such as Sentry have buffered.
@@ -47,7 +47,7 @@ impl Process {
         }
         let child = Command::from(options.pipeline.child()).stdin(theirs).process_group(0).spawn()?;
         let start = Start {
-            protocol: VERSION,
+            protocol: tailcar::foreign::PROTOCOL,
             lifeline: lifeline.as_raw_fd(),
             shutdown: shutdown.as_raw_fd(),
             lease: options.lease,
@@ -55,8 +55,6 @@ impl Process {
             preload: options.preload,
             limits_memory: options.max_megabytes.is_some(),
             logs_json: options.log_format == LogFormat::Json,
-            reads_waits: true,
-            reads_unrunnable: true,
         };
         drop(lifeline);
         let mut process = Self::new(child.id().unwrap_or_default(), Exit::Spawned(child), ours, held)?;

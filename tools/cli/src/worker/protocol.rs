@@ -1,5 +1,5 @@
-//! The messages between a worker and its child processes, which run the Python handlers. The protocol is private. A change that
-//! a released Python library would not understand must raise `VERSION`.
+//! The messages between a worker and its child processes, which run the Python handlers. The protocol is private. Each change
+//! must raise [`foreign::PROTOCOL`].
 //!
 //! Each message is a line of JSON on a socket, which is the child's standard input. The child's standard
 //! output and error are those of the worker.
@@ -40,23 +40,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tailcar::Failure;
 use tailcar::database::login;
-use tailcar::foreign::{Assignment, Logged, ProcessError, Unrunnable};
+use tailcar::foreign::{self, Assignment, Logged, ProcessError, Unrunnable};
 
-use super::Options;
 use crate::Error;
-
-pub(super) const VERSION: u32 = 1;
 
 /// The fields of a pipeline's description that only `tailcar worker` reads.
 #[derive(Deserialize)]
 pub(super) struct Described {
-    #[serde(default)]
-    worker_protocol: u32,
-    #[serde(default)]
-    can_preload: bool,
-    #[serde(default)]
-    can_thread: bool,
-    #[serde(default)]
     pub has_lifespan: bool,
     /// Why the user's service would break in a forked process, if it would. The worker then logs this and turns `--preload`
     /// off. The Python library reports it only if preloading is on by default, and not if the user has asked for it.
@@ -68,9 +58,7 @@ pub(super) struct Described {
 struct DescribedType {
     name: String,
     destination: String,
-    #[serde(default)]
     has_transaction: bool,
-    #[serde(default)]
     is_movable: bool,
     /// The handler's timeout, in seconds. A child process that runs one job at a time enforces it itself. The worker enforces
     /// it if that child hangs, or if the child runs its jobs in threads.
@@ -78,19 +66,9 @@ struct DescribedType {
 }
 
 impl Described {
-    pub fn read(description: &str, options: &Options) -> Result<Self, Error> {
-        let described: Self = serde_json::from_str(description)?;
-        match described.worker_protocol {
-            VERSION if options.preload && !described.can_preload => {
-                Err("the library is too old for --preload: upgrade tailcar".into())
-            }
-            VERSION if options.threads > 1 && !described.can_thread => {
-                Err("the library is too old for --threads: upgrade tailcar".into())
-            }
-            VERSION => Ok(described),
-            ..VERSION => Err("the library is older than the CLI: upgrade tailcar".into()),
-            _ => Err("the library is newer than the CLI: upgrade tailcar-cli".into()),
-        }
+    pub fn read(description: &str) -> Result<Self, Error> {
+        foreign::check_version(description)?;
+        Ok(serde_json::from_str(description)?)
     }
 
     pub fn timeout_of(&self, job_type: &str) -> Option<Duration> {
@@ -125,14 +103,12 @@ impl Described {
 }
 
 #[derive(Serialize)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the message")]
 pub(super) struct Start {
     pub protocol: u32,
     /// The descriptor of a pipe that the child has inherited. When the pipe closes, the worker has gone, and
     /// the child kills its own process group.
     pub lifeline: RawFd,
-    /// The descriptor of a second inherited pipe, which closes when the worker begins to shut down. Older releases of the
-    /// Python library ignore it.
+    /// The descriptor of a second inherited pipe, which closes when the worker begins to shut down.
     pub shutdown: RawFd,
     /// The length of a lease, in seconds.
     pub lease: u32,
@@ -141,12 +117,8 @@ pub(super) struct Start {
     /// Whether `--max-megabytes` is set. Only then does a forked child take the time to find out which of its memory pages it
     /// shares with its parent, which do not count towards that limit.
     pub limits_memory: bool,
-    /// Whether the child should log JSON. Older releases of the Python library ignore this, and log text.
+    /// Whether the child should log JSON.
     pub logs_json: bool,
-    /// Tells the child that it may send `waited`, which releases before 0.1.5 would take for a fault.
-    pub reads_waits: bool,
-    /// Tells the child that it may report a job as `unrunnable`, which releases before 0.1.6 would take for a fault.
-    pub reads_unrunnable: bool,
 }
 
 /// A message from the worker to one thread of a threaded child.

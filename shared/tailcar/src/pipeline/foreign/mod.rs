@@ -29,9 +29,9 @@ use crate::receive::Subscription;
 pub use crate::worker::capacity::{Capacity, CapacityGuard};
 use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
-/// The newest version of the JSON description that this code accepts. The version is raised whenever older code would not run a
-/// newer description correctly.
-const VERSION: u32 = 5;
+/// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
+/// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
+pub const PROTOCOL: u32 = 6;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -56,19 +56,14 @@ struct Description {
     job_types: Vec<DescribedType>,
     schedules: Vec<DescribedSchedule>,
     event_queues: Vec<String>,
-    #[serde(default)]
     limits: Vec<DescribedLimit>,
-    #[serde(default)]
     for_workers: BTreeSet<String>,
-    #[serde(default)]
     failure_jobs: Vec<DescribedFailureJob>,
-    #[serde(default)]
     subscriptions: Vec<DescribedSubscription>,
 }
 
 /// A job type, as the JSON description of a pipeline in another language gives it. Its durations are in seconds.
 #[derive(Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the description")]
 struct DescribedType {
     name: String,
     destination: String,
@@ -76,14 +71,8 @@ struct DescribedType {
     max_age: Option<u64>,
     backoff_base: u64,
     backoff_cap: u64,
-    #[serde(default)]
     has_transaction: bool,
-    #[serde(default)]
     is_movable: bool,
-    #[serde(default)]
-    checks_kind: bool,
-    #[serde(default)]
-    reads_death: bool,
 }
 
 #[derive(Deserialize)]
@@ -159,10 +148,21 @@ pub async fn store_start_failure(
     }
 }
 
+/// Fails unless `description` is from a library that speaks this CLI's [`PROTOCOL`].
+pub fn check_version(description: &str) -> Result<(), Failed> {
+    let mismatch = match serde_json::from_str::<Versioned>(description)?.version {
+        PROTOCOL => return Ok(()),
+        ..PROTOCOL => "older",
+        _ => "newer",
+    };
+    Err(format!(
+        "the library is {mismatch} than the CLI: install the same version of tailcar and tailcar-cli"
+    )
+    .into())
+}
+
 fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pipeline, Failed> {
-    if serde_json::from_str::<Versioned>(description)?.version > VERSION {
-        return Err("the library is newer than the CLI: upgrade tailcar-cli".into());
-    }
+    check_version(description)?;
     let Description { job_types, schedules, event_queues, limits, for_workers, failure_jobs, subscriptions } =
         serde_json::from_str(description)?;
     let empty = Pipeline { event_queues, for_workers, ..Pipeline::new() };
@@ -203,12 +203,12 @@ fn with_type(
     described: DescribedType,
     processes: Option<&Arc<dyn Processes>>,
 ) -> Pipeline {
-    let DescribedType { has_transaction, is_movable, checks_kind, reads_death, .. } = described;
+    let DescribedType { has_transaction, is_movable, .. } = described;
     let Some(processes) = processes.cloned() else {
         pipeline.handlers.push((described.into(), no_handler()));
         return pipeline;
     };
-    let proxy = Proxy { job_type: described.into(), has_transaction, checks_kind, reads_death, processes };
+    let proxy = Proxy { job_type: described.into(), has_transaction, processes };
     if is_movable {
         pipeline.movable.push(Arc::new(proxy.clone()));
     }
@@ -255,21 +255,28 @@ mod tests {
     fn refusal(version: u32, destination: &str, schedule: &str, scheduled: &str) -> Option<String> {
         let description = json!({
             "version": version,
-            "job_types": [{ "name": "mail", "destination": destination, "max_attempts": 9, "backoff_base": 2, "backoff_cap": 60 }],
+            "job_types": [{
+                "name": "mail", "destination": destination, "max_attempts": 9, "backoff_base": 2, "backoff_cap": 60,
+                "has_transaction": false, "is_movable": false,
+            }],
             "schedules": [{ "schedule": schedule, "job_type": scheduled, "payload": {}, "place": "jobs.py:7" }],
-            "event_queues": [],
+            "event_queues": [], "limits": [], "for_workers": [], "failure_jobs": [], "subscriptions": [],
         });
         needs(&description.to_string()).err().map(|error| error.to_string())
     }
 
     #[test]
     fn description_that_cannot_run_is_refused_with_its_cause() {
-        assert_eq!(refusal(1, "mail", "0 3 * * *", "mail"), None);
+        assert_eq!(refusal(PROTOCOL, "mail", "0 3 * * *", "mail"), None);
         for (refusal, cause) in [
-            (refusal(VERSION + 1, "mail", "0 3 * * *", "mail"), "upgrade tailcar-cli"),
-            (refusal(1, "a.b", "0 3 * * *", "mail"), "is not a valid SQS queue name"),
-            (refusal(1, "mail", "0 25 * * *", "mail"), "jobs.py:7: invalid schedule"),
-            (refusal(1, "mail", "0 3 * * *", "fax"), "jobs.py:7: job type fax has a schedule but no handler"),
+            (refusal(PROTOCOL + 1, "mail", "0 3 * * *", "mail"), "the library is newer"),
+            (refusal(PROTOCOL - 1, "mail", "0 3 * * *", "mail"), "the library is older"),
+            (refusal(PROTOCOL, "a.b", "0 3 * * *", "mail"), "is not a valid SQS queue name"),
+            (refusal(PROTOCOL, "mail", "0 25 * * *", "mail"), "jobs.py:7: invalid schedule"),
+            (
+                refusal(PROTOCOL, "mail", "0 3 * * *", "fax"),
+                "jobs.py:7: job type fax has a schedule but no handler",
+            ),
         ] {
             assert!(refusal.as_ref().is_some_and(|text| text.contains(cause)), "{refusal:?}");
         }

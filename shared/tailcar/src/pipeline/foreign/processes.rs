@@ -63,9 +63,7 @@ pub struct Assignment {
     trace_header: Option<String>,
     /// Whether the worker expects a handler that writes in the transaction which completes its job. The child process compares
     /// this with its actual handler, because it may have been started after the worker, and may have imported different code.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    has_transaction: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    has_transaction: bool,
     death: Option<Death>,
 }
 
@@ -73,12 +71,6 @@ pub struct Assignment {
 pub(super) struct Proxy {
     pub job_type: JobType,
     pub has_transaction: bool,
-    /// Whether the Python library in the child processes accepts the field `has_transaction` of an `Assignment`. Its version
-    /// 0.1.2 fails on any field that it does not know.
-    pub checks_kind: bool,
-    /// Whether the Python library in the child processes accepts the field `death` of an `Assignment`, which tells a handler why
-    /// the job whose failure it handles has died. Versions before 0.1.4 do not.
-    pub reads_death: bool,
     pub processes: Arc<dyn Processes>,
 }
 
@@ -90,9 +82,7 @@ impl ExternalHandler for Proxy {
     }
 
     async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
-        let has_transaction = self.checks_kind.then_some(self.has_transaction);
-        let death = job.death().filter(|_| self.reads_death).cloned();
-        let assignment = Assignment { has_transaction, death, ..job.into() };
+        let assignment = Assignment::new(job, self.has_transaction);
         if !self.has_transaction {
             return self.processes.run(assignment).await;
         }
@@ -104,8 +94,8 @@ impl ExternalHandler for Proxy {
     }
 }
 
-impl From<&Job<IgnoredAny>> for Assignment {
-    fn from(job: &Job<IgnoredAny>) -> Self {
+impl Assignment {
+    fn new(job: &Job<IgnoredAny>, has_transaction: bool) -> Self {
         let claimed = job.claimed();
         let is_suspect = claimed.claim.needs_own_process();
         Self {
@@ -123,8 +113,8 @@ impl From<&Job<IgnoredAny>> for Assignment {
             deferrals: job.deferrals(),
             enqueued_at: (claimed.enqueued_at - chrono::DateTime::UNIX_EPOCH).as_seconds_f64(),
             trace_header: claimed.trace_header.clone(),
-            has_transaction: None,
-            death: None,
+            has_transaction,
+            death: job.death().cloned(),
         }
     }
 }
