@@ -152,7 +152,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
       How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
       tailcar smoke warns if the account's concurrency limit or the database's connection limit is too low for this.
     Type: Number
-    Default: 2
+    Default: 4
     MinValue: 2
     MaxValue: 1000
   Profile:
@@ -1477,4 +1477,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"documents-pipeline","code_uri":"pipeline","destinations":{"documents":{"max_receives":45}},"event_queues":["document-archive"],"artifacts":false}
-# Digest: ff01801ea1f264da
+# Digest: b39f222b0246ff83

@@ -135,7 +135,7 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
       How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
       tailcar smoke warns if the account's concurrency limit or the database's connection limit is too low for this.
     Type: Number
-    Default: 2
+    Default: 4
     MinValue: 2
     MaxValue: 1000
   Profile:
@@ -1477,4 +1477,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 4db3a8eca3752951
+# Digest: 2fe3ce02d68dbdac

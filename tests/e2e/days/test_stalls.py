@@ -140,7 +140,7 @@ def test_thread_that_ignores_its_types_timeout_has_used_up_its_invocation(server
         assert day.count("attempt_count = 1 and next_attempt_at > now() + '1 min'") == 2
 
 
-def test_new_template_has_the_concurrency_that_the_benchmark_uses_and_an_older_one_keeps_its_own(tmp_path):
+def test_new_template_has_the_concurrency_that_the_benchmark_uses(tmp_path):
     def default_after_init():
         paths = {"PATH": f"{VENV}/bin:{os.environ['PATH']}", "PYTHONPATH": f"{PROJECT}/python/src:{PROJECT}/tests/days"}
         assert "up to date" in tailcar("init", "jobs", "--stack=shop", cwd=tmp_path, **paths)
@@ -148,10 +148,6 @@ def test_new_template_has_the_concurrency_that_the_benchmark_uses_and_an_older_o
 
     template = tmp_path / "template.yaml"
     assert default_after_init() == default_after_init() == NEW_CONCURRENCY
-
-    description = template.read_text().splitlines()[-2].removeprefix("# Made from: ")
-    template.write_text(tailcar("init", "--print", re.sub(r'"concurrency":\d+,', "", description)))
-    assert default_after_init() == 2
 
 
 def said(day, *arguments):

@@ -106,8 +106,8 @@ impl DeadJobs {
                 }
                 Err(error) if !looks_like_cause(name) => return Err(error),
                 // No job has this name, so take it as a cause: the hash by which `tailcar dead` groups jobs with the same
-                // error. Do so after a failed search too, because a cause must also work where jobs cannot be searched: with an
-                // older deployed release, or without permission to read.
+                // error. Do so after a failed search too, because a cause must also work without permission
+                // to read.
                 _ => {
                     // A cause is a hash in hex, so warn if the name is not hexadecimal. `looks_like_cause` would be too strict
                     // here, since it rejects the rare hashes that are short.

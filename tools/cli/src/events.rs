@@ -69,7 +69,7 @@ impl Search {
     }
 }
 
-/// Returns the ids of the events that `name` stands for. A deployed release that cannot search by id has none.
+/// Returns the ids of the events that `name` stands for. A name that the API refuses as an id stands for none.
 pub async fn named(target: &Target, name: &str) -> Result<Vec<String>, Error> {
     let search = Search { id: Some(name.to_owned()), destination: None, contains: None, all: false };
     let response = target.get(&search.path(i64::MAX)).await?;
@@ -80,7 +80,7 @@ pub async fn named(target: &Target, name: &str) -> Result<Vec<String>, Error> {
     Ok(page.events.iter().filter_map(|event| Some(event["event_id"].as_str()?.to_owned())).collect())
 }
 
-/// Returns the event with this id. A deployed release that cannot show events has none.
+/// Returns the event with this id, if there is one.
 pub async fn find(target: &Target, id: &str) -> Result<Option<Value>, Error> {
     let response = target.get(&format!("/v1/pipeline/events/{id}")).await?;
     if response.status() == reqwest::StatusCode::NOT_FOUND {

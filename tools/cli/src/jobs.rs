@@ -97,7 +97,7 @@ impl Search {
     }
 
     /// Answers `--contains` with `--all` from every job, whatever its state and its payload's size. Returns `None` for any other
-    /// search, and if the deployed API is older than 0.1.5, which refuses the parameter `after`.
+    /// search.
     async fn search_every_job(&self, target: &Target) -> Result<Option<Value>, Error> {
         if !self.all || self.contains.is_none() || self.before.is_some() {
             return Ok(None);
@@ -107,11 +107,7 @@ impl Search {
         // The ordinary search comes first, since only that also matches the start of an id.
         all.add(&target.read(&path).await?);
         while let Some(after) = next {
-            let response = target.get(&format!("{path}&after={after}")).await?;
-            if response.status() == StatusCode::BAD_REQUEST {
-                return Ok(None);
-            }
-            let found: Value = serde_json::from_str(&checked(response).await?.text().await?)?;
+            let found = target.read(&format!("{path}&after={after}")).await?;
             all.add(&found);
             next = found["searched_up_to"].as_str().map(str::to_owned);
             if let Some(id) = &next {
@@ -241,9 +237,6 @@ pub async fn show(target: &Target, name: &str, format: Format) -> Result<(), Err
         return Ok(());
     }
     let text = checked(response).await?.text().await?;
-    // The API of an earlier release, which may still be deployed, wraps the response in a JSON string if it cannot parse the
-    // job's JSON itself. Unwrap that.
-    let text = serde_json::from_str::<String>(&text).unwrap_or(text);
     let seen = inspect::with_payload_as_text(&text)?;
     Ok(output::line(match format {
         Format::Tables => table::job(&seen, Destinations::read(target).await.paused_until(&seen["job"])),
@@ -270,29 +263,19 @@ pub fn only(name: &str, candidates: &[String]) -> Result<String, Error> {
 }
 
 pub async fn candidates(target: &Target, name: &str) -> Result<Vec<String>, Error> {
+    // `name` may have the form of an id and still be a key, as a SHA-256 hash is. Search for it only if the API says 404 for the
+    // id. After any other status, such as 403, take it as an id, so that a caller without permission to read can still act on the
+    // job.
+    let is_id = JobId::try_from(name.to_owned()).is_ok();
+    if is_id && target.get(&format!("/v1/pipeline/jobs/{name}")).await?.status() != StatusCode::NOT_FOUND {
+        return Ok(vec![name.to_owned()]);
+    }
     let search = Search { search: Some(name.to_owned()), ..Search::default() };
-    if JobId::try_from(name.to_owned()).is_err() {
-        let ids = named(name, &search.run(target).await?);
-        return if ids.is_empty() { events::named(target, name).await } else { Ok(ids) };
+    let mut ids = named(name, &search.run(target).await?);
+    if ids.is_empty() {
+        ids = events::named(target, name).await?;
     }
-    // `name` has the form of an id, but a job's key can have that form too, as a SHA-256 hash does. Search for it as a key only
-    // if the API says 404 for the id. After any other status, such as 403, take it as an id, so that a caller without
-    // permission to read can still act on the job.
-    if target.get(&format!("/v1/pipeline/jobs/{name}")).await?.status() == StatusCode::NOT_FOUND {
-        let response = target.get(&search.path()).await?;
-        // The API of Tailcar's first release, which may still be deployed, has no search and responds with 404.
-        if response.status() != StatusCode::NOT_FOUND {
-            let ids = named(name, &serde_json::from_str(&checked(response).await?.text().await?)?);
-            if !ids.is_empty() {
-                return Ok(ids);
-            }
-        }
-        let ids = events::named(target, name).await?;
-        if !ids.is_empty() {
-            return Ok(ids);
-        }
-    }
-    Ok(vec![name.to_owned()])
+    Ok(if is_id && ids.is_empty() { vec![name.to_owned()] } else { ids })
 }
 
 /// Returns the ids of those jobs in the search result `found` whose key is `name`, or whose id begins with

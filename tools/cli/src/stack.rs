@@ -47,8 +47,11 @@ impl Stack {
             }
             Err(error) => return Err(format!("cannot read stack {name}: {}", Chain(&error)).into()),
         };
-        let database = database(&outputs, &parameters);
-        eprintln!("{}", plain(&format!("Using the stack {name} in {region}, with {database}")));
+        let database = outputs.get("OutboxDatabase").map(|name| format!(", with the database {name}"));
+        eprintln!(
+            "{}",
+            plain(&format!("Using the stack {name} in {region}{}", database.unwrap_or_default()))
+        );
         let lambda = Client::new(&config, &endpoint(&config, "Lambda").await?)?;
         let function = |id: &str| -> Result<Function, Error> {
             match (outputs.get(&format!("{id}Url")), outputs.get(&format!("{id}FunctionName"))) {
@@ -170,22 +173,6 @@ pub async fn checked(response: Response) -> Result<Response, Error> {
         _ => "",
     };
     Err(format!("{status}: {detail}{hint}").into())
-}
-
-/// Describes the stack's database for a message, preferably from the output `OutboxDatabase`. A stack that was deployed with an
-/// earlier release lacks that output. Its parameters are used then, although they may not name the database.
-fn database(outputs: &Values, parameters: &Values) -> String {
-    let given = |name: &str| parameters.get(name).filter(|value| !value.is_empty());
-    if let Some(reported) = outputs.get("OutboxDatabase") {
-        return format!("the database {reported}");
-    }
-    match (given("DatabaseSecretArn"), given("DatabaseName"), given("DatabaseHost")) {
-        (None, ..) if parameters.contains_key("DatabaseUrl") => "the database in its DatabaseUrl".to_owned(),
-        (_, Some(name), Some(host)) => format!("the database {name} at {host}"),
-        (_, Some(name), None) => format!("the database {name}"),
-        (Some(_), None, _) => "the database in its secret".to_owned(),
-        (None, None, _) => "an unspecified database".to_owned(),
-    }
 }
 
 /// Returns the address at which a Lambda function's `url` can be reached. That is `url` itself on AWS. A local emulator of AWS

@@ -31,8 +31,6 @@ pub async fn print(target: &Target, format: Format, check: Option<Severity>) -> 
     Ok(match check {
         None => are_well,
         Some(Severity::Warning) => are_well && problems.next().is_none(),
-        // The API of the first release lists no problems.
-        Some(Severity::Error) if now["problems"].is_null() => are_well,
         Some(Severity::Error) => problems.all(|problem| problem["severity"] != "error"),
     })
 }

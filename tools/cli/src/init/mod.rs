@@ -37,9 +37,6 @@ use crate::{Error, output, samconfig};
 const FUNCTION_NAME_MAX: usize = 64;
 /// The name of the template that SAM uses by default.
 const TEMPLATE: &str = "template.yaml";
-/// The default `MaximumConcurrency` of a new template: what a new AWS account's ten concurrent executions leave beside the other
-/// functions. An existing template keeps its default, since its database may have no connections to spare.
-const CONCURRENCY: usize = 4;
 
 #[derive(Args)]
 pub struct Init {
@@ -75,7 +72,6 @@ impl Init {
         let (mut description, package) = self.describe(old.as_ref().map(TemplateFile::description))?;
         let shown = self.template.display();
         let refusal = |mistake| format!("{shown}: {mistake}; nothing was written");
-        description.concurrency = old.as_ref().map_or(Some(CONCURRENCY), |old| old.description().concurrency);
         if let Some(old) = &old {
             description.timeouts =
                 check::own_timeouts(old, description.needs.destinations.keys()).map_err(refusal)?;
@@ -172,7 +168,6 @@ impl Init {
             code_uri: path_from(&package.folder(), &self.template)?,
             python: None,
             timeouts: BTreeMap::new(),
-            concurrency: None,
             needs: package.needs()?,
         };
         Ok((description, Some(package)))

@@ -257,29 +257,16 @@ mod tests {
     #[test]
     fn rate_and_connections_follow_the_templates_concurrency_and_its_consumers() {
         let python = serde_json::json!({ "app": "shop.jobs:pipeline", "runtime": "python3.13" });
-        for (python, concurrency, figures) in [
-            (
-                None,
-                Some(4),
-                ["about 4 transactional", "and 40 other", "up to 32 database", "connections to 80."],
-            ),
-            (
-                None,
-                None,
-                ["about 2 transactional", "and 20 other", "up to 16 database", "connections to 80."],
-            ),
-            (
-                Some(python),
-                Some(4),
-                ["about 4 jobs", "finishes 40", "up to 8 database", "connections to 20."],
-            ),
+        for (python, figures) in [
+            (None, ["about 4 transactional", "and 40 other", "up to 32 database", "connections to 80."]),
+            (Some(python), ["about 4 jobs", "finishes 40", "up to 8 database", "connections to 20."]),
         ] {
             let (lambda, workers) = (
                 serde_json::json!({ "max_receives": 20 }),
                 serde_json::json!({ "max_receives": 20, "for_workers": true }),
             );
             let description = serde_json::json!({
-                "kind": "pipeline", "name": "shop", "code_uri": ".", "python": python, "concurrency": concurrency,
+                "kind": "pipeline", "name": "shop", "code_uri": ".", "python": python,
                 "destinations": { "fax": lambda, "mail": lambda, "video": workers },
             });
             let template = TemplateFile::new(&serde_json::from_value(description).unwrap()).unwrap();

@@ -42,7 +42,6 @@ impl Python {
         };
         Ok(Description {
             timeouts: BTreeMap::new(),
-            concurrency: None,
             kind: Kind::Pipeline,
             name,
             code_uri: super::path_from(&here, template)?,

@@ -39,9 +39,6 @@ pub(super) struct Description {
     /// The seconds of each `Timeout` that the user has given a destination's consumer. Its other times are derived from that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub timeouts: BTreeMap<String, i64>,
-    /// The default of the `MaximumConcurrency` parameter. Templates of releases up to 0.1.5 do not store it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub concurrency: Option<usize>,
     #[serde(flatten)]
     pub needs: Needs,
 }
@@ -81,7 +78,12 @@ impl Description {
 
     /// Returns how many invocations of each consumer run concurrently, unless a deploy says otherwise.
     pub fn concurrency(&self) -> usize {
-        self.concurrency.unwrap_or(if self.kind == Kind::Binaries { 5 } else { 2 })
+        match self.kind {
+            // This is what a new AWS account's ten concurrent executions leave beside the other functions.
+            Kind::Pipeline => 4,
+            Kind::Binaries => 5,
+            Kind::Market => 2,
+        }
     }
 
     /// Derives the times of each destination that has its own timeout, in the proportions of the default times. AWS recommends a

@@ -14,11 +14,6 @@ const BEGIN: &str = "# >>> ";
 const END: &str = "# <<<";
 const DESCRIPTION: &str = "# Made from: ";
 const DIGEST: &str = "# Digest: ";
-/// The name of the user-editable section for the relay's properties, which templates of earlier releases lack. When such a
-/// template is updated, the section gets `EARLIER_RELAY`. That is the memory size which the template had, so the update does
-/// not slow the relay down.
-const RELAY: &str = "properties of the relay";
-const EARLIER_RELAY: &str = "      MemorySize: 256 # it runs all the time, so memory is most of its cost";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TemplateFile {
@@ -93,9 +88,6 @@ impl TemplateFile {
     /// regions that this template no longer has, and whose settings would be lost.
     pub fn keep_regions_of(&mut self, old: &Self) -> Result<Vec<String>, Error> {
         let defaults = Self::new(&old.description)?.regions;
-        if !old.regions.contains_key(RELAY) {
-            self.regions.insert(RELAY.to_owned(), vec![EARLIER_RELAY.to_owned()]);
-        }
         let mut lost = Vec::new();
         for (name, lines) in old.regions.iter().filter(|(name, lines)| defaults.get(*name) != Some(lines)) {
             match self.regions.get_mut(name) {
@@ -166,22 +158,6 @@ mod tests {
         assert!(edited("# >>> outputs\n  # <<<", "# >>> outputs").unwrap_err().contains("outputs"));
         assert!(edited("# >>> outputs", "# >>> resources").unwrap_err().contains("resources"));
         assert_eq!(edited("\n", "\r\n").unwrap(), generated(&["mail"]).unwrap());
-    }
-
-    #[test]
-    fn relay_of_an_earlier_template_keeps_its_memory() {
-        let mut old = generated(&["mail"]).unwrap();
-        assert!(old.to_string().contains("MemorySize: 128"));
-        old.regions.remove(RELAY);
-
-        for _ in 0..2 {
-            let mut new = generated(&["mail"]).unwrap();
-            new.keep_regions_of(&old).unwrap();
-            assert!(
-                new.to_string().contains("MemorySize: 256") && !new.to_string().contains("MemorySize: 128")
-            );
-            old = new;
-        }
     }
 
     #[test]

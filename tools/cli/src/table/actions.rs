@@ -6,8 +6,7 @@ use tailcar::repair::operator::wire::{Entry, Report};
 use super::jobs::job_list;
 use super::layout::{cell, plain};
 
-/// Formats a preview: the first few jobs that the action would change, and its outcomes. The API of release 0.1.0 does not
-/// describe the jobs, so if that release is deployed, only the outcomes appear.
+/// Formats a preview: the first few jobs that the action would change, and its outcomes.
 pub fn preview(report: &Report) -> String {
     with_jobs(report.jobs.as_deref().unwrap_or_default(), report.done().len(), &outcomes(report))
 }

@@ -135,8 +135,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     });
     let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();
     let failures = failures(items(&seen["failures"]), &row["last_error"]);
-    // In `reason`, the API explains why a job is waiting. The field is missing for a finished job, and if the deployed release
-    // is older than 0.1.4.
+    // In `reason`, the API explains why a job is waiting. The field is missing for a finished job.
     let reason = seen["reason"].is_object().then(|| problem(&seen["reason"]));
     [Some(record(&job, &fields, width())), reason, Some(failures)]
         .into_iter()

@@ -18,11 +18,7 @@ pub fn status(now: &Value) -> String {
         columns.insert(4, "lease_ended");
     }
     let mut parts: Vec<_> = items(&now["problems"]).iter().map(problem).collect();
-    if now["problems"].is_null() {
-        // The API of an earlier release reports no list of problems. Show each destination's field `trouble` instead, which
-        // says why nothing is sent to its queue.
-        columns.push("trouble");
-    } else if parts.is_empty() {
+    if parts.is_empty() {
         let has_retries = items(&now["destinations"]).iter().any(|each| each["retrying"].as_u64() > Some(0));
         parts.push(if has_retries { format!("Healthy\n  {RETRIES}") } else { "Healthy".to_owned() });
     }
@@ -98,7 +94,7 @@ pub fn workers(found: &Value) -> String {
             worker["health"].take();
         }
     }
-    let none = "No workers. Lambda functions and workers older than 0.1.3 are not listed.";
+    let none = "No workers. Lambda functions are not listed.";
     let workers = table(&listed, &columns, none);
     if found["more"] == true {
         format!("{workers}\nOlder stopped or silent workers are not shown.")

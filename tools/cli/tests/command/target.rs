@@ -256,20 +256,11 @@ async fn flag_that_names_no_stack_reaches_none() {
 }
 
 #[tokio::test]
-async fn stack_of_any_release_is_named_with_what_is_known_of_its_database() {
-    let (secret, name) = (("DatabaseSecretArn", "arn"), ("DatabaseName", "shop"));
-    for (outputs, parameters, database) in [
-        (&[("OutboxDatabase", "other at db:5432")][..], &[secret, name][..], "the database other at db:5432"),
-        (&[("OutboxDatabase", "a &amp; b")], &[], "the database a & b"),
-        (&[], &[secret, name, ("DatabaseHost", "db")], "the database shop at db"),
-        (&[], &[secret, name, ("DatabaseHost", ""), ("DatabaseUrl", "****")], "the database shop"),
-        (&[], &[secret, ("DatabaseName", "")], "the database in its secret"),
-        (&[], &[name, ("DatabaseUrl", "****")], "the database in its DatabaseUrl"),
-        (&[], &[], "an unspecified database"),
-    ] {
-        let stack = Stack::with(outputs, parameters).await;
+async fn stack_is_named_with_the_database_that_it_reports() {
+    for (reported, database) in [("other at db:5432", "other at db:5432"), ("a &amp; b", "a & b")] {
+        let stack = Stack::with(&[("OutboxDatabase", reported)], &[("DatabaseName", "shop")]).await;
         for arguments in [CANCEL, "resume mail --why over", "status", "smoke"] {
-            let named = format!("Using the stack tailcar in eu-west-1, with {database}\n");
+            let named = format!("Using the stack tailcar in eu-west-1, with the database {database}\n");
             assert_says(stack.run("", arguments).await, 0, &named);
         }
     }
