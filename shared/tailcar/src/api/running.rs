@@ -43,8 +43,7 @@ impl Claimed {
         Ok(claimed.fetch_all(db).fault_point("pipeline::running").await?)
     }
 
-    /// Returns for how long the job has run. It is `None` if the lease has ended, or if an old release of Tailcar has claimed the
-    /// job and recorded no start time.
+    /// Returns for how long the job has run. It is `None` if the lease has ended, or if the claim's token has no start time.
     pub fn run_seconds(&self, now: DateTime<Utc>) -> Option<u64> {
         (now - self.started_at.filter(|_| self.lease_until > now)?).num_seconds().try_into().ok()
     }

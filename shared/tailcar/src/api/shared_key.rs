@@ -11,7 +11,7 @@ use axum::response::Response;
 use super::Caller;
 
 /// The query string that a console adds to its POST requests if a team shares it. The audit log then has "(shared key)" after the
-/// caller's name. A server with an earlier release of Tailcar ignores the query.
+/// caller's name.
 pub const SHARED_KEY_QUERY: &str = "via=shared-key";
 
 pub(crate) async fn mark_caller(mut request: Request, next: Next) -> Response {

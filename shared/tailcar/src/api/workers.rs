@@ -18,8 +18,7 @@ pub const GONE_MAX: i64 = 50;
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Workers {
-    /// The live workers come first, followed by the stopped or silent workers that were seen most recently. Workers
-    /// before 0.1.3 are not listed.
+    /// The live workers come first, followed by the stopped or silent workers that were seen most recently.
     pub workers: Vec<Worker>,
     /// More workers have stopped or fallen silent than are listed.
     pub more: bool,
@@ -31,7 +30,7 @@ pub struct Worker {
     pub host: String,
     pub pid: i64,
     pub state: WorkerState,
-    /// What the worker's health check said when the worker was last seen. Null for a worker before 0.1.4.
+    /// What the worker's health check said when the worker was last seen.
     pub health: Option<String>,
     /// The version of Tailcar that the worker runs.
     pub version: String,
@@ -86,8 +85,7 @@ impl WorkerState {
         }
     }
 
-    /// Returns the state of a worker that still writes its heartbeat. A worker of a release before 0.1.4 reports no state, and
-    /// counts as running.
+    /// Returns the state of a worker that still writes its heartbeat.
     fn of_live(reported: Option<&str>) -> Self {
         let states = [Self::Starting, Self::Stopping, Self::InTrouble];
         states.into_iter().find(|state| Some(state.as_str()) == reported).unwrap_or(Self::Running)

@@ -106,8 +106,7 @@ pub(crate) async fn unrunnable(
 /// Returns the destinations whose consumers have failed to start.
 ///
 /// A consumer that cannot start writes a row to `tailcar_start_failure`. That is reported only while a job that was due at the
-/// time is still unfinished. The row alone proves nothing: Lambda instances that had started earlier may have done the work, and
-/// the consumers of earlier releases do not delete the row after a successful start.
+/// time is still unfinished. The row alone proves nothing: Lambda instances that had started earlier may have done the work.
 pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> {
     let starts = sqlx::query_as!(
         FailedStart,

@@ -21,7 +21,7 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let body = html! {
         h1 { "Workers" }
         @if running.is_empty() {
-            p.empty { "No workers are running. Lambda functions, and workers older than 0.1.3, are not listed here." }
+            p.empty { "No workers are running. Lambda functions are not listed here." }
         } @else { (table(&running, now)) }
         @if !gone.is_empty() { h2 { "Gone in the last week" } (table(&gone, now)) }
         @if more { p.quiet { "Showing the " (GONE_MAX) " most recently seen, plus the last worker of each destination." } }

@@ -95,10 +95,7 @@ impl CloudFormationRequest {
         } else if self.request_type == "Create" {
             Change::Create
         } else if old["Database"] != new["Database"] {
-            // Releases that record their stack's id in the database also have the property `ShareOutbox` in their template, so
-            // its absence reveals an older release.
-            let keeps_record = [old, new].iter().all(|properties| properties.get("ShareOutbox").is_some());
-            if keeps_record { Change::Database } else { Change::DatabaseAndRelease }
+            Change::Database
         } else if old["ShareOutbox"] == "true" {
             Change::StopSharing
         } else {

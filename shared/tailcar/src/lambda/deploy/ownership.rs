@@ -28,8 +28,6 @@ const TIME_TO_MIGRATE: Duration = Duration::from_secs(30);
 const CONFLICTS_MAX: usize = 10;
 const CONTENDED: &str =
     "failed to record this stack in the outbox: deploy again when no other deploy is using this database";
-/// Stands in for the id of a stack that uses the database, but whose release was too old to record its id there.
-const UNRECORDED: &str = "a stack of an earlier release";
 
 /// What a deploy does to its CloudFormation stack. This decides whether the deploy has to check that no other stack uses the same
 /// database.
@@ -39,8 +37,6 @@ pub enum Change {
     /// An update of the stack's database parameters, or the rollback of such an update. The new parameters may still lead to the
     /// same database.
     Database,
-    /// Like `Database`, but together with an upgrade from a release that did not yet record its stack's id in the database.
-    DatabaseAndRelease,
     /// Any deploy with `ShareOutbox: true`, the template's setting that lets several stacks use one outbox on purpose.
     Share,
     /// The update that turns `ShareOutbox` off, and so says that the other stacks are gone.
@@ -74,16 +70,10 @@ impl<'a> Stack<'a> {
         let mut record = stacks::read(db).await?;
         let is_recorded = record.stacks.iter().any(|id| id == self.id);
         let mut new = match self.change {
-            Change::Share if record.stacks.is_empty() && !until_silent(record.since_relay).is_zero() => {
-                vec![UNRECORDED.to_owned()]
-            }
             Change::Share | Change::Other => record.stacks.clone(),
-            Change::Database | Change::DatabaseAndRelease if is_recorded => record.stacks.clone(),
-            // This stack's earlier release did not record its id. So any activity in the database may come from this very stack,
-            // and is no reason to refuse it.
-            Change::DatabaseAndRelease if record.stacks.is_empty() => Vec::new(),
+            Change::Database if is_recorded => record.stacks.clone(),
             Change::StopSharing => Vec::new(),
-            Change::Create | Change::Database | Change::DatabaseAndRelease => {
+            Change::Create | Change::Database => {
                 if !self.has_name_of_all(&record.stacks) {
                     record = wait_for_silence(db, record, time_left).await?;
                 }
@@ -164,7 +154,7 @@ fn refusal(record: &Record, finding: &str) -> Error {
     // Name only the newest three stacks, since the reason is cut short for CloudFormation and the advice at its end must still
     // fit.
     let names: Vec<String> = record.stacks.iter().rev().take(3).map(|id| describe(id)).collect();
-    let other = if names.is_empty() { UNRECORDED.to_owned() } else { names.join(" or ") };
+    let other = if names.is_empty() { "another stack".to_owned() } else { names.join(" or ") };
     let reason = format!(
         "{other} {finding}. Two stacks would take each other's jobs: use a different DatabaseName for this one, or delete \
          the other first. To move from one to the other without downtime, set `ShareOutbox: true` in the template"

@@ -38,8 +38,7 @@ pub(super) struct Duplicate {
     state: Option<String>,
 }
 
-/// A [`Report`] with notes, which are sentences for the operator. Releases before 0.1.4 send no notes, and ignore any that they
-/// receive.
+/// A [`Report`] with notes, which are sentences for the operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ReportWithNotes {

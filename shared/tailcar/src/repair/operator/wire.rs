@@ -1,7 +1,5 @@
 //! The JSON types of an operator's requests and reports. The command, the console and the `OpenAPI` description share these
 //! types.
-//!
-//! A field that is `None` is not serialized, since a deployment of an earlier release refuses a field that it does not know.
 
 use std::collections::BTreeMap;
 

@@ -152,7 +152,7 @@ async fn second_stack_is_refused_before_any_migration(db: PgPool) {
     let refused = response_to("Create", &migration, a_minute()).await;
     let upgraded = response_to("Update", &migration, a_minute()).await;
 
-    assert!(refused["Reason"].as_str().unwrap().contains("a stack of an earlier release"), "{refused}");
+    assert!(refused["Reason"].as_str().unwrap().contains("another stack"), "{refused}");
     assert!(upgraded["Data"]["Applied"].to_string().starts_with("\"0043 "), "{upgraded}");
 }
 
@@ -161,9 +161,7 @@ fn kind_of_update_follows_from_the_old_and_new_properties() {
     let of = |name, shares| json!({ "Database": ["secret", "", name], "ShareOutbox": shares });
     let released = json!({ "Database": ["secret", "", "a"] });
     for (old, new, change) in [
-        (released.clone(), of("a", "false"), Change::Other),
-        (released.clone(), of("b", "false"), Change::DatabaseAndRelease),
-        (of("b", "false"), released, Change::DatabaseAndRelease),
+        (released, of("a", "false"), Change::Other),
         (of("a", "true"), of("b", "false"), Change::Database),
         (of("a", "false"), of("b", "true"), Change::Share),
         (of("a", "true"), of("a", "false"), Change::StopSharing),

@@ -77,7 +77,6 @@ async fn new_or_moved_stack_is_refused_with_the_name_of_the_one_that_runs(db: Pg
     for (id, change) in [
         (STAGING, Change::Create),
         (STAGING, Change::Database),
-        (STAGING, Change::DatabaseAndRelease),
         (&PRODUCTION_AGAIN.replace("111", "222"), Change::Create),
         (&PRODUCTION_AGAIN.replace("eu-", "us-"), Change::Create),
     ] {
@@ -128,15 +127,12 @@ async fn updates_a_repeated_request_and_a_successor_of_the_same_name_do_not_wait
 }
 
 #[testkit::test(Shared)]
-async fn stack_of_an_earlier_release_is_protected_and_can_upgrade_with_a_new_secret(db: PgPool) {
+async fn stack_that_has_not_recorded_its_id_is_protected(db: PgPool) {
     execute(&db, "alter view tailcar_outbox.tailcar_runner rename stacks to not_yet").await;
     for change in [Change::Create, Change::Database] {
         let error = beside_relay(&db, deploy(&db, STAGING, change)).await.unwrap_err();
-        assert!(error.contains("a stack of an earlier release already runs"), "{error}");
+        assert!(error.contains("another stack already runs"), "{error}");
     }
-
-    let upgrade = Stack { id: PRODUCTION, change: Change::DatabaseAndRelease }.admit(&db, as_on_aws());
-    assert_eq!(beside_relay(&db, upgrade).await.unwrap().new, [PRODUCTION]);
 }
 
 #[testkit::test(Shared)]
@@ -152,15 +148,6 @@ async fn stacks_that_share_can_both_update_until_one_says_that_it_is_alone(db: P
 
     deploy(&db, STAGING, Change::StopSharing).await.unwrap();
     assert_eq!(recorded(&db).await, [STAGING]);
-}
-
-#[testkit::test(Shared)]
-async fn successor_of_a_stack_that_shared_with_an_earlier_release_is_refused(db: PgPool) {
-    beside_relay(&db, deploy(&db, PRODUCTION, Change::Share)).await.unwrap();
-
-    let error = beside_relay(&db, deploy(&db, PRODUCTION_AGAIN, Change::Create)).await.unwrap_err();
-
-    assert!(error.contains(UNRECORDED), "{error}");
 }
 
 #[testkit::test(Shared)]

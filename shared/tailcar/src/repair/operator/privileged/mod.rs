@@ -1,8 +1,7 @@
 //! Deleting and copying jobs: the actions that need a [`Permission`], since they erase data or run work with a new payload.
 //!
 //! Each action has two steps: a preview, which changes no job, and its confirmation. A step is one call of an SQL function, which
-//! also writes the audit log. These actions have their own request and report types, because adding variants or fields to the
-//! released types in [`wire`](super::wire) would be a breaking change.
+//! also writes the audit log.
 
 mod notes;
 mod permission;

@@ -64,7 +64,7 @@ async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db
     service.until_called(1).await;
     assert_healthy(&db).await;
 
-    // A worker of 0.1.2 writes no row.
+    // Like a Lambda function, the successor now has no row.
     let no_row = "create function no_row() returns trigger language plpgsql as 'begin return null; end';
                   create trigger no_row before insert on tailcar_worker for each row execute function no_row();
                   delete from tailcar_worker where not has_stopped";
