@@ -18,7 +18,7 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clap::Args;
-use tailcar::api::{SHARED_KEY_QUERY, read_only};
+use tailcar::api::{READ_ONLY_HEADER, SHARED_KEY_QUERY, read_only};
 use tokio::net::TcpListener;
 
 use self::key::Key;
@@ -117,7 +117,12 @@ async fn forward(State(proxy): State<Arc<Proxy>>, request: Request) -> Response 
     let is_json = text(request.headers(), "content-type").is_some_and(|name| name.starts_with(JSON));
     let answer = match method {
         Method::GET | Method::HEAD => {
-            proxy.target.get(uri.path_and_query().map_or("/", |path| path.as_str())).await
+            let read_only =
+                request.headers().contains_key(READ_ONLY_HEADER).then_some((READ_ONLY_HEADER, "true"));
+            proxy
+                .target
+                .get_with(uri.path_and_query().map_or("/", |path| path.as_str()), read_only.as_slice())
+                .await
         }
         // This extractor limits the body to the same size as the routes behind this proxy do.
         Method::POST => match String::from_request(request, &()).await {

@@ -106,7 +106,7 @@ async fn wait_for(stack: &Stack, job_ids: &Value) -> Result<Vec<Value>, Error> {
 }
 
 async fn problems(stack: &Stack) -> Result<Vec<Value>, Error> {
-    let text = checked(stack.get("/v1/pipeline").await?).await?.text().await?;
+    let text = checked(stack.get("/v1/pipeline", &[]).await?).await?.text().await?;
     Ok(serde_json::from_value(serde_json::from_str::<Value>(&text)?["problems"].take())?)
 }
 

@@ -99,14 +99,14 @@ impl Stack {
         Ok(serde_json::from_str(&response.text().await?)?)
     }
 
-    pub async fn get(&self, path: &str) -> Result<Response, Error> {
+    pub async fn get(&self, path: &str, headers: &[(&str, &str)]) -> Result<Response, Error> {
         // Forms encode a space as `+`. A function URL passes that on as a literal space, which crashes the function's HTTP
         // library.
         let path = &match path.split_once('?') {
             Some((path, query)) => format!("{path}?{}", query.replace('+', "%20")),
             None => path.to_owned(),
         };
-        let request = Request { service: "lambda", path, headers: &[], body: "" };
+        let request = Request { service: "lambda", path, headers, body: "" };
         self.reads.send(Method::GET, request, None).await
     }
 

@@ -117,9 +117,18 @@ impl Target {
     }
 
     pub async fn get(&self, path: &str) -> Result<Response, Error> {
+        self.get_with(path, &[]).await
+    }
+
+    pub async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> Result<Response, Error> {
         match self {
-            Self::Stack(stack) => stack.get(path).await,
-            Self::Database(routes) => call(routes, Request::get(path).body(String::new())?).await,
+            Self::Stack(stack) => stack.get(path, headers).await,
+            Self::Database(routes) => {
+                let request = headers
+                    .iter()
+                    .fold(Request::get(path), |request, &(name, value)| request.header(name, value));
+                call(routes, request.body(String::new())?).await
+            }
         }
     }
 

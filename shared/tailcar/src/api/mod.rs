@@ -75,7 +75,10 @@ pub use self::pages::live;
 pub use self::problem::Problem;
 // Exported for the command `tailcar`.
 #[doc(hidden)]
-pub use self::{read_only::read_only, shared_key::SHARED_KEY_QUERY};
+pub use self::{
+    read_only::{READ_ONLY_HEADER, read_only},
+    shared_key::SHARED_KEY_QUERY,
+};
 use crate::database::bounded_pool::BoundedPool;
 #[cfg(feature = "api")]
 pub use crate::lambda::api::{operator, serve, serve_with};

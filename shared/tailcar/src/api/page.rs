@@ -14,6 +14,8 @@ use base64::prelude::BASE64_STANDARD;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use sha2::{Digest, Sha256};
 
+use super::READ_ONLY_HEADER;
+
 const STYLE: &str = include_str!("style.css");
 
 /// The content security policy. It allows Tailcar's style sheet and script files, and nothing from elsewhere.
@@ -50,6 +52,7 @@ struct Location {
     /// Whether the request posts a form. Forms post to `/pipeline/actions`, which is also the path of the audit log, and the
     /// navigation must not highlight "Audit log" on the page that responds to a form.
     is_post: bool,
+    is_read_only: bool,
 }
 
 tokio::task_local! {
@@ -63,7 +66,8 @@ pub fn link_home(title: &'static str) {
 
 /// Renders a whole page. Its header has the navigation, and the name of the AWS stack or the database.
 pub fn page(title: &str, body: &Markup) -> Markup {
-    let Location { stack, path, is_post, .. } = LOCATION.try_with(Location::clone).unwrap_or_default();
+    let Location { stack, path, is_post, is_read_only, .. } =
+        LOCATION.try_with(Location::clone).unwrap_or_default();
     let sections = HOME_TITLE.get().map(|title| (*title, "/")).into_iter().chain(SECTIONS);
     let current = sections.clone().rfind(|(_, start)| !is_post && path.starts_with(start));
     let framed = html! {
@@ -71,6 +75,7 @@ pub fn page(title: &str, body: &Markup) -> Markup {
             div {
                 a.sr-only href="#main" { "Skip to content" }
                 a.brand href=(address(if HOME_TITLE.get().is_some() { "/" } else { "/pipeline" })) { "Tailcar" @if !stack.is_empty() { " / " strong { (stack) } } }
+                @if is_read_only { span.badge { "read-only" } }
                 nav aria-label="Sections" {
                     @for section in sections {
                         a href=(address(section.1)) aria-current=[(Some(section) == current).then_some("true")] { (section.0) }
@@ -92,6 +97,15 @@ pub fn page(title: &str, body: &Markup) -> Markup {
 /// The address of the page at `path`, wherever the pages are mounted.
 pub(super) fn address(path: &str) -> String {
     LOCATION.try_with(|location| location.prefix.clone()).unwrap_or_default() + path
+}
+
+/// Returns `markup`, which offers an action or describes one, or nothing in a read-only console.
+pub(super) fn unless_read_only(markup: Markup) -> Markup {
+    if LOCATION.try_with(|location| location.is_read_only).unwrap_or(false) {
+        Markup::default()
+    } else {
+        markup
+    }
 }
 
 /// A page without the navigation, which can therefore be saved as a file.
@@ -138,9 +152,10 @@ pub(super) fn keyed_table<const N: usize>(
 pub(super) async fn locate(State(stack): State<String>, request: Request, next: Next) -> Response {
     let path = request.uri().path().to_owned();
     let is_post = request.method() == Method::POST;
+    let is_read_only = request.headers().contains_key(READ_ONLY_HEADER);
     let whole = request.extensions().get::<NestedPath>().and(request.extensions().get::<OriginalUri>());
     let prefix = whole.and_then(|whole| whole.path().strip_suffix(&path)).unwrap_or_default().to_owned();
-    LOCATION.scope(Location { stack, prefix, path, is_post }, next.run(request)).await
+    LOCATION.scope(Location { stack, prefix, path, is_post, is_read_only }, next.run(request)).await
 }
 
 /// Adds the headers that keep foreign scripts out.

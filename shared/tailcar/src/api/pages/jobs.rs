@@ -12,7 +12,7 @@ use crate::api::events::Event;
 use crate::api::filter::{Filter, LIMIT_MAX, is_finished};
 use crate::api::format::{at_least, label, number, plural};
 use crate::api::jobs::JobList;
-use crate::api::page::address;
+use crate::api::page::{address, unless_read_only};
 use crate::api::scan::SCAN_MAX;
 use crate::api::state::{BY_URGENCY, Counts, is_history};
 use crate::api::{Problem, pipeline};
@@ -92,7 +92,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
 /// sends the id of each listed job instead.
 fn actions(filter: &Filter, list: &JobList) -> Markup {
     if filter.state.is_none() && filter.group.is_some() && !list.jobs.is_empty() {
-        return html! { small.acting { "Choose a state to act on its jobs." } };
+        return unless_read_only(html! { small { "Choose a state to act on its jobs." } });
     }
     let Some(state) = filter.state.filter(|state| !is_history(*state) && !list.jobs.is_empty()) else {
         return html! {};
@@ -109,7 +109,7 @@ fn actions(filter: &Filter, list: &JobList) -> Markup {
         let given = names.into_iter().filter_map(|(field, name)| Some((field, name.as_deref()?)));
         ("All matching jobs:", given.chain([("state", state.as_str())]).collect())
     };
-    html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } }
+    unless_read_only(html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } })
 }
 
 /// Renders the button that deletes the listed jobs which have finished. With it, an operator can search for a person's data and
@@ -122,11 +122,11 @@ fn deletion(list: &JobList) -> Markup {
     } else {
         "The listed jobs that have finished:"
     };
-    html! {
+    unless_read_only(html! {
         @if !fields.is_empty() {
             div.row { small { (scope) } (action_buttons(&["delete"], &fields)) }
         }
-    }
+    })
 }
 
 fn nothing_found(filter: &Filter, list: &JobList) -> Markup {

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 
 use crate::api::format::{duration, label};
 use crate::api::jobs::ListedJob;
-use crate::api::page::{address, keyed_table, page};
+use crate::api::page::{address, keyed_table, page, unless_read_only};
 use crate::api::verdict::{Finding, Severity};
 use crate::job::JobState;
 use crate::monitor::survey::{Phase, Selection};
@@ -121,12 +121,12 @@ pub fn actions_for(state: JobState) -> &'static [&'static str] {
 
 /// Renders a button for each of `actions`. A click shows a preview of that action on the jobs which the hidden `fields` select.
 pub fn action_buttons(actions: &[&str], fields: &[(&str, &str)]) -> Markup {
-    html! {
+    unless_read_only(html! {
         form.row method="post" action=(address("/pipeline/actions")) {
             @for (name, value) in fields { input type="hidden" name=(name) value=(value); }
             @for action in actions { button name="action" value=(action) { (label(action)) "…" } }
         }
-    }
+    })
 }
 
 /// Renders the form in which an operator confirms `action` and gives a reason for the audit log.
