@@ -15,6 +15,7 @@ mod release_profile;
 mod render;
 mod requirements;
 mod template_file;
+mod text;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -119,7 +120,7 @@ impl Init {
     }
 
     fn read_old(&self) -> Result<Option<TemplateFile>, Error> {
-        let text = match fs::read_to_string(&self.template) {
+        let text = match text::read(&self.template) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             text => text.map_err(|error| format!("cannot read {}: {error}", self.template.display()))?,
         };

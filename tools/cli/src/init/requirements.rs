@@ -1,7 +1,6 @@
 //! Looks for mistakes in `requirements.txt` with which a deploy would succeed, but no consumer could start or
 //! even report its error.
 
-use std::fs;
 use std::path::Path;
 
 const NO_LIBRARY: &str =
@@ -14,7 +13,7 @@ const COMMAND: &str = "lists tailcar-cli, which consumers do not need";
 /// Prints a warning for each mistake in `requirements.txt`. They are not errors, since a package that seems to be missing may
 /// be installed as a dependency of another.
 pub(super) fn warn() {
-    let mistakes = match fs::read_to_string("requirements.txt") {
+    let mistakes = match super::text::read("requirements.txt") {
         Ok(text) => mistakes(&text),
         Err(error) => {
             vec![format!("must list tailcar's wheel, a driver and your handlers' packages: {error}")]
@@ -26,7 +25,7 @@ pub(super) fn warn() {
 }
 
 fn mistakes(text: &str) -> Vec<String> {
-    let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split('#').next());
+    let lines = text.lines().filter_map(|line| line.split('#').next());
     let lines: Vec<_> = lines.map(str::trim).collect();
     let has = |test: fn(&str) -> bool| lines.iter().any(|line| test(&line.to_lowercase()));
     // An option such as `-r` can name a further list or the user's own index, so a package that is absent
@@ -85,7 +84,7 @@ mod tests {
                 "tailcar @ file:///w/tailcar-1-py3-none-any.whl#sha256=0\r\nPsycopg2-binary==2.9 # ours\r\n",
                 &[][..],
             ),
-            ("\u{feff}-r base.txt\n", &[]),
+            ("-r base.txt\n", &[]),
             ("--find-links vendor\ntailcar\n", &[]),
             ("./vendor/tailcar\npsycopg==3.2\npsycopg_binary==3.2\n", &[]),
             ("./vendor/tailcar\npsycopg[c] # not binary\n", &[NO_LIBPQ]),

@@ -35,7 +35,7 @@ impl TemplateFile {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut generated, mut regions) = (Vec::new(), BTreeMap::new());
         let (mut description, mut digest) = (None, String::new());
-        let mut lines = text.trim_start_matches('\u{feff}').trim_end().lines().peekable();
+        let mut lines = text.trim_end().lines().peekable();
         while let Some(line) = lines.next() {
             if let Some(json) = line.strip_prefix(DESCRIPTION) {
                 description = Some(

@@ -4,6 +4,7 @@
 //! sqlx's own parser is not used, because it logs the parameters that it does not know, and because with `sslmode=require` it
 //! would not verify the server's certificate.
 
+use percent_encoding::percent_decode_str;
 use url::Url;
 
 use super::secret::Secret;
@@ -62,14 +63,9 @@ fn parts(url: &Url) -> Option<Secret> {
 /// Decodes percent-encoded text. Like libpq, and unlike the decoders for the web, it refuses `%00` and a `%` without two hex
 /// digits.
 fn decode(text: &str) -> Option<String> {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next()?.as_bytes().to_vec();
-    for piece in pieces {
-        let (digits, rest) = piece.split_at_checked(2)?;
-        bytes.extend(hex::decode(digits).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    let is_every_percent_decoded = decoded.len() + 2 * text.matches('%').count() == text.len();
+    (is_every_percent_decoded && !decoded.contains('\0')).then(|| decoded.into_owned())
 }
 
 #[cfg(test)]
