@@ -1,14 +1,24 @@
 //! Stores why a consumer cannot start, in a table where the console and the monitor find it.
 
-use sqlx::PgExecutor;
+use sqlx::{PgExecutor, PgPool};
 
 use crate::Error;
+use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
 use crate::job::values::error_text;
 
 /// Returns the name under which the error of a received queue is recorded. No destination has a colon in its name.
 pub(crate) fn of_queue(queue: &str) -> String {
     format!("queue:{queue}")
+}
+
+/// Stores `error`, or removes the stored one if the start has succeeded.
+pub(crate) async fn store(db: &PgPool, destination: &str, error: Option<&str>) -> Result<(), Error> {
+    let statement = async |db: &mut sqlx::PgConnection| match error {
+        Some(error) => record(db, destination, error).await,
+        None => clear(db, destination).await,
+    };
+    BoundedPool::whole(db).run(statement).await
 }
 
 pub(crate) async fn record(db: impl PgExecutor<'_>, destination: &str, error: &str) -> Result<(), Error> {
@@ -29,7 +39,7 @@ pub(crate) async fn record(db: impl PgExecutor<'_>, destination: &str, error: &s
 }
 
 /// Removes the stored error once the consumer has started.
-pub(crate) async fn clear(db: impl PgExecutor<'_>, destination: &str) -> Result<(), Error> {
+async fn clear(db: impl PgExecutor<'_>, destination: &str) -> Result<(), Error> {
     sqlx::query!(
         r#"
         -- start_failure::clear

@@ -128,7 +128,7 @@ pub async fn consume<H: Dispatch, Q: Queue>(
         }
         // The consumer has started, so remove the record of any earlier failed start. If that fails, the next invocation tries
         // again.
-        let clear = || start_failure::clear(postgres.pool(), engine.handler().destination());
+        let clear = || start_failure::store(postgres.pool(), engine.handler().destination(), None);
         let _ = started.get_or_try_init(clear).await;
         let request = format!("Lambda request {}", event.context.request_id);
         RAN_ON.scope(request, engine.consume_in_stack(event.payload, time_left)).await.map_err(failed)

@@ -23,7 +23,7 @@ use super::status::{Phase, Status};
 use super::transactions::Permits;
 use crate::consumer::{ConsumerSettings, Limits, start_failure};
 use crate::database::bounded_pool::BoundedPool;
-use crate::database::pool::{Pools, close_idle};
+use crate::database::pool::{Pools, acquire, close_idle};
 use crate::database::{migrate, roles, runner};
 use crate::fault::FaultPoint;
 use crate::handler::Start;
@@ -92,10 +92,8 @@ pub(super) async fn start(
         let router = pipeline.router(name, &start).await;
         // If the handlers could not be built, the error is stored, so that the console can list it as a problem. A failure to
         // store it is ignored, so that the caller gets the original error.
-        let _ = match &router {
-            Ok(_) => start_failure::clear(db, name).await,
-            Err(error) => start_failure::record(db, name, &Chain(&**error).to_string()).await,
-        };
+        let error = router.as_ref().err().map(|error| Chain(&**error).to_string());
+        let _ = start_failure::store(db, name, error.as_deref()).await;
         routed.push(router?);
     }
     let writers = routed.iter().filter(|router| router.has_transactions());
@@ -118,8 +116,8 @@ pub(super) async fn start(
     let sending: sending::Sending = Box::pin(async {});
     if !options.is_beside_stack() {
         let lanes: Vec<_> = names.iter().copied().map(str::to_owned).chain(event_queues.clone()).collect();
-        with_retries(db, status, async || runner::mark_deployed(db).await).await?;
-        with_retries(db, status, async || lease::declare(db, &lanes).await).await?;
+        with_retries(db, status, async || runner::mark_deployed(&mut *acquire(db).await?).await).await?;
+        with_retries(db, status, async || lease::declare(&mut *acquire(db).await?, &lanes).await).await?;
     }
     let (is_sending, has_sent) = oneshot::channel();
     let started = Started {
@@ -187,6 +185,7 @@ async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Re
 
 async fn ask_server(db: &PgPool) -> Result<Server, Error> {
     const INVALID_VALUE: &str = "22023";
+    let db = &mut *acquire(db).await?;
     let server = sqlx::query!(
         r#"
         -- start::ask_server
@@ -194,7 +193,7 @@ async fn ask_server(db: &PgPool) -> Result<Server, Error> {
                pg_postmaster_start_time() as "started_at!"
         "#
     );
-    let server = server.fetch_one(db).fault_point("start::ask_server").await?;
+    let server = server.fetch_one(&mut *db).fault_point("start::ask_server").await?;
     let check = sqlx::query_scalar!(
         r#"
         -- start::checks_clients
@@ -210,14 +209,15 @@ async fn ask_server(db: &PgPool) -> Result<Server, Error> {
     Ok(Server { started_at: server.started_at, isolates: server.isolates, checks_clients })
 }
 
-/// Repeats `step` for as long as the database is unavailable.
+/// Repeats `step` for as long as the database is unavailable, or its connection goes silent.
 async fn with_retries<T>(
     db: &PgPool,
     status: &Status,
     step: impl AsyncFn() -> Result<T, Error>,
 ) -> Result<T, Error> {
+    let watchdog = BoundedPool::whole(db).watchdog;
     loop {
-        match step().await {
+        match watchdog.watch(Box::pin(step())).await.unwrap_or_else(|silence| Err(silence.into())) {
             Err(error) if error.is_transient() && !db.is_closed() => {
                 let why = Chain(&error).to_string();
                 warn!(error = why, "the worker is waiting for the database");

@@ -142,10 +142,7 @@ pub async fn store_start_failure(
     destination: &str,
     error: Option<&str>,
 ) -> Result<(), crate::Error> {
-    match error {
-        Some(error) => start_failure::record(db, destination, error).await,
-        None => start_failure::clear(db, destination).await,
-    }
+    start_failure::store(db, destination, error).await
 }
 
 /// Fails unless `description` is from a library that speaks this CLI's [`PROTOCOL`].
