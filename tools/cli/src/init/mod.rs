@@ -114,6 +114,7 @@ impl Init {
         }
         write(&self.template, &new.to_string())?;
         ignore_builds(&self.template)?;
+        require_a_build(&self.template.with_file_name(samconfig::FILE))?;
         let steps = NextSteps::new(&self.template, &new, old.as_ref());
         output::write(format_args!("{shown} is up to date. Next:\n\n{steps}"))?;
         Ok(true)
@@ -215,6 +216,17 @@ impl Init {
         output::line(format_args!("{} names the stack {stack}", path.display()))?;
         Ok(())
     }
+}
+
+/// Keeps `sam deploy` from uploading the source folder, if the `samconfig.toml` at `path` is the user's own or an older one.
+fn require_a_build(path: &Path) -> Result<(), Error> {
+    if let Some(changed) =
+        fs::read_to_string(path).ok().and_then(|config| samconfig::requiring_a_build(&config))
+    {
+        write(path, &changed)?;
+        output::line(format_args!("{} now deploys only what `sam build` has built", path.display()))?;
+    }
+    Ok(())
 }
 
 /// Adds SAM's build folder, which has a copy of each function, to the `.gitignore` beside the template.
