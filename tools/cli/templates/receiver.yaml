@@ -32,12 +32,14 @@
     Type: AWS::CloudWatch::Alarm
     Properties:
       <<: *dead-jobs
-      AlarmDescription: !Sub "The receiver has failed to store messages for five minutes. They stay in SQS until the queue's retention period expires. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. See Tailcar's manual: Respond to alarms, Receiving"
+      AlarmDescription: !Sub "The receiver keeps failing to store messages. They stay in SQS until the queue's retention period expires. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. See Tailcar's manual: Respond to alarms, Receiving"
       Namespace: AWS/Lambda
       MetricName: Errors
       Dimensions: [{ Name: FunctionName, Value: !Sub "${AWS::StackName}-receiver" }]
       Statistic: Sum
-      EvaluationPeriods: 5
+      Period: 300 # a stuck message fails only once in each visibility timeout
+      EvaluationPeriods: 3
+      DatapointsToAlarm: 2
       TreatMissingData: notBreaching # an idle function reports nothing
   {% for each in received_queues %}
   {% set queue %}[{ Name: QueueName, Value: !Select [5, !Split [":", !Ref {{ each | logical }}QueueArn]] }]{% endset %}
@@ -48,7 +50,8 @@
     Properties:
       AlarmDescription: !Sub "The queue {{ each }} has had messages for five minutes, and none has become a job. Look for the error in the log /aws/lambda/${AWS::StackName}-receiver. If the log is empty, check the function's throttles, its event source mapping, and the queue's policy and KMS key. See Tailcar's manual: Respond to alarms, Receiving"
       Metrics:
-        - { Id: stalled, Expression: "IF((deleted == 0) AND ((visible + hidden) > 0), 1, 0)" }
+        # A minute without a deletion may have no data point.
+        - { Id: stalled, Expression: "IF((FILL(deleted, 0) == 0) AND ((visible + hidden) > 0), 1, 0)" }
         {% for id, metric, statistic in [("deleted", "NumberOfMessagesDeleted", "Sum"), ("visible", "ApproximateNumberOfMessagesVisible", "Maximum"), ("hidden", "ApproximateNumberOfMessagesNotVisible", "Maximum")] %}
         - Id: {{ id }}
           ReturnData: false
