@@ -84,6 +84,9 @@ impl Slot {
             max_age: self.max_age().map(hours),
             ordering_key: None,
             trace_header: None,
+            key: None,
+            run_at: None,
+            group: None,
         }
     }
 }

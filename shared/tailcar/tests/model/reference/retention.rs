@@ -43,7 +43,7 @@ impl Reference {
         let is_settled = match job.status {
             JobStatus::Succeeded => true,
             JobStatus::Dead => job.dismissed.is_some() || job.reason.as_deref() == Some("STALE"),
-            JobStatus::Pending | JobStatus::Claimed | JobStatus::Retry => false,
+            _ => false,
         };
         is_settled && settled(job).is_some_and(|instant| instant < self.now.plus(-RETENTION))
     }

@@ -69,6 +69,7 @@ impl Reference {
             JobStatus::Succeeded => JobState::Succeeded,
             JobStatus::Dead if job.reason.as_deref() == Some("CANCELLED") => JobState::Cancelled,
             JobStatus::Dead => JobState::Dead,
+            unknown => unreachable!("the model has no status {unknown:?}"),
         })
     }
 

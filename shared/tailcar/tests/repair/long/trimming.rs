@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
+use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::claim_suspect;
 use tailcar::job::JobStatus;
 use tailcar::lambda::time_left::TimeLeft;
@@ -13,7 +14,7 @@ use tailcar::repair::dead_letter::decide::{Decision, SPACING, decide};
 use tailcar::repair::janitor::{self, JanitorReport, Retention};
 use tailcar::repair::operator::inspect;
 use tailcar::repair::reconciler::{self, Pace, Position};
-use tailcar::{Cancellation, Enqueued, JobState, NewJob, consumer::Answer};
+use tailcar::{Cancellation, Enqueued, JobState, NewJob};
 use testkit::jobs::{DESTINATION, LEASE, asked, new_job, put_in_state, queued, queued_job, redrive};
 use testkit::number::whole;
 use testkit::outbox::{buffers_of, count, fill, vacuum};
