@@ -35,9 +35,8 @@ stop: ## Stop the stack but keep its data
 	$(TOOL) down
 
 .PHONY: prepare
-prepare: ## After editing SQL: write the migration for changed functions, and update schema/ and .sqlx/
+prepare: ## After editing SQL: update schema/, its revision and .sqlx/
 	$(TOOL) prepare
-	python3 -m tools.stack.checksums
 
 ##@ Check
 
@@ -81,7 +80,7 @@ ifeq ($(ONLY),)
 endif
 
 .PHONY: compat
-compat: ## Upgrade from the last release and roll back; check every release's programs and data (Linux; ONLY="words, or an older release's commit")
+compat: ## Upgrade and finish what every release has stored, and run the programs of the last one's manual (Linux; ONLY="words")
 	$(E2E)/compat --only="$(ONLY)"
 
 E2E_FOLDERS := $(sort $(notdir $(patsubst %/,%,$(dir $(wildcard tests/e2e/*/test_*.py)))))
@@ -127,7 +126,7 @@ smoke: ## Smoke-test a deployed stack with no-op jobs (STACK=name in your AWS ac
 .PHONY: check-quick
 check-quick: ## Run the checks that need no build: formatting, Python lints, and the manual's links and reference
 	cargo fmt --all --check
-	rustfmt --check --edition 2024 tests/e2e/compat/*/src/main.rs tests/e2e/adoption/*.rs
+	rustfmt --check --edition 2024 tests/e2e/adoption/*.rs
 	$(TOOL) lint
 	$(E2E)/manual --quiet --only=test_reference
 
@@ -142,7 +141,7 @@ test-samples: ## Run the tests that read real market data, which is not in the r
 		$(TOOL) test -- --ignored real_day _of_real_
 
 .PHONY: compat-quick
-compat-quick: ## Run the part of `make compat` that needs no release builds or tool installs (ONLY="words")
+compat-quick: ## Run the part of `make compat` that takes only minutes (ONLY="words")
 	$(E2E)/compat -m "not slow" --only="$(ONLY)"
 
 # Coverage counters come from an LLVM pass that stable rustc has. Naming the target keeps them out of build scripts.

@@ -603,7 +603,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e33b48f961a16b45
+      SchemaHash: 6a11ec5b0480f692
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

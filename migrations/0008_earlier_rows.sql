@@ -1,11 +1,10 @@
--- Does for existing rows what the triggers of 0006 and 0007 do from now on. It has a transaction of its own because it
--- reads whole tables, and so must not hold the table locks of those two.
+-- Deletes the events that deleted jobs left behind, and fills in workflow_generation.
 
 delete from outbox_event as event
  where event_type <> 'tailcar-event'
    and not exists (select from job where job.job_id = event.job_id);
 
--- Until now each generation had a workflow of its own. The last failed attempt tells which may have been started.
+-- In the first release each generation had a workflow of its own. The last failed attempt tells which may have been started.
 update job
    set workflow_generation = coalesce(
            (select case when failure.error like '%was started before, with other input%' then job.redrive_generation

@@ -1,81 +1,23 @@
--- The checks of jobs, unchanged, in one function.
---
--- Each statement that writes to a table parses and plans all its checks anew, which takes longer than writing a row. A
--- session plans a function once. This one takes columns, since a whole row would bring its payload along, and has no
--- search path of its own, which would be set for each row: it names pg_catalog wherever another function could match.
-
-create function tailcar_check_job(
-    job_id text, job_type text, destination text, status text, attempt_count integer, max_attempts integer,
-    blocked_count integer, deferred_count integer, redrive_generation integer, requeue_count integer,
-    claimed_by uuid, lease_until timestamptz, dead_reason text, finished_at timestamptz, dismissed_at timestamptz,
-    enqueued_at timestamptz, next_attempt_at timestamptz, max_age interval,
-    artifact_key text, artifact_offset bigint, artifact_length bigint,
-    dataset text, window_start timestamptz, window_generation integer) returns boolean
-    language plpgsql immutable parallel safe
-as $$
-declare
-    broken constant text := case false
-        when artifact_offset >= 0 and artifact_length > 0 then 'job_artifact_part_in_range'
-        when pg_catalog.num_nulls(artifact_key, artifact_offset, artifact_length) in (0, 3) then 'job_artifact_part_is_whole'
-        when attempt_count between 0 and max_attempts then 'job_attempts_in_range'
-        when (status = 'CLAIMED') = (claimed_by is not null) then 'job_claimed_has_holder'
-        when (status = 'CLAIMED') = (lease_until is not null) then 'job_claimed_has_lease'
-        when attempt_count > 0 or status not in ('CLAIMED', 'SUCCEEDED') then 'job_claimed_was_tried'
-        when least(blocked_count, deferred_count, redrive_generation, requeue_count) >= 0 then 'job_counts_not_negative'
-        when (status = 'DEAD') = (dead_reason is not null) then 'job_dead_has_reason'
-        when destination not like '%.fifo' or job_type = 'tailcar-event' then 'job_destination_is_no_fifo_queue'
-        when destination <> '' then 'job_destination_not_empty'
-        when dismissed_at is null or status = 'DEAD' then 'job_dismissed_is_dead'
-        when octet_length(job_id) = 64 and job_id !~ '[^0-9a-f]' then 'job_id_is_hex'
-        when max_age > interval '0' then 'job_max_age_positive'
-        when max_attempts >= 1 then 'job_max_attempts_positive'
-        when status in ('PENDING', 'CLAIMED', 'RETRY', 'SUCCEEDED', 'DEAD') then 'job_status_is_known'
-        when (status in ('SUCCEEDED', 'DEAD')) = (finished_at is not null) then 'job_terminal_is_finished'
-        when least(enqueued_at, next_attempt_at) >= '0001-01-01 00:00Z'
-             and greatest(enqueued_at, next_attempt_at) < '10000-01-01 00:00Z' then 'job_times_are_readable'
-        when job_type <> '' then 'job_type_not_empty'
-        when pg_catalog.num_nulls(dataset, window_start, window_generation) in (0, 3) then 'job_window_is_whole'
-        when window_start between '1677-09-22T00:00:00Z' and '2262-04-11T00:00:00Z' then 'job_window_start_is_readable'
-    end;
-begin
-    if broken is null then
-        return true;
-    end if;
-    raise check_violation using table = 'job', constraint = broken,
-        message = pg_catalog.format('new row for relation "job" violates check constraint "%s"', broken),
-        detail = pg_catalog.format('Its job_id is %L.', job_id);
-end
-$$;
-comment on function tailcar_check_job is 'Fails with the name of the first rule that a job breaks.';
--- Whoever writes a job calls it, also where new functions are closed by default.
-grant execute on function tailcar_check_job to public;
+-- The constraint job_is_valid replaces these checks of the first release.
 
 alter table job
-    drop constraint job_artifact_part_in_range,
-    drop constraint job_artifact_part_is_whole,
-    drop constraint job_attempts_in_range,
-    drop constraint job_claimed_has_holder,
-    drop constraint job_claimed_has_lease,
-    drop constraint job_claimed_was_tried,
-    drop constraint job_counts_not_negative,
-    drop constraint job_dead_has_reason,
-    drop constraint job_destination_is_no_fifo_queue,
-    drop constraint job_destination_not_empty,
-    drop constraint job_dismissed_is_dead,
-    drop constraint job_id_is_hex,
-    drop constraint job_max_age_positive,
-    drop constraint job_max_attempts_positive,
-    drop constraint job_status_is_known,
-    drop constraint job_terminal_is_finished,
-    drop constraint job_times_are_readable,
-    drop constraint job_type_not_empty,
-    drop constraint job_window_is_whole,
-    drop constraint job_window_start_is_readable,
-    -- Existing rows have passed the same rules, so they are not read again under this lock.
-    add constraint job_is_valid check (tailcar_check_job(
-        job_id, job_type, destination, status, attempt_count, max_attempts,
-        blocked_count, deferred_count, redrive_generation, requeue_count,
-        claimed_by, lease_until, dead_reason, finished_at, dismissed_at,
-        enqueued_at, next_attempt_at, max_age,
-        artifact_key, artifact_offset, artifact_length,
-        dataset, window_start, window_generation)) not valid;
+    drop constraint if exists job_artifact_part_in_range,
+    drop constraint if exists job_artifact_part_is_whole,
+    drop constraint if exists job_attempts_in_range,
+    drop constraint if exists job_claimed_has_holder,
+    drop constraint if exists job_claimed_has_lease,
+    drop constraint if exists job_claimed_was_tried,
+    drop constraint if exists job_counts_not_negative,
+    drop constraint if exists job_dead_has_reason,
+    drop constraint if exists job_destination_is_no_fifo_queue,
+    drop constraint if exists job_destination_not_empty,
+    drop constraint if exists job_dismissed_is_dead,
+    drop constraint if exists job_id_is_hex,
+    drop constraint if exists job_max_age_positive,
+    drop constraint if exists job_max_attempts_positive,
+    drop constraint if exists job_status_is_known,
+    drop constraint if exists job_terminal_is_finished,
+    drop constraint if exists job_times_are_readable,
+    drop constraint if exists job_type_not_empty,
+    drop constraint if exists job_window_is_whole,
+    drop constraint if exists job_window_start_is_readable;

@@ -1,52 +1,12 @@
--- The same for events as 0017 for jobs. One transaction that locks both tables could deadlock with a writer.
-
-create function tailcar_check_event(
-    event_id text, job_id text, event_type text, redrive_generation integer, attributes jsonb, status text,
-    attempt_count integer, send_round integer, dead_reason text,
-    created_at timestamptz, next_attempt_at timestamptz, published_at timestamptz) returns boolean
-    language plpgsql immutable parallel safe
-as $$
-declare
-    broken constant text := case false
-        when jsonb_typeof(attributes) = 'object'
-             and not pg_catalog.jsonb_path_exists(attributes, '$.* ? (@.type() <> "string")')
-        then 'outbox_event_attributes_are_texts'
-        when least(attempt_count, send_round) >= 0 then 'outbox_event_counts_not_negative'
-        when (status = 'DEAD') = (dead_reason is not null) then 'outbox_event_dead_has_reason'
-        when event_type <> 'tailcar-event' or octet_length(event_id) = 64 and event_id !~ '[^0-9a-f]'
-        then 'outbox_event_for_others_has_hex_id'
-        when job_id is not null or event_type = 'tailcar-event' then 'outbox_event_has_job'
-        when event_id = case event_type when 'tailcar-event' then coalesce(job_id, event_id)
-                                        else event_type || ':' || job_id || ':' || redrive_generation::text end
-        then 'outbox_event_id_is_derived'
-        when (status = 'PUBLISHED') = (published_at is not null) then 'outbox_event_published_has_time'
-        when status in ('NEW', 'PUBLISHED', 'DEAD') then 'outbox_event_status_is_known'
-        when least(created_at, next_attempt_at) >= '0001-01-01 00:00Z'
-             and greatest(created_at, next_attempt_at) < '10000-01-01 00:00Z' then 'outbox_event_times_are_readable'
-    end;
-begin
-    if broken is null then
-        return true;
-    end if;
-    raise check_violation using table = 'outbox_event', constraint = broken,
-        message = pg_catalog.format('new row for relation "outbox_event" violates check constraint "%s"', broken),
-        detail = pg_catalog.format('Its event_id is %L.', event_id);
-end
-$$;
-comment on function tailcar_check_event is 'Fails with the name of the first rule that an event breaks.';
-grant execute on function tailcar_check_event to public;
+-- The constraint outbox_event_is_valid replaces these checks of the first release.
 
 alter table outbox_event
-    drop constraint outbox_event_attributes_are_texts,
-    drop constraint outbox_event_counts_not_negative,
-    drop constraint outbox_event_dead_has_reason,
-    drop constraint outbox_event_for_others_has_hex_id,
-    drop constraint outbox_event_has_job,
-    drop constraint outbox_event_id_is_derived,
-    drop constraint outbox_event_published_has_time,
-    drop constraint outbox_event_status_is_known,
-    drop constraint outbox_event_times_are_readable,
-    add constraint outbox_event_is_valid check (tailcar_check_event(
-        event_id, job_id, event_type, redrive_generation, attributes, status,
-        attempt_count, send_round, dead_reason,
-        created_at, next_attempt_at, published_at)) not valid;
+    drop constraint if exists outbox_event_attributes_are_texts,
+    drop constraint if exists outbox_event_counts_not_negative,
+    drop constraint if exists outbox_event_dead_has_reason,
+    drop constraint if exists outbox_event_for_others_has_hex_id,
+    drop constraint if exists outbox_event_has_job,
+    drop constraint if exists outbox_event_id_is_derived,
+    drop constraint if exists outbox_event_published_has_time,
+    drop constraint if exists outbox_event_status_is_known,
+    drop constraint if exists outbox_event_times_are_readable;

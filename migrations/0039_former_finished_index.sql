@@ -1,3 +1,2 @@
--- no-transaction
 -- Replaced by job_finished.
-drop index concurrently if exists job_retirable;
+drop index if exists job_retirable;

@@ -145,7 +145,7 @@ mod tests {
             "shared/tailcar/src/database/index_build.rs",
             "the migrator's next run replaces an index that is half built",
         ),
-        ("shared/tailcar/src/database/layout.rs", "only reads the catalog"),
+        ("shared/tailcar/src/database/version.rs", "only reads the catalog"),
         ("shared/tailcar/src/database/pooler.rs", "only asks which server process the migrator has"),
         ("shared/tailcar/src/database/permissions.rs", "only reads the catalog"),
         (
@@ -161,8 +161,8 @@ mod tests {
             "the migrator's lock and timeouts, which end with its connection",
         ),
         (
-            "shared/tailcar/src/database/shared_layout/mod.rs",
-            "each run of the migrator adds whatever is still missing",
+            "shared/tailcar/src/database/own_migrations.rs",
+            "one transaction per migration, before any component starts",
         ),
         ("shared/tailcar/src/lambda/signed.rs", "only the command and the demo use it"),
         ("shared/tailcar/src/lambda/deploy/custom_resource.rs", "CloudFormation has its own timeout"),

@@ -87,7 +87,7 @@ impl Servers {
         let id = format!("{name}-{}", &Uuid::new_v4().simple().to_string()[..8]);
         let folder = self.folder.join(&id);
         std::fs::create_dir_all(&folder)?;
-        let options = self.create_database(&id.replace('-', "_"), stack).await?;
+        let options = self.create_database(&id.replace('-', "_")).await?;
         let database_url = options.to_url_lossy().to_string();
         // Only for the scenarios' own SQL. The functions have to find the outbox without it.
         let ours = options.clone().options([("search_path", "public,tailcar_outbox")]);
@@ -127,13 +127,11 @@ impl Servers {
         &self.s3
     }
 
-    async fn create_database(&self, name: &str, stack: Stack) -> Result<PgConnectOptions> {
+    async fn create_database(&self, name: &str) -> Result<PgConnectOptions> {
         let options = PgConnectOptions::from_str(&self.database_url)?;
         let mut admin = options.connect().await?;
-        // The test server's template1 has the shared layout.
-        let template = if stack == Stack::Market { "template1" } else { "template0" };
         // Safe: the name consists only of letters, digits and `_`, see above.
-        let create = format!(r#"create database "{name}" template {template}"#);
+        let create = format!(r#"create database "{name}""#);
         sqlx::raw_sql(AssertSqlSafe(create)).execute(&mut admin).await?;
         Ok(options.database(name))
     }

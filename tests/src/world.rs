@@ -40,7 +40,7 @@ pub fn timeout_of(component: &str) -> Duration {
 pub enum Stack {
     /// What users deploy: a `Pipeline` on the schema `tailcar_outbox`. The program `subject` is each function.
     Pipeline,
-    /// The market's functions, on the shared layout.
+    /// The market's functions.
     Market,
 }
 

@@ -24,7 +24,6 @@ def main(*arguments: str) -> None:
     part.add_argument("--test", action="append", default=[], metavar="NAME", help="only this test binary or subject of the store")
     part.add_argument("--store", action="store_true", help="only the store's tests")
     part.add_argument("--doc", action="store_true", help="what `cargo test` runs: the documentation too, but not the binary `long`")
-    parser.add_argument("--shared-layout", action="store_true", help="use the shared layout in place of an outbox's own schema")
     parser.add_argument("selection", nargs="*", help=argparse.SUPPRESS)
     asked = parser.parse_args(arguments)
 
@@ -37,9 +36,8 @@ def main(*arguments: str) -> None:
     if has_words and not any(_matches_any(binaries, selection) for binaries in runs):
         raise Failed(f"no test matches {' '.join(selection)}")
     with servers.temporary() as (now, path):
-        layout = {"TEST_SHARED_LAYOUT": "true"} if asked.shared_layout else {}
         for binaries in runs:
-            run(binaries, selection, os.environ | servers.variables(now, path) | layout)
+            run(binaries, selection, os.environ | servers.variables(now, path))
 
 
 def run(binaries: Sequence[str], selection: Sequence[str], environment: dict[str, str]) -> None:

@@ -91,7 +91,7 @@ def logs(function, follow=""):
 
 def sql(statement):
     now = _running()
-    for row in database.execute(now["postgres"], statement, now["database_url"].rpartition("/")[2]):
+    for row in database.with_outbox(now["postgres"], statement, now["database_url"].rpartition("/")[2]):
         print(*row, sep="\t")
 
 

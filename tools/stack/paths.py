@@ -17,4 +17,6 @@ REQUIREMENTS_E2E = Path(__file__).with_name("requirements-e2e.txt")
 REQUIREMENTS_POSTGRES = Path(__file__).with_name("requirements-postgres.txt")
 REQUIREMENTS_TEMPORAL = Path(__file__).with_name("requirements-temporal.txt")
 MIGRATIONS = PROJECT / "migrations"
+MARKET_MIGRATIONS = PROJECT / "shared/intraday/migrations"
+OUTBOX_SCHEMA = PROJECT / "schema/outbox"
 TEMPLATE = PROJECT / "template.yaml"

@@ -15,7 +15,7 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import migrations, postgres, schema, schema_functions, sql
+from . import manifest, migrations, postgres, schema, sql
 from .paths import PROJECT
 from .say import Failed, say, step
 
@@ -23,22 +23,21 @@ COMMITTED = {"workspace": PROJECT / ".sqlx", "tailcar": PROJECT / "shared/tailca
 """The crate `tailcar` has its own, which is packaged with it."""
 WRAPPER = """#!/bin/sh
 if [ "$CARGO_PKG_NAME" = tailcar ]; then
-    export SQLX_OFFLINE=false SQLX_OFFLINE_DIR="$SQLX_OFFLINE_DIR/../tailcar" DATABASE_URL="$OWN_SCHEMA_URL"
+    export SQLX_OFFLINE=false SQLX_OFFLINE_DIR="$SQLX_OFFLINE_DIR/../tailcar"
 fi
 exec "$@"
 """
-"""Overrides that crate's build script, which keeps it offline, and gives it a database with only its own schema."""
+"""Overrides that crate's build script, which keeps it offline."""
 CLIPPY = ["cargo", "clippy", "--workspace", "--keep-going", "--quiet"]
 TARGETS = ["--all-targets", "--test=long"]
 """Each takes its own run: the first leaves out a binary with `test = false`, even if that is named too."""
 
 
 def rewrite(server):
-    """Writes a migration for the edited functions, and updates the rest of `schema/`, `.sqlx/` and the digest in template.yaml."""
-    with _migrated(server) as databases:
-        schema.write(schema.describe(server, **databases))
-        schema_functions.write_migration(server, databases["own"])
-    migrations.write()
+    """Updates the tables and the manifest in `schema/`, the digest in template.yaml, and `.sqlx/`."""
+    with _migrated(server) as database:
+        schema.write(schema.describe(server, database))
+        manifest.write(server, database)
     with _described(server, "--cap-lints=warn") as fresh:
         for name, folder in COMMITTED.items():
             shutil.rmtree(folder, ignore_errors=True)
@@ -48,9 +47,9 @@ def rewrite(server):
 
 def check(server):
     """Fails if `schema/` or `.sqlx/` is out of date. Runs clippy in the same build."""
-    with _migrated(server) as databases:
-        schema.check(schema.describe(server, **databases))
-        schema_functions.check(server, databases["own"])
+    with _migrated(server) as database:
+        schema.check(schema.describe(server, database))
+        manifest.check(server, database)
     with _described(server, "--deny=warnings") as fresh:
         old, new = (
             {(name, file.name): file.read_text() for name, folder in folders.items() for file in folder.glob("*.json")}
@@ -63,22 +62,20 @@ def check(server):
 
 @contextmanager
 def _migrated(server):
-    """Yields the names of two new databases: `shared` has the market's layout, `own` only the outbox."""
-    databases = {"shared": f"prepare_{os.getpid()}", "own": f"prepare_own_{os.getpid()}"}
+    """Yields the name of a new database with the outbox and the market."""
+    database = f"prepare_{os.getpid()}"
     try:
-        for database, apply in zip(databases.values(), (migrations.apply, migrations.apply_base)):
-            sql.execute(server, f"create database {database}")
-            apply(server, database)
-        yield databases
+        sql.execute(server, f"create database {database}")
+        migrations.apply(server, database)
+        yield database
     finally:
-        for database in databases.values():
-            sql.execute(server, f"drop database if exists {database} with (force)")
+        sql.execute(server, f"drop database if exists {database} with (force)")
 
 
 @contextmanager
 def _described(server, lints):
     """Yields a folder with the description of every statement, written by running clippy with a migrated database."""
-    with _migrated(server) as databases, tempfile.TemporaryDirectory(prefix="tailcar-sqlx-") as folder:
+    with _migrated(server) as database, tempfile.TemporaryDirectory(prefix="tailcar-sqlx-") as folder:
         for name in COMMITTED:
             Path(folder, name).mkdir()
         wrapper = Path(folder, "rustc-wrapper")
@@ -87,8 +84,7 @@ def _described(server, lints):
         live = {
             "SQLX_OFFLINE": "false",
             "SQLX_OFFLINE_DIR": f"{folder}/workspace",
-            "DATABASE_URL": postgres.url(server, databases["shared"]),
-            "OWN_SCHEMA_URL": postgres.url(server, databases["own"]),
+            "DATABASE_URL": postgres.url(server, database),
             "RUSTC_WRAPPER": str(wrapper),
         }
         options = [lints, f"--cfg=run_{time.time_ns()}"]

@@ -1,10 +1,10 @@
--- The statements that would create the tables and views of the current schema, each with its file and comment.
+-- The statements that would create the tables and views of the current schema, each with its file.
 with relations as (
     select * from pg_class where relnamespace = current_schema()::regnamespace and relkind in ('r', 'v')
                              and relname <> '_sqlx_migrations'
 ),
-lines (relation, place, name, comment, text) as (
-    select attrelid, attnum, attname, col_description(attrelid, attnum),
+lines (relation, place, name, text) as (
+    select attrelid, attnum, attname,
            concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod),
                      'COLLATE ' || nullif(nullif(attcollation, 0), typcollation)::regcollation,
                      'COMPRESSION ' || case attcompression when 'l' then 'lz4' when 'p' then 'pglz' end,
@@ -19,35 +19,32 @@ lines (relation, place, name, comment, text) as (
      cross join regexp_replace(ltrim(pg_get_expr(adbin, adrelid, true), e'\n'), '\s*\n\s*', ' ', 'g') as expression
      where attnum > 0 and not attisdropped
     union all
-    select conrelid, 10000 + strpos('pufxc', contype::text), conname, obj_description(oid, 'pg_constraint'),
+    select conrelid, 10000 + strpos('pufxc', contype::text), conname,
            format('CONSTRAINT %I %s', conname, regexp_replace(pg_get_constraintdef(oid, true), '\s*\n\s*', ' ', 'g'))
       from pg_constraint
      where contype in ('p', 'u', 'f', 'x', 'c')
+       -- A check that calls one of our functions is in triggers.sql.
+       and not exists (select from pg_depend where objid = pg_constraint.oid and refclassid = 'pg_proc'::regclass)
 ),
-statements (folder, name, place, comment, text) as (
-    select 'tables', relname, '', obj_description(oid, 'pg_class'),
+statements (folder, name, place, text) as (
+    select 'tables', relname, '',
            format(e'CREATE TABLE %I (\n%s\n)%s', relname,
-                  (select string_agg(concat('    -- ' || translate(comment, e'\n', ' ') || e'\n', '    ', text), e',\n' order by place, name)
+                  (select string_agg('    ' || text, e',\n' order by place, name)
                      from lines where relation = relations.oid),
                   ' WITH (' || array_to_string(reloptions, ', ') || ')')
       from relations where relkind = 'r'
     union all
-    select 'views', relname, '', obj_description(oid, 'pg_class'),
+    select 'views', relname, '',
            format(e'CREATE VIEW %I AS\n%s', relname, rtrim(pg_get_viewdef(oid, true), ';'))
       from relations where relkind = 'v'
     union all
-    select 'tables', relname, 'index ' || indexrelid::regclass, obj_description(indexrelid, 'pg_class'),
+    select 'tables', relname, 'index ' || indexrelid::regclass,
            pg_get_indexdef(indexrelid, 0, true)
       from relations join pg_index on indrelid = relations.oid
      where not exists (select from pg_constraint where (conrelid, conindid) = (indrelid, indexrelid) and contype <> 'f')
     union all
-    select 'tables', relname, 'trigger ' || tgname, obj_description(pg_trigger.oid, 'pg_trigger'),
-           pg_get_triggerdef(pg_trigger.oid, true)
-      from relations join pg_trigger on tgrelid = relations.oid
-     where not tgisinternal
-    union all
     -- Without a folder: what this query cannot show yet.
-    select null, pg_describe_object(classid, objid, 0)::name, '', null, null
+    select null, pg_describe_object(classid, objid, 0)::name, '', null
       from pg_depend
      where (refclassid, refobjid) = ('pg_namespace'::regclass, current_schema()::regnamespace)
        and not exists (select from pg_proc where oid = objid and prokind = 'f')
@@ -55,4 +52,4 @@ statements (folder, name, place, comment, text) as (
                         where oid = objid and relkind in ('r', 'v') and relpersistence = 'p' and not relrowsecurity)
        and not exists (select from pg_depend as of_column where of_column.objid = pg_depend.objid and deptype = 'i')
 )
-select folder, name::text, comment, text from statements order by place collate "C", name
+select folder, name::text, text from statements order by place collate "C", name

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from . import aws, emulator, identities, migrations, postgres, process, state
+from . import aws, emulator, identities, postgres, process, state
 from .paths import HOME, STATE
 from .say import step
 
@@ -61,8 +61,6 @@ def temporary(names=tuple(SERVERS)):
 def run(command):
     """Runs `command` with temporary servers and returns its exit code."""
     with temporary() as (now, path):
-        # New databases are copies of template1, so the migrations need not run for each test.
-        migrations.apply(now["postgres"], "template1")
         return subprocess.call(command, env={**os.environ, **variables(now, path), "TAILCAR_FUNCTION_KEYS": identities.create(now)})
 
 

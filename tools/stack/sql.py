@@ -24,6 +24,11 @@ def execute(server, statement, database="postgres"):
         raise Failed(f"PostgreSQL refused {statement.strip()[:200]}: {refused.args[0]['M']}") from refused
 
 
+def with_outbox(server, statement, database):
+    """Like `execute`, for statements that name the outbox's tables without their schema."""
+    return execute(server, f"set search_path = public, tailcar_outbox; {statement}", database)
+
+
 def accepts(server):
     try:
         return execute(server, "select 1") == [[1]]

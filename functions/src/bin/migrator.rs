@@ -4,12 +4,17 @@
 //! if the schema is newer than this release.
 
 use intraday::input::location::{self, ConfigError};
-use tailcar::deploy::{self, Error, Plan, Tables};
+use tailcar::deploy::{self, Error, Plan};
 use tailcar::serve::Failed;
 
 #[tokio::main(flavor = "current_thread")]
 pub async fn main() -> Result<(), Failed> {
-    deploy::serve(Plan { check: Some(|| Box::pin(check_configuration())), ..Plan::new(Tables::Market) }).await
+    deploy::serve(Plan {
+        own: Some(&intraday::MIGRATIONS),
+        check: Some(|| Box::pin(check_configuration())),
+        ..Plan::default()
+    })
+    .await
 }
 
 /// Fails the deploy if the market's configuration cannot be loaded, since the other functions would not start with it.

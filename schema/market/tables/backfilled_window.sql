@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- A backfill loads past prices, and enqueues no jobs for them. Each row marks a window (one minute, see
 -- collection_window) that was collected live, and to which a backfill later added rows in price_bar. Those bars have

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row tracks which minutes of prices the collector still has to request for one instrument, such as a stock, from
 -- one source. The prices of one minute are called a bar (see price_bar).

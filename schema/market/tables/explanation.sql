@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row says what may have caused one large price move, which is a row in price_trigger. The explanation is deleted
 -- when corrected prices change that move, or show that there was none.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row counts the news items that mention one symbol and were published in the hour that begins at bucket_start. An
 -- item that was edited counts only once, with the version that news_item points to.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a request to a language model, with its response, so that the same request is not paid for twice. The row
 -- is inserted before the call, and deleted if no response comes.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row says why the last call of a language model gave no usable response, so that the market's web pages can show
 -- it. The next usable response deletes the row. A failed call of the webhook that tells people of price moves is stored

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row records what one passage of a news item (see news_segment) says about one symbol. That is either an event,
 -- such as earnings or a lawsuit, or a mere mention.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- A news item gets a new row in news_revision each time its text is edited, and a job then searches that text for
 -- symbols and events. Each row here points to the newest revision of one item that such a job has processed. Only that

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is one version of the text of a news item, as it was collected. The same transaction enqueues the job that
 -- splits the text into passages (news_segment) and searches them for symbols and events (news_finding).
@@ -33,7 +33,8 @@ CREATE TABLE news_revision (
     -- lacks a link, a guid or a date, if the guid only repeats the link, or if an earlier release wrote the row.
     own_id text,
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
-    CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
+    CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state)
+        REFERENCES tailcar_outbox.artifact(key, state),
     CONSTRAINT news_revision_artifact_part_in_range CHECK (artifact_offset >= 0 AND artifact_length > 0),
     CONSTRAINT news_revision_is_hex CHECK (octet_length(revision) = 64 AND revision !~ '[^0-9a-f]'::text),
     CONSTRAINT news_revision_item_is_hex CHECK (octet_length(item_id) = 64 AND item_id !~ '[^0-9a-f]'::text)

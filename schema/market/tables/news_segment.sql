@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is one passage of a news item's text (see news_revision): its title, or a few sentences. Passages are
 -- searched for symbols and events, and are kept short so that an event is matched with a symbol near it.

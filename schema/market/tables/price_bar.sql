@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a bar: the opening, highest, lowest and closing price and the traded volume of one symbol in one minute.
 -- A correction overwrites the row. The numbers have exactly the digits that the source gave.
@@ -24,7 +24,8 @@ CREATE TABLE price_bar (
     -- instead.
     from_backfill boolean NOT NULL DEFAULT false,
     CONSTRAINT price_bar_pkey PRIMARY KEY (dataset, window_start, symbol),
-    CONSTRAINT price_bar_window_fkey FOREIGN KEY (dataset, window_start) REFERENCES collection_window(dataset, window_start),
+    CONSTRAINT price_bar_window_fkey FOREIGN KEY (dataset, window_start)
+        REFERENCES tailcar_outbox.collection_window(dataset, window_start),
     CONSTRAINT price_bar_high_is_highest CHECK (high >= open AND high >= close),
     CONSTRAINT price_bar_low_is_lowest CHECK (low <= open AND low <= close),
     CONSTRAINT price_bar_prices_positive CHECK (low > 0::numeric),

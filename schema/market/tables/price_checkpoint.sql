@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each new minute of prices gets a job that searches the trading day for large moves (see price_trigger). Each row
 -- saves how far that search has got for one dataset and day, so that the next job can continue from there. It is only a

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row holds the closing prices of one minute, as they were when the day's row in price_checkpoint was computed
 -- from them. After a correction, a job compares them with price_bar to find the symbols that it has to search again for

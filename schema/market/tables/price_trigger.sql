@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a price trigger: a move of a stock, or of the whole market, that is large enough to need an explanation.
 -- It has nothing to do with database triggers. Price triggers are computed only from the committed rows of price_bar.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row describes the last scheduled fetch from one source of bars or news.
 CREATE TABLE source_status (

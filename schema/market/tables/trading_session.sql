@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is one trading day of one dataset. A job locks the row while it computes that day's large price moves (see
 -- price_trigger), so that two jobs never do so at once.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row stands for one object in the S3 bucket. The row is committed before the object is written, so that the
 -- sweeper can find every object that a crashed writer leaves behind. A row leaves the state PENDING only once.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a window: one past minute of a dataset, for a pipeline that collects data by the minute, as the market
 -- does. Other pipelines leave the table empty. A correction of the data raises the generation of the window, which

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is one job. This table alone decides what state a job is in, while a message only tells a consumer to look
 -- here.
@@ -116,12 +116,7 @@ CREATE TABLE job (
     -- When the first of those claims ended.
     unrunnable_since timestamp with time zone,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
-    CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state),
-    CONSTRAINT job_is_valid
-        CHECK (tailcar_check_job(job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, deferred_count,
-        redrive_generation, requeue_count, claimed_by, lease_until, dead_reason, finished_at, dismissed_at, enqueued_at,
-        next_attempt_at, max_age, artifact_key, artifact_offset, artifact_length, dataset, window_start,
-        window_generation)) NOT VALID
+    CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 
 CREATE INDEX job_awaits_operator ON job USING btree (destination, finished_at, job_id) WHERE dead_reason <> 'STALE'::text
@@ -139,36 +134,3 @@ CREATE INDEX job_finished ON job USING btree (COALESCE(dismissed_at, finished_at
 CREATE INDEX job_settled ON job USING btree (finished_at, job_id) WHERE dead_reason = 'STALE'::text OR dismissed_at IS NOT NULL;
 
 CREATE INDEX job_unfinished ON job USING btree (destination, enqueued_at) WHERE finished_at IS NULL;
-
-CREATE CONSTRAINT TRIGGER job_cancelled AFTER UPDATE OF dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
-    WHEN (old.finished_at IS NULL AND new.dead_reason = 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
-
-CREATE TRIGGER job_deleted AFTER DELETE ON job REFERENCING OLD TABLE AS deleted FOR EACH STATEMENT
-    EXECUTE FUNCTION tailcar_delete_events();
-
-CREATE TRIGGER job_died AFTER UPDATE OF dead_reason ON job FOR EACH ROW
-    WHEN (old.dead_reason IS NULL AND new.dead_reason <> 'STALE'::text AND new.dismissed_at IS NULL)
-    EXECUTE FUNCTION tailcar_enqueue_failure_job();
-
-CREATE CONSTRAINT TRIGGER job_died_parked AFTER UPDATE OF dead_reason ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
-    WHEN (old.ready_at IS NOT NULL AND new.dead_reason <> 'CANCELLED'::text) EXECUTE FUNCTION tailcar_delete_unsent_event();
-
-CREATE TRIGGER job_failed AFTER UPDATE OF claimed_by ON job FOR EACH ROW
-    WHEN (old.claimed_by IS NOT NULL AND new.status <> 'SUCCEEDED'::text) EXECUTE FUNCTION tailcar_keep_failure();
-
-CREATE TRIGGER job_groups_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_line_up();
-
-CREATE CONSTRAINT TRIGGER job_leaves_group AFTER DELETE ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
-    WHEN (old.group_name IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
-
-CREATE CONSTRAINT TRIGGER job_lines_up AFTER INSERT OR UPDATE OF next_attempt_at, dead_reason, finished_at,
-    dismissed_at ON job DEFERRABLE INITIALLY DEFERRED FOR EACH ROW
-    WHEN (new.group_name IS NOT NULL AND COALESCE(new.ready_at, new.finished_at) IS NOT NULL) EXECUTE FUNCTION tailcar_line_up();
-
-CREATE TRIGGER job_parked BEFORE UPDATE OF next_attempt_at, dead_reason ON job FOR EACH ROW WHEN (new.group_name IS NOT NULL)
-    EXECUTE FUNCTION tailcar_park();
-
-CREATE TRIGGER job_redriven BEFORE UPDATE OF redrive_generation ON job FOR EACH ROW
-    WHEN (new.redrive_generation > old.redrive_generation) EXECUTE FUNCTION tailcar_carry_workflow();
-
-CREATE TRIGGER job_truncated AFTER TRUNCATE ON job FOR EACH STATEMENT EXECUTE FUNCTION tailcar_delete_events();

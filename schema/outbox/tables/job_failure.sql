@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row records one failed attempt of a job, so that people can see the job's history. The rows are deleted together
 -- with the job.

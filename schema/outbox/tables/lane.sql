@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row holds the state of one destination: which relay may send to it now, whether sending fails, and whether it is
 -- paused.
@@ -38,10 +38,3 @@ CREATE TABLE lane (
     CONSTRAINT lane_lease_is_whole CHECK ((lease_token IS NULL) = (lease_until IS NULL)),
     CONSTRAINT lane_pause_has_end CHECK ((pause_count = 0) = (paused_until IS NULL))
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=100);
-
-CREATE TRIGGER lane_taken BEFORE UPDATE OF lease_token ON lane FOR EACH ROW
-    WHEN (new.lease_token IS NOT NULL AND current_setting('application_name'::text) <> 'tailcar local run'::text)
-    EXECUTE FUNCTION tailcar_note_relay();
-
-CREATE TRIGGER lane_watched BEFORE UPDATE OF watched_until ON lane FOR EACH ROW
-    WHEN (current_setting('application_name'::text) <> 'tailcar local run'::text) EXECUTE FUNCTION tailcar_note_relay();

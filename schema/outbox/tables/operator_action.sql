@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- This is the audit log. Each row records an operator's action, such as a redrive, pause or deletion: who did it, when
 -- and why. A change of a limit or of the retention is recorded too, with the host that caused it. A row is written in

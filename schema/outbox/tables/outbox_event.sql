@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a message to deliver. Most tell a consumer to run a job, and are written in the same transaction as that
 -- job. The others are integration events, which tailcar_publish writes for other services. The relay sends an event to
@@ -45,10 +45,7 @@ CREATE TABLE outbox_event (
     -- How often the event's message has reached the dead-letter queue, or null if it never has. Each time doubles the
     -- wait before the event is sent again, up to a cap.
     return_count integer,
-    CONSTRAINT outbox_event_pkey PRIMARY KEY (event_id),
-    CONSTRAINT outbox_event_is_valid
-        CHECK (tailcar_check_event(event_id, job_id, event_type, redrive_generation, attributes, status, attempt_count, send_round,
-        dead_reason, created_at, next_attempt_at, published_at)) NOT VALID
+    CONSTRAINT outbox_event_pkey PRIMARY KEY (event_id)
 ) WITH (fillfactor=45, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 
 CREATE INDEX outbox_event_dead ON outbox_event USING btree (destination) WHERE dead_reason IS NOT NULL;
@@ -63,7 +60,3 @@ CREATE INDEX outbox_event_ordered ON outbox_event USING btree (destination, COAL
     WHERE status = 'NEW'::text AND destination ~~ '%.fifo'::text;
 
 CREATE INDEX outbox_event_retirable ON outbox_event USING btree (published_at) WHERE published_at IS NOT NULL AND job_id IS NULL;
-
-CREATE TRIGGER outbox_event_sent AFTER UPDATE ON outbox_event FOR EACH ROW
-    WHEN (new.status = 'PUBLISHED'::text AND new.event_type = 'tailcar-event'::text AND new.job_id IS NOT NULL)
-    EXECUTE FUNCTION tailcar_finish_event();

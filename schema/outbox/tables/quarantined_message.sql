@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a copy of a message that reached a dead-letter queue and belongs to no known job. The message stays in
 -- the queue, and the copy remains after SQS has dropped it. A message from another service's queue that cannot be

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- These counters enforce rate limits. A job is admitted when its limit lets it run (see tailcar_turn). Each row counts
 -- the jobs of one group, or of a whole destination, that were admitted in one short slice of time. The rows within a

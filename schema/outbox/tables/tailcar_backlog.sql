@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is one measurement of a destination's backlog from the last hour, so that the console can tell whether the
 -- backlog grows. A backlog of fewer than 20 jobs is not recorded.

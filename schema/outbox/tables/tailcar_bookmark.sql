@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- While an old snapshot is open, such as a backup's, PostgreSQL cannot remove dead rows, and index scans have to pass
 -- them all. A bookmark records where a destination's live rows begin in the indexes that tailcar_admit reads, so that

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- This is a bookmark (see tailcar_bookmark) for one group. It records where the group's live rows in tailcar_turn were
 -- in one snapshot, so that scans can skip the dead rows around them. tailcar_catch_up adds the turns that have changed

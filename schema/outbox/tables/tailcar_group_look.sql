@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- This is the queue of groups for which tailcar_admit has to check whether the limit lets more jobs run. Such a check
 -- is called a look. A group has at most one row, and groups are checked in the order of look_at, once that time has

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row, called a note, tells tailcar_admit that a job of a group has changed, so that it checks the group's limit
 -- again and then deletes the note. Writers and consumers only insert here, so none of them waits for another.

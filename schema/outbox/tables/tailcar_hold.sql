@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row, called a hold, has the limits and job types that one host (see tailcar_host) declares for one destination.
 -- Hosts can disagree, for example during a deploy. tailcar_apply_holds then chooses one declaration, and copies it to

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a host: a process that has declared a pipeline's job types and limits (see tailcar_hold), and renews this
 -- row while it runs. It is a worker, a local run, or the reconciler of a stack, which declares them on behalf of the

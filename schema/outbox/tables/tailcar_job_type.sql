@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row has the settings that currently apply to one job type. tailcar_apply_holds copies them from what the running
 -- code declares (see tailcar_hold), and the migrator adds the types that have no row yet.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row has the concurrency and rate limits that currently apply to one destination. A destination without limits
 -- has a row too, in which they are null. The rows are written like those of tailcar_job_type, which explains digest,
@@ -34,6 +34,3 @@ CREATE TABLE tailcar_limit (
     CONSTRAINT tailcar_limit_group_rate_check CHECK (group_rate > 0),
     CONSTRAINT tailcar_limit_rate_check CHECK (rate > 0)
 );
-
-CREATE TRIGGER tailcar_limit_changed AFTER UPDATE OF digest ON tailcar_limit FOR EACH ROW WHEN (old.digest <> new.digest)
-    EXECUTE FUNCTION tailcar_audit_limit();

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- This single row records the progress of the janitor, which deletes old rows. Its first run inserts the row.
 CREATE TABLE tailcar_retention (

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- This single row records what runs the jobs of this database: either a local run on a developer's machine, or deployed
 -- stacks or workers. The table is empty until one of them has started.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row records up to what time the jobs of a periodic job type have been enqueued. Each time that a schedule names
 -- is called a tick, and gets one job. enqueued_until advances in the transaction that enqueues those jobs.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row says why a destination's consumer last failed to start. The next consumer that starts successfully deletes
 -- the row. If destination has the form queue:NAME, the row instead has the last error in receiving messages from that

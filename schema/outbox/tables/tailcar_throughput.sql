@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row counts what was done in one minute of the last day, for the console's charts. The reconciler computes the
 -- rows from other tables, and computes a missing row again.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row, called a turn, has a job's position and state in its group. Such a job is parked, which means that it is
 -- not due, until tailcar_admit finds that its limits allow it to run and admits it. A job without a group gets a turn

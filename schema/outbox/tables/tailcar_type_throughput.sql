@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row counts the successes and failures of one job type in the period that begins at start. A period is a minute
 -- for the last day, and an hour for the week before. A period with neither a success nor a failure has no row.

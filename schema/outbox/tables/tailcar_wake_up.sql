@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- With Profile=on-demand, the relay runs only while there is work, and writers start it with an SQS message called a
 -- wake-up. This single row records which invocation of the relay is on duty, so that the others can exit. The table is

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is the latest heartbeat of one worker, and serves only to show people what the workers are doing. Claiming
 -- and recovering jobs never depend on it. Workers before 0.1.3 write no row.

@@ -1,4 +1,4 @@
--- Written by `make prepare`. To change it, add a migration.
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is a destination that workers have declared, and that no relay has served since. The row stays even while no
 -- worker runs. So a stack on the same outbox does not make the destination's jobs DEAD as it would for an unknown

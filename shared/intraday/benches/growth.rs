@@ -168,7 +168,8 @@ async fn database() -> (PgPool, PgPool) {
     execute(&admin, "drop database if exists bench_growth with (force)").await;
     execute(&admin, "create database bench_growth").await;
     let db = PgPool::connect_with(options.database("bench_growth")).await.unwrap();
-    tailcar::database::migrate::migrate(&db).await.unwrap();
+    tailcar::migrate(&db).await.unwrap();
+    tailcar::database::migrate::migrate_own(&db, &intraday::MIGRATIONS).await.unwrap();
     (admin, db)
 }
 

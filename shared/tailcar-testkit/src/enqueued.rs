@@ -4,14 +4,14 @@
 use serde_json::Value;
 use sqlx::types::Json;
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::database::{Layout, migrate};
+use tailcar::database::migrate;
 use tailcar::{NewEvent, Payload, Pipeline};
 
 /// Adds an outbox to `db` as [`tailcar::migrate`] does, unless it has one. It creates no PostgreSQL roles, because those belong
 /// to the whole server and would outlive the test's database.
 pub async fn install(db: &PgPool) {
     let mut connection = db.acquire().await.unwrap();
-    if Layout::find(&mut connection).await.unwrap().is_none() {
+    if migrate::find_outbox(&mut connection).await.unwrap().is_none() {
         let install = sqlx::raw_sql(AssertSqlSafe(migrate::migration_sql_without_roles()));
         install.execute(&mut *connection).await.unwrap();
     }

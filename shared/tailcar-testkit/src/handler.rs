@@ -29,10 +29,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use sqlx::PgPool;
-use sqlx::migrate::Migrator;
 use tailcar::attempt::claim::{ClaimedJob, JobRef, claim_suspect};
 use tailcar::consumer::{Engine, Limits};
-use tailcar::database::migrate;
 use tailcar::job::{JobStatus, Message};
 use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, Job, JobId, JobRequest, NewJob, ReceivedMessage};
@@ -59,14 +57,6 @@ impl<H: Handler> HandlerKit<H> {
     pub async fn install(db: PgPool, handler: H) -> Self {
         crate::install(&db).await;
         Self { only_type: Some(handler.job_type().name), ..Self::beside(db, handler) }
-    }
-
-    /// Makes a kit for `handler` on an empty database (`#[sqlx::test(migrations = false)]`). It applies Tailcar's migrations and
-    /// then `own`, the migrations of your own tables, as `tailcar::serve::migrator` does.
-    pub async fn new(db: PgPool, own: &Migrator, handler: H) -> Self {
-        migrate::migrate(&db).await.unwrap();
-        migrate::migrate_own(&db, own).await.unwrap();
-        Self::beside(db, handler)
     }
 
     /// Makes a kit for `handler` on a database that has its tables already, such as for the second handler of a pipeline.

@@ -31,7 +31,7 @@ use crate::handler::Handler;
 #[doc(inline)]
 pub use crate::handler::{Dispatch, Start};
 use crate::job::JobType;
-use crate::lambda::deploy::{self, Plan, Tables};
+use crate::lambda::deploy::{self, Plan};
 use crate::lambda::functions;
 #[doc(inline)]
 pub use crate::lambda::functions::{consume, dead_letter, events, janitor, monitor_with, start, sweeper};
@@ -94,9 +94,6 @@ pub async fn monitor(job_types: &[JobType]) -> Result<(), Failed> {
 
 /// Runs the migrator function. An invocation updates Tailcar's schema, then applies the pipeline's `own` migrations, and responds
 /// with the migrations that it has applied. A `Delete` request from CloudFormation does nothing.
-///
-/// If the database has no outbox yet, this function creates it in the first schema of the search path. If
-/// [`migrate`](crate::migrate) has given the outbox a schema of its own, this function leaves it there.
 pub async fn migrator(own: &Migrator) -> Result<(), Failed> {
-    Box::pin(deploy::serve(Plan { own: Some(own), ..Plan::new(Tables::Shared) })).await
+    Box::pin(deploy::serve(Plan { own: Some(own), ..Plan::default() })).await
 }

@@ -24,8 +24,10 @@ mod database {
         mod deploys;
         mod guest;
         mod index_builds;
+        mod moving;
+        mod owners;
         mod restore;
-        mod shared_layout;
+        mod upgrades;
     }
 }
 

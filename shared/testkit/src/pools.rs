@@ -1,8 +1,9 @@
 //! Pools for tests with concurrent statements, and databases for examples.
 
-use sqlx::postgres::PgPoolOptions;
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgPool};
-use tailcar::database::migrate::migrate;
+use tailcar::database::roles;
+use tailcar::migrate;
 use uuid::Uuid;
 
 /// A pool with `size` open connections to the test's database.
@@ -12,6 +13,14 @@ use uuid::Uuid;
 pub async fn crowd(db: &PgPool, size: u32) -> PgPool {
     let options = (*db.connect_options()).clone().options([("lock_timeout", "2s")]);
     PgPoolOptions::new().min_connections(size).max_connections(size).connect_with(options).await.unwrap()
+}
+
+/// The login of a component, such as `relay`. A test's database is a copy, so this first creates its roles.
+pub async fn login(db: &PgPool, component: &str) -> PgConnectOptions {
+    migrate(db).await.unwrap();
+    roles::create_logins(db).await.unwrap();
+    let role = roles::prefix(db).await.unwrap() + component;
+    (*db.connect_options()).clone().username(&roles::login(&role))
 }
 
 /// Removes everything from a test's database.

@@ -26,7 +26,9 @@ STATE = """select name || ' = ' || setting from pg_settings where name <> 'appli
            union all select 'role = ' || current_user
            union all select 'lock ' || objid from pg_locks where locktype = 'advisory'
            union all select 'statement ' || name from pg_prepared_statements where name not like 'PGBOUNCER%'"""
-VERSIONS = "select version from tailcar_outbox._sqlx_migrations order by 1"
+VERSIONS = """select version from tailcar_outbox._sqlx_migrations where description ~ 'index' and version <> 39
+              union all select 0 from pg_proc where proname = 'tailcar_revision' order by 1"""
+"""The migrations that build an index, and the revision. An upgraded outbox also lists migrations that only defined functions."""
 BLOCKED = "select pid from pg_stat_activity where wait_event_type = 'Lock'"
 INVALID = "select indexrelid from pg_index where not indisvalid"
 ALEMBIC = """
@@ -100,12 +102,13 @@ class TestPooler:
     @pytest.mark.parametrize("pooling", POOLINGS.values(), ids=POOLINGS)
     def test_three_migrators_at_once_apply_each_migration_once(self, pooling):
         self.restore("ledger")
-        missing = len(self.versions) - len(self.site.rows(VERSIONS))
 
         with self.unchanged_sessions(pooling), ThreadPoolExecutor() as threads:
             said = "".join(threads.map(lambda _: self.succeed("tailcar", "migrate"), range(3)))
 
-        assert (said.count("applied"), self.site.rows(VERSIONS)) == (missing, self.versions)
+        applied = re.findall("applied .*", said)
+        assert (sorted(applied), self.site.rows(VERSIONS)) == (sorted(set(applied)), self.versions)
+        assert "applied 0096 worker sends events" in applied
 
     def test_index_build_blocks_no_writer_and_outlives_its_migrator(self):
         with self.waiting_index_build() as (first, snapshot, _):
@@ -170,7 +173,7 @@ class TestPooler:
 
         assert (self.site.rows("table public.invoice"), self.site.rows(VERSIONS)) == ([], self.versions)
 
-    def test_outbox_in_the_shared_layout_is_upgraded(self):
+    def test_outbox_beside_the_services_tables_is_moved_and_upgraded(self):
         self.restore("market")
 
         with self.unchanged_sessions():
@@ -182,7 +185,6 @@ class TestPooler:
         with self.unchanged_sessions(), sql.session(self.site.server, DATABASE) as reader, ExitStack() as first:
             reader.run("begin; table tailcar_outbox.tailcar_job_type")
             first.enter_context(self.site.start("tailcar", "migrate"))
-            # An index build comes first. It may wait for a snapshot too, but in a second server process.
             [[holder]] = until(lambda: self.site.rows(f"{BLOCKED} and wait_event = 'relation'"))
             with self.site.start("tailcar", "migrate") as log:
                 until(lambda: f"waiting for another migrator (backend process {holder})." in log.read_text())

@@ -39,12 +39,7 @@ def test_store_works_through_a_pooler(servers, scratch):
     subjects = [f"{name}::" for name in cargo_test.SUBJECTS if name not in ("database", "harness")]
     with pgbouncer.running(pgbouncer.find(), server, scratch()) as port:
         pooled = {"DATABASE_URL": postgres.url(server | {"port": port}, DATABASE)}
-        cargo_test.run(cargo_test.STORE, [*subjects, "--skip=shared_only::", "--skip=needs_session::"], environment | pooled)
-
-
-@pytest.mark.slow
-def test_store_works_on_the_shared_layout():
-    cargo_test.main("--store", "--shared-layout")
+        cargo_test.run(cargo_test.STORE, [*subjects, "--skip=needs_session::"], environment | pooled)
 
 
 @pytest.mark.slow

@@ -1,11 +1,10 @@
-"""During an outage the monitor and the reconciler run further statements, which their own roles must allow in both layouts."""
+"""During an outage the monitor and the reconciler run further statements, which their own roles must allow."""
 
 from contextlib import closing
 
-import pytest
-
 from tools.bench.days.day import Day, rust
-from tools.stack import migrations, postgres, sql
+from tools.stack import postgres, sql
+from tools.stack.servers import DATABASE
 
 OUTAGE = """
     set search_path = tailcar_outbox, public;
@@ -22,22 +21,17 @@ OUTAGE = """
     insert into tailcar_backlog (destination, measured_at, jobs) values ('work', now() - interval '1 min', 30)"""
 
 
-@pytest.mark.parametrize("layout", ["own", "shared"])
-def test_reconciler_expires_a_job_and_the_monitor_finds_a_broken_consumer_each_with_its_own_role(server, layout):
+def test_reconciler_expires_a_job_and_the_monitor_finds_a_broken_consumer_each_with_its_own_role(server):
     def url_of(component):
-        [[role]] = sql.execute(server, f"select tailcar_outbox.tailcar_role('{component}')", layout)
+        [[role]] = sql.execute(server, f"select tailcar_outbox.tailcar_role('{component}')", DATABASE)
         sql.execute(server, f"create role {component} login password '{server['password']}' in role {role}")
-        return f"postgres://{component}:{server['password']}@127.0.0.1:{server['port']}/{layout}?sslmode=disable"
+        return f"postgres://{component}:{server['password']}@127.0.0.1:{server['port']}/{DATABASE}?sslmode=disable"
 
-    sql.execute(server, f"create database {layout}")
     with closing(Day(server)) as day:
-        if layout == "shared":
-            migrations.apply(server, layout)
-        else:
-            day.invoke(rust("migrator", DATABASE_URL=f"{postgres.url(server, layout)}?sslmode=disable"))
-        sql.execute(server, OUTAGE, layout)
+        day.invoke(rust("migrator", DATABASE_URL=f"{postgres.url(server, DATABASE)}?sslmode=disable"))
+        sql.execute(server, OUTAGE, DATABASE)
 
         day.invoke(rust("reconciler", DATABASE_URL=url_of("reconciler")))
 
-        assert sql.execute(server, "select dead_reason from tailcar_outbox.job where status = 'DEAD'", layout) == [["EXPIRED"]]
+        assert sql.execute(server, "select dead_reason from tailcar_outbox.job where status = 'DEAD'", DATABASE) == [["EXPIRED"]]
         assert day.is_failing(DATABASE_URL=url_of("monitor"))

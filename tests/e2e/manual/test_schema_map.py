@@ -23,8 +23,8 @@ def test_map_lists_each_folder():
 
 
 def test_map_lists_each_trigger():
-    tables = "".join(file.read_text() for file in (OUTBOX / "tables").iterdir())
-    assert column("Triggers", 0) == set(re.findall(r"TRIGGER (\w+)", tables))
+    triggers = (OUTBOX / "triggers.sql").read_text()
+    assert column("Triggers", 0) == set(re.findall(r"(?m)^create (?:constraint )?trigger (\w+)", triggers))
 
 
 def test_functions_and_tables_in_the_map_exist():

@@ -66,7 +66,7 @@ class Session(unittest.TestCase):
 
     @classmethod
     def rows(cls, statement):
-        return sql.execute(cls.now["postgres"], statement, servers.DATABASE)
+        return sql.with_outbox(cls.now["postgres"], statement, servers.DATABASE)
 
     def metric(self, name):
         series = ("Tailcar", name, frozenset([("Stack", "tailcar")]))

@@ -35,7 +35,7 @@ class Site:
         self.page.goto(f"http://127.0.0.1:{self.port}{path}")
 
     def sql(self, statement):
-        return sql.execute(self.now["postgres"], statement, servers.DATABASE)
+        return sql.with_outbox(self.now["postgres"], statement, servers.DATABASE)
 
     def invoke(self, function, event=None):
         return aws.invoke_or_fail(self.now, self.now["functions"][function], event or {})

@@ -82,7 +82,7 @@ class Smoke(unittest.TestCase):
 
     def traces(self):
         """Everything that a run could leave: rows, messages, and versions of objects."""
-        tables = [name for (name,) in STACK.rows("select tablename::text from pg_tables where schemaname = 'public'")]
+        tables = [name for (name,) in STACK.rows("select tablename::text from pg_tables where schemaname in ('public', 'tailcar_outbox')")]
         # The reconciler adds to the charts each minute.
         tables = set(tables) - {"tailcar_throughput", "tailcar_type_throughput", "tailcar_backlog"}
         versions = STACK.client("s3").list_object_versions(Bucket=STACK.now["bucket"])

@@ -48,14 +48,9 @@ class FirstDeploy(unittest.TestCase):
         login = {"username": "postgres", "password": self.server["password"], "sslrootcert": root.read_text()}
         self.is_green(self.guided({**login, **self.address, "host": "localhost"}))
 
-    def test_owner_who_may_not_create_roles_is_told_so_and_the_next_deploy_succeeds(self):
+    def test_owner_who_may_not_create_roles_deploys_without_them(self):
         sql.execute(self.server, OWNER)
-        told = self.guided({**self.login, **self.address, "username": "owner"})
-        self.assertNotEqual(told.returncode, 0, told.stdout)
-        self.assertIn("permission denied to create role", " ".join(aws.failures(self.now, sam.STACK)))
-        sql.execute(self.server, "alter role owner createrole")
-        sam.delete(self.now, self.folder / "logs/delete.log")
-        self.is_green(self.sam("deploy", *OWN_CONFIG, typed="y\n"))
+        self.is_green(self.guided({**self.login, **self.address, "username": "owner"}))
 
     def test_deploy_waits_for_a_database_that_wakes_up(self):
         postgres.stop(self.server)

@@ -25,17 +25,17 @@ class Schema(unittest.TestCase):
             with (
                 patch.object(migrations, "MIGRATIONS", folder),
                 patch.object(schema, "MIGRATIONS", folder),
-                prepare._migrated(self.server) as databases,
+                prepare._migrated(self.server) as database,
             ):
-                return schema.describe(self.server, **databases)
+                return schema.describe(self.server, database)
 
-    def test_view_has_its_last_body_and_a_column_its_whole_comment(self):
+    def test_view_has_its_last_body_and_comments_stay_above_their_columns(self):
         files = self.after(
-            "comment on column lane.last_error is 'One.\nTwo.';\ncreate view one as select 1 as n;\n"
+            "alter table lane alter retry_at type timestamp;\ncreate view one as select 1 as n;\n"
             "create or replace view one as select 2 as n; -- why\nselect 1"
         )
         self.assertTrue(files[Path("outbox/views/one.sql")].endswith("\nselect 2 as n;\n"))
-        self.assertIn("    -- One. Two.\n    last_error text,", files[Path("outbox/tables/lane.sql")])
+        self.assertIn("has recovered.\n    retry_at timestamp without time zone,", files[Path("outbox/tables/lane.sql")])
         self.assertRaisesRegex(Failed, "run `make prepare`", schema.check, files)
 
     def test_long_line_is_never_broken_in_a_string_or_a_comment(self):

@@ -53,7 +53,7 @@ class Deployment:
         return aws.client(self.now, service)
 
     def rows(self, statement):
-        return sql.execute(self.now["postgres"], statement, servers.DATABASE)
+        return sql.with_outbox(self.now["postgres"], statement, servers.DATABASE)
 
     def count(self, statement):
         """The single number that a statement returns."""

@@ -2,7 +2,7 @@
 
 import unittest
 
-from tools.stack import migrations, parameters
+from tools.stack import manifest, parameters
 
 from .translated import market_only, properties, whole
 
@@ -17,4 +17,4 @@ class Pages(unittest.TestCase):
     @market_only
     def test_migrator_is_called_again_when_the_migrations_change(self):
         told = properties("Custom::Schema")["Schema"]["SchemaHash"]
-        self.assertEqual(told, migrations.digest(), "run `make prepare`")
+        self.assertEqual(told, manifest.schema_hash(), "run `make prepare`")

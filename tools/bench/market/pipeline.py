@@ -21,6 +21,7 @@ class Pipeline:
     def __init__(self, server: dict[str, Any], database: str, configuration: str) -> None:
         self._server = psutil.Process(server["pid"])
         self._db = Connection("postgres", host="127.0.0.1", port=server["port"], password=server["password"], database=database)
+        self._db.run("set search_path = public, tailcar_outbox")
         self._file = HOME / f"bench-market-{server['port']}.toml"
         self._file.write_text(configuration)
         url, settings = postgres.url(server, database), {"TAILCAR_CONFIG": str(self._file)}

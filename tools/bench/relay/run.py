@@ -9,7 +9,7 @@ from functools import partial
 
 from pg8000.native import Connection
 
-from tools.stack import migrations, postgres, servers
+from tools.stack import migrations, postgres, servers, sql
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import CARGO_COUNTS, Failed, run_logged, step
 
@@ -38,6 +38,7 @@ def run() -> None:
     with servers.temporary(["postgres"]) as (now, _):
         server = now["postgres"]
         migrations.apply(server, servers.DATABASE)
+        sql.execute(server, f"alter database {servers.DATABASE} set search_path = public, tailcar_outbox")
         login = {"host": "127.0.0.1", "port": server["port"], "password": server["password"], "database": servers.DATABASE}
         with closing(Connection("postgres", **login)) as db:
             url = postgres.url(server, servers.DATABASE)

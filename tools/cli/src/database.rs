@@ -25,7 +25,7 @@ use std::time::Duration;
 use axum::Router;
 use sqlx::{Connection, PgConnection, PgPool};
 use tailcar::database::login::{self, Keeper, Source};
-use tailcar::database::{Layout, Login, migrate, pool};
+use tailcar::database::{Login, migrate, pool};
 use tailcar::lambda::telemetry::Chain;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -149,9 +149,8 @@ impl Database {
         Ok(())
     }
 
-    /// Returns whether the outbox has a schema of its own or shares one, or `None` if the database has no outbox.
-    pub async fn layout(&self) -> Result<Option<Layout>, Error> {
-        Ok(Layout::find(&mut self.log_in().await?).await?)
+    pub async fn has_outbox(&self) -> Result<bool, Error> {
+        Ok(migrate::find_outbox(&mut self.log_in().await?).await?.is_some())
     }
 
     /// Checks that the login works and that the outbox is installed. Returns the routes of the console and the HTTP API, which
@@ -160,7 +159,7 @@ impl Database {
         self.log_in().await?;
         self.keep_login();
         let required = migrate::require(self.pool()).await;
-        if required.is_err() && matches!(self.layout().await, Ok(None)) {
+        if required.is_err() && matches!(self.has_outbox().await, Ok(false)) {
             let advice = "check DATABASE_URL, and if it is correct, install one with `tailcar migrate`";
             return Err(format!("{self} has no outbox: {advice}").into());
         }

@@ -9,7 +9,6 @@ use axum::body::to_bytes;
 use axum::http::{self, Request, header};
 use reqwest::Response;
 use serde_json::Value;
-use tailcar::database::Layout;
 use tailcar::lambda::telemetry::Chain;
 use tailcar::repair::operator::ReportWithNotes;
 use tailcar::repair::operator::wire::{self, Report};
@@ -42,24 +41,24 @@ impl Target {
 
     /// Chooses the target if neither `--stack` nor `--database` was given.
     ///
-    /// The database in `DATABASE_URL` is chosen if its outbox has a schema of its own, as `tailcar migrate` installs it.
+    /// The database in `DATABASE_URL` is chosen if it has an outbox.
     /// Otherwise the CloudFormation stack named `tailcar` is chosen, and the database only if that stack does not exist.
     /// Setting `DATABASE_URL` is not enough by itself, since a script that means the stack may have that variable for other
     /// purposes.
     ///
     /// A `DATABASE_URL` that cannot be read is an error, since the user might have meant that database.
     async fn by_default(account: &Account) -> Result<Self, Error> {
-        let layout = async {
+        let has_outbox = async {
             if !Database::has_url() {
-                return Ok(None);
+                return Ok(false);
             }
-            Database::from_environment(account).await?.layout().await
+            Database::from_environment(account).await?.has_outbox().await
         };
-        let layout = layout.await.map_err(|error: Error| {
+        let has_outbox = has_outbox.await.map_err(|error: Error| {
             let error = Chain(&*error);
             format!("{error}. Nothing was done; if you meant a stack on AWS, add --stack {DEFAULT_STACK} or its name")
         })?;
-        if layout == Some(Layout::Own) {
+        if has_outbox {
             return Self::database(Database::from_environment(account).await?).await;
         }
         match Self::stack(DEFAULT_STACK, account).await {
@@ -68,7 +67,7 @@ impl Target {
                 let neither = |error: Error| format!("no stack found ({no_stack}), and {}", Chain(&*error));
                 Self::database(database.map_err(neither)?).await
             }
-            Err(error) if layout.is_none() && Database::has_url() => {
+            Err(error) if Database::has_url() => {
                 let error = Chain(&*error);
                 Err(format!("Tailcar is not installed in the database at DATABASE_URL: run `tailcar migrate`. The stack lookup \
                     also failed: {error}")

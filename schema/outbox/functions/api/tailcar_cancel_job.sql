@@ -1,7 +1,7 @@
 -- Cancels a job in the caller's transaction. A dead job can be cancelled too, and a running job loses its claim. The
 -- outcome is CANCELLED, FINISHED if there was nothing to cancel, or UNKNOWN if there is no such job. `was` is the state
 -- that the job was in.
-CREATE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
+CREATE OR REPLACE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -42,7 +42,7 @@ end
 $function$;
 
 -- Cancels the job with this type and key.
-CREATE FUNCTION tailcar_cancel_job(job_type text, key text, OUT outcome text, OUT was text)
+CREATE OR REPLACE FUNCTION tailcar_cancel_job(job_type text, key text, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE sql
     return tailcar_cancel_job(tailcar_job_id(job_type, pg_catalog.json_build_object('key', key)));

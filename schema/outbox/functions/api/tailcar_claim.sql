@@ -1,7 +1,7 @@
 -- Claims the job that a message names, so that a consumer in any language can run it. `action` is RUN if the caller now
 -- holds the job. Otherwise it tells the caller to DELETE the message or to KEEP it in the queue. Further details of the
 -- job are returned in the setting tailcar.job. docs/protocol.md explains the protocol.
-CREATE FUNCTION tailcar_claim(
+CREATE OR REPLACE FUNCTION tailcar_claim(
     destination text,
     message text,
     lease interval,

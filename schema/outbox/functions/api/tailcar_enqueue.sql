@@ -2,7 +2,7 @@
 -- is CREATED, or KNOWN if the same job exists already and nothing was written. If a job with the same id but other
 -- content exists, the function raises an error, unless report_conflicts is true: that job's outcome is then CONFLICT.
 -- docs/reference.md lists the fields of a job.
-CREATE FUNCTION tailcar_enqueue(jobs json, report_conflicts boolean DEFAULT false)
+CREATE OR REPLACE FUNCTION tailcar_enqueue(jobs json, report_conflicts boolean DEFAULT false)
  RETURNS TABLE(job_id text, outcome text)
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,5 +1,5 @@
 -- Enqueues one job as tailcar_enqueue_job does, and puts it into the given group.
-CREATE FUNCTION tailcar_enqueue_in_group(
+CREATE OR REPLACE FUNCTION tailcar_enqueue_in_group(
     group_name text,
     job_type text,
     payload jsonb DEFAULT '{}'::jsonb,

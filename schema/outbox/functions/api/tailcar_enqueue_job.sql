@@ -1,7 +1,7 @@
 -- Enqueues one job in the caller's transaction. The outcome is CREATED, or KNOWN if a job of this type and key exists
 -- already. If that job has another payload or destination, the function raises an error instead. A job without a key is
 -- always new.
-CREATE FUNCTION tailcar_enqueue_job(
+CREATE OR REPLACE FUNCTION tailcar_enqueue_job(
     job_type text,
     payload jsonb DEFAULT '{}'::jsonb,
     key text DEFAULT NULL::text,

@@ -1,6 +1,6 @@
 -- Ends the claim of a job that has not succeeded, so that the job is retried later or dies. The action says whether to DELETE or
 -- KEEP the message. docs/protocol.md explains it.
-CREATE FUNCTION tailcar_fail(
+CREATE OR REPLACE FUNCTION tailcar_fail(
     job_id text,
     token uuid,
     kind text,

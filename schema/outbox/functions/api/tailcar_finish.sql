@@ -1,6 +1,6 @@
 -- Completes a job in its handler's transaction. If it cannot, it raises an error, so that the handler's writes never commit
 -- without the completion. docs/protocol.md explains it.
-CREATE FUNCTION tailcar_finish(job_id text, token uuid)
+CREATE OR REPLACE FUNCTION tailcar_finish(job_id text, token uuid)
  RETURNS void
  LANGUAGE plpgsql
  SECURITY DEFINER

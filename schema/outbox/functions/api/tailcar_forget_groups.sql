@@ -1,6 +1,6 @@
 -- Takes every job out of its group and removes all limits, so that parked jobs can run. Call it after a rollback to a
 -- release without groups, which would never admit them. Returns how many jobs were parked.
-CREATE FUNCTION tailcar_forget_groups()
+CREATE OR REPLACE FUNCTION tailcar_forget_groups()
  RETURNS bigint
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

@@ -3,7 +3,7 @@
 --
 -- The id is the SHA-256 of canonical JSON that has the job type first, and then the identity's fields in the order in which the
 -- caller wrote them. `identity` has the type json, since jsonb would lose that order.
-CREATE FUNCTION tailcar_job_id(job_type text, identity json)
+CREATE OR REPLACE FUNCTION tailcar_job_id(job_type text, identity json)
  RETURNS text
  LANGUAGE plpgsql
  IMMUTABLE PARALLEL SAFE STRICT

@@ -1,6 +1,6 @@
 -- Returns a job's state: scheduled, queued, running, retrying, succeeded, dead or cancelled. Returns null if there is no such
 -- job.
-CREATE FUNCTION tailcar_job_state(job_id text)
+CREATE OR REPLACE FUNCTION tailcar_job_state(job_id text)
  RETURNS text
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -15,7 +15,7 @@ end
 $function$;
 
 -- Returns the state of the job with this type and key.
-CREATE FUNCTION tailcar_job_state(job_type text, key text)
+CREATE OR REPLACE FUNCTION tailcar_job_state(job_type text, key text)
  RETURNS text
  LANGUAGE sql
  STRICT

@@ -3,7 +3,7 @@
 --
 -- The caller passes the event's trace header in the setting tailcar.trace_header. It is not an argument, because an
 -- overload with one more optional argument would make the calls of existing writers ambiguous.
-CREATE FUNCTION tailcar_publish(
+CREATE OR REPLACE FUNCTION tailcar_publish(
     destination text,
     body text,
     attributes json DEFAULT NULL::json,

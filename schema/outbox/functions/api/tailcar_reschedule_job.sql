@@ -1,12 +1,6 @@
--- Reschedules the job with this type and key.
-CREATE FUNCTION tailcar_reschedule_job(job_type text, key text, run_at timestamp with time zone, OUT outcome text, OUT was text)
- RETURNS record
- LANGUAGE sql
-    return tailcar_reschedule_job(tailcar_job_id(job_type, pg_catalog.json_build_object('key', key)), run_at);
-
 -- Sets a new time for a waiting or cancelled job to run, in the caller's transaction, and restores all of its attempts. The outcome
 -- is RESCHEDULED, TOO_LATE or UNKNOWN, and `was` is the state that the job was in.
-CREATE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp with time zone, OUT outcome text, OUT was text)
+CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp with time zone, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -78,3 +72,9 @@ begin
             known.trace_header, due_at, due_at);
 end
 $function$;
+
+-- Reschedules the job with this type and key.
+CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_type text, key text, run_at timestamp with time zone, OUT outcome text, OUT was text)
+ RETURNS record
+ LANGUAGE sql
+    return tailcar_reschedule_job(tailcar_job_id(job_type, pg_catalog.json_build_object('key', key)), run_at);

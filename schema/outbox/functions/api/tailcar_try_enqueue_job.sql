@@ -1,6 +1,6 @@
 -- Like tailcar_enqueue_job, but a known key with another payload or destination is no error: the outcome is CONFLICT,
 -- and nothing is written.
-CREATE FUNCTION tailcar_try_enqueue_job(
+CREATE OR REPLACE FUNCTION tailcar_try_enqueue_job(
     job_type text,
     payload jsonb DEFAULT '{}'::jsonb,
     key text DEFAULT NULL::text,

@@ -1,5 +1,5 @@
 -- Returns a bookmark that skips nothing, so that every index is read from its start. It is not stored, and has no id.
-CREATE FUNCTION tailcar_blank_bookmark(queue text)
+CREATE OR REPLACE FUNCTION tailcar_blank_bookmark(queue text)
  RETURNS tailcar_bookmark
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

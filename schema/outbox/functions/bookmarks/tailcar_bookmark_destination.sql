@@ -1,6 +1,6 @@
 -- Stores `mark` as the new bookmark of its destination, and deletes the old one. The caller has already advanced notes_seen,
 -- wakes_from and counts_from. This function advances the other positions, each to the first row that still needs attention.
-CREATE FUNCTION tailcar_bookmark_destination(rule tailcar_limit, mark tailcar_bookmark, moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_bookmark_destination(rule tailcar_limit, mark tailcar_bookmark, moment timestamp with time zone)
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

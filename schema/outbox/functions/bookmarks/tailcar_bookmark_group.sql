@@ -1,5 +1,5 @@
 -- Stores a new bookmark for a group, which records where in the index the group's live turns are, and deletes the old one.
-CREATE FUNCTION tailcar_bookmark_group(queue text, name text)
+CREATE OR REPLACE FUNCTION tailcar_bookmark_group(queue text, name text)
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

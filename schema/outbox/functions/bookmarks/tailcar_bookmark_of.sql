@@ -1,6 +1,6 @@
 -- Returns the bookmark of a destination, or a blank one if it has none. A bookmark that was edited, or restored from a dump, no
 -- longer has its writer's transaction id as its xmin, and is ignored.
-CREATE FUNCTION tailcar_bookmark_of(queue text)
+CREATE OR REPLACE FUNCTION tailcar_bookmark_of(queue text)
  RETURNS tailcar_bookmark
  LANGUAGE plpgsql
  STABLE

@@ -1,7 +1,7 @@
 -- Returns the bookmark of a group, with its ranges widened to cover the turns that have changed since it was taken. Returns null
 -- if the group has none. The result is valid only in the caller's snapshot, so read the turns in the same statement or stable
 -- function.
-CREATE FUNCTION tailcar_catch_up(queue text, name text)
+CREATE OR REPLACE FUNCTION tailcar_catch_up(queue text, name text)
  RETURNS tailcar_group_bookmark
  LANGUAGE plpgsql
  STABLE

@@ -1,6 +1,6 @@
 -- Returns the stored bookmark of a group, or no row if it has none. As in tailcar_bookmark_of, one that was edited or restored is
 -- ignored. To read turns, use tailcar_catch_up, which adds the later changes.
-CREATE FUNCTION tailcar_group_bookmark_of(queue text, name text)
+CREATE OR REPLACE FUNCTION tailcar_group_bookmark_of(queue text, name text)
  RETURNS SETOF tailcar_group_bookmark
  LANGUAGE sql
  STABLE

@@ -1,7 +1,7 @@
 -- Maintains the bookmarks at the end of tailcar_admit. If that call has read many dead rows, which `wasted` counts, this function
 -- takes new bookmarks for the destination and for the groups of the call. It deletes them once they save nothing, so a
 -- destination seldom has any unless an old snapshot is open.
-CREATE FUNCTION tailcar_keep_bookmarks(
+CREATE OR REPLACE FUNCTION tailcar_keep_bookmarks(
     rule tailcar_limit,
     stored tailcar_bookmark,
     mark tailcar_bookmark,

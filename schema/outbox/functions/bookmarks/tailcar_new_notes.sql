@@ -1,6 +1,6 @@
 -- Returns the row ids of a destination's notes. It reads only the notes of transactions that the bookmark's snapshot has not
 -- seen, since all others have been deleted.
-CREATE FUNCTION tailcar_new_notes(mark tailcar_bookmark)
+CREATE OR REPLACE FUNCTION tailcar_new_notes(mark tailcar_bookmark)
  RETURNS TABLE(row_id tid)
  LANGUAGE sql
  STABLE

@@ -1,7 +1,7 @@
 -- Returns the ranges of transaction ids whose rows the snapshot `seen` may have missed. Those are the transactions that were
 -- open, the one that took the snapshot (`reader`), and all later ones, for which last_id is null. Searching by these ids finds a
 -- late commit at once, however long its transaction was open.
-CREATE FUNCTION tailcar_unseen(seen pg_snapshot, reader xid8)
+CREATE OR REPLACE FUNCTION tailcar_unseen(seen pg_snapshot, reader xid8)
  RETURNS TABLE(first_id xid8, last_id xid8)
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

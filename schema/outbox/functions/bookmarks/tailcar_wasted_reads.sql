@@ -1,6 +1,6 @@
 -- Counts the index entries that this session has read, and that a new bookmark would have skipped. Those are the entries of dead
 -- rows, and all that tailcar_catch_up reads. Only the difference between two calls in the same transaction has a meaning.
-CREATE FUNCTION tailcar_wasted_reads()
+CREATE OR REPLACE FUNCTION tailcar_wasted_reads()
  RETURNS bigint
  LANGUAGE plpgsql
 AS $function$

@@ -1,5 +1,5 @@
 -- Implements the CHECK constraint of outbox_event. It raises an error that names the first rule that the row breaks.
-CREATE FUNCTION tailcar_check_event(
+CREATE OR REPLACE FUNCTION tailcar_check_event(
     event_id text,
     job_id text,
     event_type text,

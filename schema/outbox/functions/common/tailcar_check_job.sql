@@ -1,5 +1,5 @@
 -- Implements the CHECK constraint of job. It raises an error that names the first rule that the row breaks.
-CREATE FUNCTION tailcar_check_job(
+CREATE OR REPLACE FUNCTION tailcar_check_job(
     job_id text,
     job_type text,
     destination text,

@@ -1,6 +1,6 @@
 -- Returns the id of a job's event in the given generation. The type tailcar-event is a special case: an integration event that
 -- dies gets a job of that type, so that it can be redriven, and that job has the same id as the event.
-CREATE FUNCTION tailcar_event_id(job_type text, job_id text, redrive_generation integer)
+CREATE OR REPLACE FUNCTION tailcar_event_id(job_type text, job_id text, redrive_generation integer)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

@@ -1,5 +1,5 @@
 -- Returns the ids of a job's events in all generations, from 0 up to the given one.
-CREATE FUNCTION tailcar_event_ids(job_type text, job_id text, redrive_generation integer)
+CREATE OR REPLACE FUNCTION tailcar_event_ids(job_type text, job_id text, redrive_generation integer)
  RETURNS text[]
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

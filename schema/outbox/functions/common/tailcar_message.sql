@@ -1,5 +1,5 @@
 -- Returns the body of the message that tells a consumer to run a job in the given redrive generation.
-CREATE FUNCTION tailcar_message(version bigint, job_type text, job_id text, redrive_generation integer)
+CREATE OR REPLACE FUNCTION tailcar_message(version bigint, job_type text, job_id text, redrive_generation integer)
  RETURNS text
  LANGUAGE sql
  STABLE PARALLEL SAFE

@@ -1,6 +1,6 @@
 -- Returns a payload as the text that a consumer receives, in which PostgreSQL adds spaces and writes numbers out without
 -- exponents. Returns null if that text is longer than 2 MiB.
-CREATE FUNCTION tailcar_payload_text(payload jsonb)
+CREATE OR REPLACE FUNCTION tailcar_payload_text(payload jsonb)
  RETURNS text
  LANGUAGE plpgsql
  IMMUTABLE PARALLEL SAFE STRICT

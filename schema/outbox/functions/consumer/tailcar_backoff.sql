@@ -1,5 +1,5 @@
 -- Returns the wait `base`, doubled `doublings` times, but no more than `cap`.
-CREATE FUNCTION tailcar_backoff(base interval, cap interval, doublings integer)
+CREATE OR REPLACE FUNCTION tailcar_backoff(base interval, cap interval, doublings integer)
  RETURNS interval
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

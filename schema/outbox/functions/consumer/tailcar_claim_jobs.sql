@@ -18,7 +18,7 @@
 --   unmatched   This destination has no such job, or the job has not reached the message's generation.
 --
 -- If `lease` is null, no job is claimed, and a job that could have run is treated as early.
-CREATE FUNCTION tailcar_claim_jobs(queue text, job_ids text[], generations integer[], lease interval, alone boolean)
+CREATE OR REPLACE FUNCTION tailcar_claim_jobs(queue text, job_ids text[], generations integer[], lease interval, alone boolean)
  RETURNS TABLE(place bigint, job_id text, answer text, wait interval, claimed job)
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

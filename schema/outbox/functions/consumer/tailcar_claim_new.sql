@@ -1,6 +1,6 @@
 -- Claims those of the given jobs that have never run and need no special treatment, which is the common case. The caller passes all
 -- others to tailcar_claim_jobs, which is slower but has all the rules.
-CREATE FUNCTION tailcar_claim_new(queue text, job_ids text[], lease interval)
+CREATE OR REPLACE FUNCTION tailcar_claim_new(queue text, job_ids text[], lease interval)
  RETURNS SETOF job
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

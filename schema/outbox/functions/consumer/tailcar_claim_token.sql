@@ -1,6 +1,6 @@
 -- Returns a new token for claimed_by. It is a UUID of version 7, with the time in milliseconds and 70 random bits. The constant
 -- 112 is 0x70, the byte that holds the version.
-CREATE FUNCTION tailcar_claim_token()
+CREATE OR REPLACE FUNCTION tailcar_claim_token()
  RETURNS uuid
  LANGUAGE sql
     return encode(overlay(uuid_send(gen_random_uuid())

@@ -1,6 +1,6 @@
 -- Returns the time that a claim's token contains, in milliseconds since 1970. Returns null if the token is not from
 -- tailcar_claim_token, but is a random one that the consumer made itself.
-CREATE FUNCTION tailcar_claimed_ms(token uuid)
+CREATE OR REPLACE FUNCTION tailcar_claimed_ms(token uuid)
  RETURNS bigint
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

@@ -1,15 +1,9 @@
--- This overload serves callers that do not report how long each job ran.
-CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[])
- RETURNS uuid[]
- LANGUAGE sql
-    return tailcar_complete(job_ids, holders, attempts, generations, null);
-
 -- Marks as SUCCEEDED the jobs that the given claims still hold, and returns the tokens of those claims. `holders` has
 -- each claim's token.
 --
 -- It also resets lane.pause_count. That count doubles a destination's pause each time its handlers answer busy (see
 -- tailcar_pause), and a success shows that the next pause can be a short one again.
-CREATE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[], runs_ms bigint[])
+CREATE OR REPLACE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[], runs_ms bigint[])
  RETURNS uuid[]
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'
@@ -60,3 +54,9 @@ begin
     return done;
 end
 $function$;
+
+-- This overload serves callers that do not report how long each job ran.
+CREATE OR REPLACE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[])
+ RETURNS uuid[]
+ LANGUAGE sql
+    return tailcar_complete(job_ids, holders, attempts, generations, null);

@@ -1,7 +1,7 @@
 -- Completes jobs whose handlers have written no rows. Unlike tailcar_complete, it skips a locked job instead of waiting. It
 -- returns one word for each claim: 'done' if the job has succeeded, 'locked' if the job was skipped and the claim still holds it,
 -- or 'lost' if the claim no longer holds it.
-CREATE FUNCTION tailcar_complete_unlocked(queue text, job_ids text[], holders uuid[], attempts integer[], generations integer[])
+CREATE OR REPLACE FUNCTION tailcar_complete_unlocked(queue text, job_ids text[], holders uuid[], attempts integer[], generations integer[])
  RETURNS text[]
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -1,5 +1,5 @@
 -- Makes the commit of this transaction wait for the disk, also where synchronous_commit is off.
-CREATE FUNCTION tailcar_flush_commit()
+CREATE OR REPLACE FUNCTION tailcar_flush_commit()
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

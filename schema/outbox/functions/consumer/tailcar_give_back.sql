@@ -15,7 +15,7 @@
 --   in_outbox  The job's event will be sent again, so the caller may delete its message.
 --   waiting    The caller must keep the message, which has to be delivered again at the time `due`.
 --   lost       The claim no longer held the job, and nothing was changed.
-CREATE FUNCTION tailcar_give_back(
+CREATE OR REPLACE FUNCTION tailcar_give_back(
     id text,
     holder uuid,
     attempt integer,

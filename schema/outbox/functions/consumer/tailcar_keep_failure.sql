@@ -1,6 +1,6 @@
 -- Records the error of a failed attempt in job_failure. It is a trigger because attempts end in several places, including a claim
 -- that takes over the job of a dead consumer.
-CREATE FUNCTION tailcar_keep_failure()
+CREATE OR REPLACE FUNCTION tailcar_keep_failure()
  RETURNS trigger
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

@@ -3,7 +3,7 @@
 -- tailcar_finish normally fails after waiting 50 ms for a lock, and the job is retried. A job with a single attempt cannot be
 -- retried and would die, so for such a job tailcar_finish calls this function first. A longer timeout would not be enough: a
 -- worker locks the job's row to renew its lease, and if that commit stalls, the row can stay locked for any length of time.
-CREATE FUNCTION tailcar_lock_job(id text, token uuid)
+CREATE OR REPLACE FUNCTION tailcar_lock_job(id text, token uuid)
  RETURNS void
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

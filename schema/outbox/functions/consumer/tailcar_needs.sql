@@ -1,6 +1,6 @@
 -- Returns how far a job's next attempt must be isolated from other jobs. 'nothing' means not at all, 'process' that no other job
 -- may run in its process at the same time, and 'invocation' that in Lambda it needs a whole invocation to itself.
-CREATE FUNCTION tailcar_needs(status text, attempts_left integer, blocked_count integer, last_ending text, payload_bytes integer)
+CREATE OR REPLACE FUNCTION tailcar_needs(status text, attempts_left integer, blocked_count integer, last_ending text, payload_bytes integer)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

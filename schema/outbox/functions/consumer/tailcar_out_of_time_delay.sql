@@ -3,7 +3,7 @@
 -- `after_crash`, which is until SQS would deliver its message again, but for that reason at most five minutes.
 --
 -- A job with a max_age keeps its backoff, since it could expire during the longer wait.
-CREATE FUNCTION tailcar_out_of_time_delay(id text, backoff interval, after_crash interval)
+CREATE OR REPLACE FUNCTION tailcar_out_of_time_delay(id text, backoff interval, after_crash interval)
  RETURNS interval
  LANGUAGE plpgsql
  STABLE

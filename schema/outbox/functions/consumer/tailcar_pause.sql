@@ -1,6 +1,6 @@
 -- Pauses a destination for the time `base`. Until a job succeeds, each further pause is twice as long, up to `cap`. A call during
 -- a pause doubles nothing, and only extends that pause to at least `base` from now.
-CREATE FUNCTION tailcar_pause(queue text, base interval, cap interval, OUT paused_until timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_pause(queue text, base interval, cap interval, OUT paused_until timestamp with time zone)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

@@ -1,6 +1,6 @@
 -- Parses a message, and returns the id and generation of the job that it names. The id is null unless the message has exactly the
 -- fields that tailcar_message writes.
-CREATE FUNCTION tailcar_read_message(message text, OUT job_id text, OUT generation integer)
+CREATE OR REPLACE FUNCTION tailcar_read_message(message text, OUT job_id text, OUT generation integer)
  RETURNS record
  LANGUAGE plpgsql
  STABLE PARALLEL SAFE

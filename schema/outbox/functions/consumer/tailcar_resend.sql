@@ -1,7 +1,7 @@
 -- Makes a job's event NEW again, so that a new message is sent at the time `due`. The caller must have locked the job,
 -- and may delete the current message only if this returns true. It returns false if the event is locked, dead or
 -- missing.
-CREATE FUNCTION tailcar_resend(job_type text, job_id text, generation integer, due timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_resend(job_type text, job_id text, generation integer, due timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

@@ -3,7 +3,7 @@
 -- Lambda keeps delivering during a pause. A consumer that tried to claim those jobs would move the whole backlog to the outbox, for
 -- the relay to send again seconds later. A sleeping consumer gets no further batch. But its time is billed, so it sleeps for at
 -- most a quarter of its time and at most a minute, and never through an operator's pause, which may be resumed at any moment.
-CREATE FUNCTION tailcar_short_pause(queue text, time_left interval)
+CREATE OR REPLACE FUNCTION tailcar_short_pause(queue text, time_left interval)
  RETURNS interval
  LANGUAGE plpgsql
  STABLE

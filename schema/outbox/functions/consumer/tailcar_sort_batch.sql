@@ -6,7 +6,7 @@
 -- The oldest job goes first, so a job that an earlier invocation had no time to start cannot starve. A job that is still claimed,
 -- as it is after a crash, is sorted by the end of its lease instead, which puts it behind the jobs enqueued before then.
 -- Otherwise a job that crashes its process would go first in each invocation, and the jobs behind it could not run.
-CREATE FUNCTION tailcar_sort_batch(messages text[])
+CREATE OR REPLACE FUNCTION tailcar_sort_batch(messages text[])
  RETURNS TABLE(place bigint, turn bigint, needs text, job_type text)
  LANGUAGE plpgsql
  STABLE

@@ -1,6 +1,6 @@
 -- Returns a time, `wait` from now or later, at which few of the destination's other jobs are due. Jobs that are put off to such
 -- times return at about 100 a second however many they are, and so leave the consumers time for other work.
-CREATE FUNCTION tailcar_uncrowded_time(queue text, wait interval)
+CREATE OR REPLACE FUNCTION tailcar_uncrowded_time(queue text, wait interval)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

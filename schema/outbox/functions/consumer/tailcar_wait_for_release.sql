@@ -5,7 +5,7 @@
 --
 -- Once the waits add up to an hour, the job dies with `reason`. They are counted and not timed, so that a backlog, a pause or an
 -- outage uses up none. The outcomes are those of tailcar_give_back.
-CREATE FUNCTION tailcar_wait_for_release(
+CREATE OR REPLACE FUNCTION tailcar_wait_for_release(
     id text,
     holder uuid,
     attempt integer,

@@ -3,7 +3,7 @@
 --
 -- The outbox is chosen if the wait is longer than a minute, or if the destination is paused or has a rate limit. The function
 -- returns true only if tailcar_resend has then made the event NEW again, so that the caller may delete the message.
-CREATE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation integer, queue text, due timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_wait_in_outbox(job_type text, job_id text, generation integer, queue text, due timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,5 +1,5 @@
 -- Returns run_at if it is in the future, or null if the job is due at once.
-CREATE FUNCTION tailcar_due_at(run_at timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_due_at(run_at timestamp with time zone)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  STRICT

@@ -1,6 +1,6 @@
 -- Validates the argument of tailcar_enqueue. Returns a message for the first error, which names the job's position in
 -- the array and the field, or null if it finds none.
-CREATE FUNCTION tailcar_enqueue_error(jobs json)
+CREATE OR REPLACE FUNCTION tailcar_enqueue_error(jobs json)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE

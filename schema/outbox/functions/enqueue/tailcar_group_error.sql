@@ -1,5 +1,5 @@
 -- Returns an error message if a group's name is invalid, and otherwise null.
-CREATE FUNCTION tailcar_group_error(group_name text)
+CREATE OR REPLACE FUNCTION tailcar_group_error(group_name text)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

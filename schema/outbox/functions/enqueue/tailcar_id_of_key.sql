@@ -1,6 +1,6 @@
 -- Returns the id of the job with this type and key, or a random id if the key is null. The id must equal that of tailcar_job_id
 -- for the identity {"key": key}, and a test compares the two.
-CREATE FUNCTION tailcar_id_of_key(job_type text, key text)
+CREATE OR REPLACE FUNCTION tailcar_id_of_key(job_type text, key text)
  RETURNS text
  LANGUAGE sql
     return case when key is null then tailcar_random_id()

@@ -1,6 +1,6 @@
 -- Inserts new jobs with their events and returns, in order, CREATED, KNOWN or CONFLICT for each. The caller must have validated
 -- the jobs, as the Rust library and tailcar_enqueue do. Other programs should call tailcar_enqueue.
-CREATE FUNCTION tailcar_insert_jobs(jobs json)
+CREATE OR REPLACE FUNCTION tailcar_insert_jobs(jobs json)
  RETURNS TABLE(job_id text, outcome text)
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -1,6 +1,6 @@
 -- Calls tailcar_insert_jobs with the permissions of this function's owner, so that a writer can enqueue jobs without being allowed
 -- to read any.
-CREATE FUNCTION tailcar_insert_jobs_as_owner(jobs json)
+CREATE OR REPLACE FUNCTION tailcar_insert_jobs_as_owner(jobs json)
  RETURNS TABLE(job_id text, outcome text)
  LANGUAGE plpgsql
  SECURITY DEFINER

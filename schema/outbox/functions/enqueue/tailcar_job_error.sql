@@ -1,5 +1,5 @@
 -- Returns an error message if an argument of tailcar_enqueue_job is invalid, and otherwise null.
-CREATE FUNCTION tailcar_job_error(job_type text, payload jsonb, destination text, max_attempts integer, max_age interval)
+CREATE OR REPLACE FUNCTION tailcar_job_error(job_type text, payload jsonb, destination text, max_attempts integer, max_age interval)
  RETURNS text
  LANGUAGE sql
  STABLE PARALLEL SAFE

@@ -1,5 +1,5 @@
 -- Turns a JSON array of jobs into one row for each job. `place` is the job's position in the array.
-CREATE FUNCTION tailcar_job_rows(jobs json)
+CREATE OR REPLACE FUNCTION tailcar_job_rows(jobs json)
  RETURNS TABLE(
     job_id text,
     job_type text,

@@ -1,6 +1,6 @@
 -- Returns an error message if a payload is too long, and otherwise null. It may have 1 MiB as compact JSON, and 2 MiB as the text
 -- that a consumer receives.
-CREATE FUNCTION tailcar_payload_error(payload jsonb)
+CREATE OR REPLACE FUNCTION tailcar_payload_error(payload jsonb)
  RETURNS text
  LANGUAGE plpgsql
  IMMUTABLE PARALLEL SAFE STRICT

@@ -1,5 +1,5 @@
 -- Checks cheaply whether a payload is far below the size limits. Most are, and callers then skip the costlier exact check.
-CREATE FUNCTION tailcar_payload_is_small(payload jsonb)
+CREATE OR REPLACE FUNCTION tailcar_payload_is_small(payload jsonb)
  RETURNS boolean
  LANGUAGE sql
  STABLE PARALLEL SAFE

@@ -1,5 +1,5 @@
 -- Raises the error for a caller that may not enqueue jobs. Its message has the grant statement that would allow it.
-CREATE FUNCTION tailcar_refuse_writer()
+CREATE OR REPLACE FUNCTION tailcar_refuse_writer()
  RETURNS void
  LANGUAGE plpgsql
  STABLE
@@ -9,8 +9,7 @@ begin
     raise insufficient_privilege using message = pg_catalog.format(
         'permission denied to enqueue jobs; have the owner of the outbox run: grant %s to %I;',
         coalesce(to_regrole(tailcar_role('writer'))::text,
-                 pg_catalog.format('execute on function %1$s.tailcar_write_job_as_owner, %1$s.tailcar_insert_jobs_as_owner',
-                                   tailcar_schema())),
+                 'execute on function tailcar_outbox.tailcar_write_job_as_owner, tailcar_outbox.tailcar_insert_jobs_as_owner'),
         current_user);
 end
 $function$;

@@ -4,7 +4,7 @@
 -- A message that cannot be stored as a payload, for example because it has a NUL character, still gets a job. The caller passes
 -- the message itself in the JSON array `copies`. This function saves it in quarantined_message under the id of its job, and makes
 -- that job DEAD at once.
-CREATE FUNCTION tailcar_store_messages(job_ids text[], jobs text[], copies json)
+CREATE OR REPLACE FUNCTION tailcar_store_messages(job_ids text[], jobs text[], copies json)
  RETURNS text[]
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -1,5 +1,5 @@
 -- Calls tailcar_write_rows for a job without a group.
-CREATE FUNCTION tailcar_write_job(
+CREATE OR REPLACE FUNCTION tailcar_write_job(
     job_id text,
     job_type text,
     destination text,

@@ -1,6 +1,6 @@
 -- Calls tailcar_write_job with the permissions of this function's owner, so that a writer can enqueue a job without being allowed
 -- to read any.
-CREATE FUNCTION tailcar_write_job_as_owner(text, text, text, jsonb, integer, interval, text, timestamp with time zone, text, text)
+CREATE OR REPLACE FUNCTION tailcar_write_job_as_owner(text, text, text, jsonb, integer, interval, text, timestamp with time zone, text, text)
  RETURNS text
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,6 +1,6 @@
 -- Enqueues one job for the SQL that JobRequest::statement builds in Rust. Unless ignores_conflict is true, a conflict raises an
 -- error, so that even a caller which never reads the result notices it.
-CREATE FUNCTION tailcar_write_request(request json, ignores_conflict boolean, OUT job_id text, OUT is_new boolean)
+CREATE OR REPLACE FUNCTION tailcar_write_request(request json, ignores_conflict boolean, OUT job_id text, OUT is_new boolean)
  RETURNS record
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

@@ -7,7 +7,7 @@
 --
 -- If the caller may not insert into the table job, this function calls tailcar_write_job_as_owner, which inserts with its owner's
 -- permissions. That function takes no group, so for a job with a group the caller needs the permissions itself.
-CREATE FUNCTION tailcar_write_rows(
+CREATE OR REPLACE FUNCTION tailcar_write_rows(
     job_id text,
     job_type text,
     destination text,

@@ -1,6 +1,6 @@
 -- Enqueues the failure job of a job that has just died, if its type declares one. It is a trigger so that it covers every cause
 -- of death, whichever release records it.
-CREATE FUNCTION tailcar_enqueue_failure_job()
+CREATE OR REPLACE FUNCTION tailcar_enqueue_failure_job()
  RETURNS trigger
  LANGUAGE plpgsql
  SECURITY DEFINER

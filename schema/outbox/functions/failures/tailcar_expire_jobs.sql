@@ -4,7 +4,7 @@
 --
 -- No index has the time of expiry, since that would slow down every job. So this reads the unfinished jobs that were enqueued from
 -- `since` on. `resume_at` is the `since` of the next call, or null if all were read.
-CREATE FUNCTION tailcar_expire_jobs(
+CREATE OR REPLACE FUNCTION tailcar_expire_jobs(
     queue text,
     since timestamp with time zone,
     abandoned_before timestamp with time zone,

@@ -4,7 +4,7 @@
 -- A job is superseded if the data that it works on (its row in collection_window) has been corrected since it was
 -- enqueued. It is also superseded if its destination is debounced (the limit `latest`, which sets `quiet`), and a later
 -- job of the same type and group is waiting.
-CREATE FUNCTION tailcar_expiry_reason(overdue job)
+CREATE OR REPLACE FUNCTION tailcar_expiry_reason(overdue job)
  RETURNS text
  LANGUAGE plpgsql
  STABLE

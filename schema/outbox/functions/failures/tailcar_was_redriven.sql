@@ -1,6 +1,6 @@
 -- Takes the column `death` of a failure job, and returns whether the job that died has been redriven since. It takes no lock, so
 -- that job can still be redriven just after the check.
-CREATE FUNCTION tailcar_was_redriven(death jsonb)
+CREATE OR REPLACE FUNCTION tailcar_was_redriven(death jsonb)
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE STRICT

@@ -4,7 +4,7 @@
 -- The result says how many jobs were admitted, and how long the caller may wait before the next call if nothing changes. The
 -- caller must send no event unless may_send is true. If has_rate is true, it must first pass its events to tailcar_hold_back.
 -- is_used says whether the destination has a limit or active groups.
-CREATE FUNCTION tailcar_admit(
+CREATE OR REPLACE FUNCTION tailcar_admit(
     queue text,
     OUT admitted integer,
     OUT wait interval,

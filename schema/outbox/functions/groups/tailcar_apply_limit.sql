@@ -1,6 +1,6 @@
 -- Applies a changed limit to the next 1,000 unfinished jobs of its destination, and records in tailcar_limit how far it has come.
 -- Jobs that are admitted but have not started are parked again, and each group with parked jobs is evaluated anew.
-CREATE FUNCTION tailcar_apply_limit(rule tailcar_limit, moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_apply_limit(rule tailcar_limit, moment timestamp with time zone)
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

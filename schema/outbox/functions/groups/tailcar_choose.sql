@@ -1,7 +1,7 @@
 -- Chooses the jobs to admit in a group that has scheduled or retrying jobs which have become due. It first wakes those, and then
 -- evaluates the group's limit again. look_at says when to evaluate the group next: at the time `again` if a due job is locked,
 -- and at the latest when another job becomes due.
-CREATE FUNCTION tailcar_choose(
+CREATE OR REPLACE FUNCTION tailcar_choose(
     rule tailcar_limit,
     name text,
     due timestamp with time zone,

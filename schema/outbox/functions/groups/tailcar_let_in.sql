@@ -1,6 +1,6 @@
 -- Admits the given jobs: it makes them and their events due, and counts them towards the rates. It skips any job that is locked
 -- or no longer waiting, and returns the ids of the others.
-CREATE FUNCTION tailcar_let_in(rule tailcar_limit, job_ids text[], moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_let_in(rule tailcar_limit, job_ids text[], moment timestamp with time zone)
  RETURNS text[]
  LANGUAGE plpgsql
 AS $function$

@@ -1,7 +1,7 @@
 -- This trigger updates a job's row in tailcar_turn, and its event, to match its row in job. It also inserts a row into
 -- tailcar_group_note, which makes tailcar_admit evaluate the job's group. It runs at the commit, because a writer may insert the
 -- event after the job.
-CREATE FUNCTION tailcar_line_up()
+CREATE OR REPLACE FUNCTION tailcar_line_up()
  RETURNS trigger
  LANGUAGE plpgsql
  SECURITY DEFINER

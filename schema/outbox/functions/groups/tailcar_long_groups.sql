@@ -1,5 +1,5 @@
 -- Returns the groups that have the most waiting jobs, the longest first. In a large table the result is an estimate.
-CREATE FUNCTION tailcar_long_groups(most integer)
+CREATE OR REPLACE FUNCTION tailcar_long_groups(most integer)
  RETURNS TABLE(destination text, group_name text)
  LANGUAGE sql
  STABLE

@@ -1,6 +1,6 @@
 -- Evaluates the limit of one group for the console, as tailcar_look_at_groups does. It uses no bookmarks, since the console's
 -- role may not read them.
-CREATE FUNCTION tailcar_look(
+CREATE OR REPLACE FUNCTION tailcar_look(
     queue text,
     name text,
     rule tailcar_limit,

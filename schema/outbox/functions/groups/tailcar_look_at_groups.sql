@@ -3,7 +3,7 @@
 -- job_ids has up to `most` jobs that may run now. Otherwise waits_for says what the group waits for, and `holder` names the job
 -- that is in the way. look_at is when to evaluate the group again, or null if only a change of one of its jobs can help. due_at
 -- is when its first scheduled or retrying job becomes due.
-CREATE FUNCTION tailcar_look_at_groups(
+CREATE OR REPLACE FUNCTION tailcar_look_at_groups(
     queue text,
     names text[],
     rule tailcar_limit,

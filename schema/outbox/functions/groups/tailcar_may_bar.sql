@@ -1,6 +1,6 @@
 -- Returns true if the destination has a paused group or a rate. Only then can an admitted job be kept from starting. For any other
 -- destination, a claim can skip calling tailcar_park_if_barred for each job.
-CREATE FUNCTION tailcar_may_bar(queue text)
+CREATE OR REPLACE FUNCTION tailcar_may_bar(queue text)
  RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER

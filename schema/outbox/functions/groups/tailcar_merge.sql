@@ -1,7 +1,7 @@
 -- Implements the limit `latest`, under which only the newest job of each type in a group runs. `newest` is that job's id. The
 -- function marks the group's earlier waiting and retrying jobs of the same type as STALE. It returns true if none of them is
 -- left, so that the newest job may be admitted.
-CREATE FUNCTION tailcar_merge(newest text, moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_merge(newest text, moment timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
 AS $function$

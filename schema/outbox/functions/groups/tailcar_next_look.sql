@@ -1,5 +1,5 @@
 -- Returns the earliest time, between `since` and `until`, at which one of the destination's groups has to be evaluated.
-CREATE FUNCTION tailcar_next_look(
+CREATE OR REPLACE FUNCTION tailcar_next_look(
     queue text,
     since timestamp with time zone DEFAULT '-infinity'::timestamp with time zone,
     until timestamp with time zone DEFAULT 'infinity'::timestamp with time zone

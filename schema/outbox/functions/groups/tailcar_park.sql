@@ -1,6 +1,6 @@
 -- This trigger parks a group's job whenever it is given back, redriven or rescheduled, so that it has to be admitted again. It
 -- moves the job's real due time into ready_at, and restores that time if the job dies.
-CREATE FUNCTION tailcar_park()
+CREATE OR REPLACE FUNCTION tailcar_park()
  RETURNS trigger
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

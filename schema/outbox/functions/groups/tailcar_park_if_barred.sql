@@ -1,6 +1,6 @@
 -- Returns whether an admitted job must not start after all, because its group has been paused or tailcar_lapse has withdrawn its
 -- admission. Such a job is parked again, unless it is claimed already.
-CREATE FUNCTION tailcar_park_if_barred(id text, queue text, name text)
+CREATE OR REPLACE FUNCTION tailcar_park_if_barred(id text, queue text, name text)
  RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,6 +1,6 @@
 -- Parks those of the given jobs that are neither running, finished nor locked, and returns their number. If a message for such a
 -- job has been sent already, its consumer will find that the job is not due.
-CREATE FUNCTION tailcar_park_jobs(job_ids text[])
+CREATE OR REPLACE FUNCTION tailcar_park_jobs(job_ids text[])
  RETURNS integer
  LANGUAGE plpgsql
 AS $function$

@@ -1,5 +1,5 @@
 -- Returns the time, far in the future, that a parked job and its event have as their next_attempt_at.
-CREATE FUNCTION tailcar_parked()
+CREATE OR REPLACE FUNCTION tailcar_parked()
  RETURNS timestamp with time zone
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

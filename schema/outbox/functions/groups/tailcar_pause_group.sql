@@ -1,5 +1,5 @@
 -- Snoozes a job as tailcar_give_back does, and keeps the other jobs of its group from starting until it is due again.
-CREATE FUNCTION tailcar_pause_group(
+CREATE OR REPLACE FUNCTION tailcar_pause_group(
     id text,
     holder uuid,
     attempt integer,

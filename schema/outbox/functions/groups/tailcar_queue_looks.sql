@@ -2,7 +2,7 @@
 -- been evaluated, and `times` says when each has to be evaluated next. A group whose time is null leaves the queue.
 -- `noted` has the groups that have changed. Each of those that was not served is queued too, unless it is due there
 -- already.
-CREATE FUNCTION tailcar_queue_looks(
+CREATE OR REPLACE FUNCTION tailcar_queue_looks(
     mark tailcar_bookmark,
     served text[],
     times timestamp with time zone[],

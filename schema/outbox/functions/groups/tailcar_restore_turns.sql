@@ -1,6 +1,6 @@
 -- Writes the missing turns of the given parked jobs, and returns the jobs that lacked one. A turn is missing if its job was
 -- inserted while triggers were disabled, for example.
-CREATE FUNCTION tailcar_restore_turns(job_ids text[])
+CREATE OR REPLACE FUNCTION tailcar_restore_turns(job_ids text[])
  RETURNS TABLE(job_id text, requeue_count integer)
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,7 +1,7 @@
 -- Admits up to `room` jobs, in equal shares, from the groups that have changed (`noted`) or are due to be evaluated. Returns the
 -- number of jobs, and the names of the groups that it has evaluated. A group with further jobs goes to the back of the queue of
 -- groups. If is_scarce, the rate's quota is nearly used up, and a group gets nothing until all of its admitted jobs have started.
-CREATE FUNCTION tailcar_serve_groups(
+CREATE OR REPLACE FUNCTION tailcar_serve_groups(
     rule tailcar_limit,
     mark tailcar_bookmark,
     noted tailcar_group_look[],

@@ -1,7 +1,7 @@
 -- Deletes up to 10,000 of a destination's rows in tailcar_group_note, and returns what they report. `noted` has the groups that
 -- have changed. `ended` has the notes of jobs that were admitted under a rate and no longer are. wake_at is the earliest time at
 -- which any of the changed jobs must be woken. `seen` is the snapshot in which the notes were read, or null if more may be left.
-CREATE FUNCTION tailcar_take_notes(
+CREATE OR REPLACE FUNCTION tailcar_take_notes(
     mark tailcar_bookmark,
     moment timestamp with time zone,
     OUT noted tailcar_group_look[],

@@ -1,6 +1,6 @@
 -- Returns the place and the due time of each scheduled, retrying or pausing job of a group, the earliest first. That includes
 -- jobs which are due already but have not been woken yet.
-CREATE FUNCTION tailcar_timed_turns(queue text, name text, since timestamp with time zone DEFAULT NULL::timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_timed_turns(queue text, name text, since timestamp with time zone DEFAULT NULL::timestamp with time zone)
  RETURNS TABLE(place bigint, due_at timestamp with time zone)
  LANGUAGE sql
  STABLE

@@ -1,6 +1,6 @@
 -- Tells the console why a parked job that is due has not been admitted, and how many jobs of its group are ahead of it. Returns
 -- null for any other job.
-CREATE FUNCTION tailcar_turn_of(id text)
+CREATE OR REPLACE FUNCTION tailcar_turn_of(id text)
  RETURNS json
  LANGUAGE plpgsql
  STABLE

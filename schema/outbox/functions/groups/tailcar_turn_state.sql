@@ -1,6 +1,6 @@
 -- Derives the state of a job's turn from the job's row. schema/README.md lists the states. Returns null if the job can never run
 -- again, and so needs no turn.
-CREATE FUNCTION tailcar_turn_state(
+CREATE OR REPLACE FUNCTION tailcar_turn_state(
     status text,
     dead_reason text,
     dismissed_at timestamp with time zone,

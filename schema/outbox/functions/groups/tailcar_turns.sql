@@ -1,6 +1,6 @@
 -- Returns the turns of a group that are in the state `wanted`, in their order. If `places` has the ranges from a bookmark, only
 -- those parts of the index are read.
-CREATE FUNCTION tailcar_turns(queue text, name text, wanted text, places int8multirange)
+CREATE OR REPLACE FUNCTION tailcar_turns(queue text, name text, wanted text, places int8multirange)
  RETURNS SETOF tailcar_turn
  LANGUAGE sql
  STABLE

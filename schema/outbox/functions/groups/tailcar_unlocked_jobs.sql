@@ -1,6 +1,6 @@
 -- Locks up to `most` of a group's first waiting jobs, and returns their ids. It skips up to 1,000 jobs that other transactions
 -- have locked.
-CREATE FUNCTION tailcar_unlocked_jobs(queue text, name text, most bigint)
+CREATE OR REPLACE FUNCTION tailcar_unlocked_jobs(queue text, name text, most bigint)
  RETURNS text[]
  LANGUAGE plpgsql
 AS $function$

@@ -3,7 +3,7 @@
 --
 -- It returns the number of jobs. It stops early once the expired jobs have 32 MiB of large payloads, since their failure jobs
 -- copy those. It then returns `most`, so that the caller knows that more are left.
-CREATE FUNCTION tailcar_wake(queue text, name text, most integer, since timestamp with time zone, moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_wake(queue text, name text, most integer, since timestamp with time zone, moment timestamp with time zone)
  RETURNS integer
  LANGUAGE plpgsql
 AS $function$

@@ -17,7 +17,7 @@
 --
 -- If a declaration is unchanged, its row is rewritten only once held_until is off by more than `slack`. Otherwise each renewal by
 -- each host would write every row.
-CREATE FUNCTION tailcar_apply_holds(has_contact boolean, slack interval)
+CREATE OR REPLACE FUNCTION tailcar_apply_holds(has_contact boolean, slack interval)
  RETURNS text[]
  LANGUAGE sql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

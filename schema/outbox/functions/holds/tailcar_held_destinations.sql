@@ -4,7 +4,7 @@
 -- Declarations from hosts that run the destination's jobs rank above those from hosts that only declare it. Within each of those
 -- two kinds, the newest declaration, by began_at, ranks first. A worker's declaration is left out while a stack's relay serves the
 -- destination, since the worker then leaves those jobs to the stack.
-CREATE FUNCTION tailcar_held_destinations()
+CREATE OR REPLACE FUNCTION tailcar_held_destinations()
  RETURNS TABLE(destination text, rank bigint, runs boolean, digest text, limits jsonb, job_types jsonb,
                began_at timestamp with time zone, held_until timestamp with time zone)
  LANGUAGE sql

@@ -8,7 +8,7 @@
 -- destination, while other hosts do. If a type has only such declarations, the hosts that run its destination have no handler for
 -- it, and its jobs could only die. So the type gets no periodic jobs. Nor is it used as the failure job of another type, unless a
 -- host that runs that other type names it.
-CREATE FUNCTION tailcar_held_types()
+CREATE OR REPLACE FUNCTION tailcar_held_types()
  RETURNS TABLE(job_type text, declaration jsonb, schedules jsonb, failure_job_type text, runs boolean,
                began_at timestamp with time zone, held_until timestamp with time zone)
  LANGUAGE sql

@@ -1,5 +1,5 @@
 -- Describes a destination's limits for people.
-CREATE FUNCTION tailcar_limit_text(rule tailcar_limit)
+CREATE OR REPLACE FUNCTION tailcar_limit_text(rule tailcar_limit)
  RETURNS text
  LANGUAGE sql
  STABLE

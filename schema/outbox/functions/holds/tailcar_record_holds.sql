@@ -7,7 +7,7 @@
 -- A worker may also stall for so long that another host deletes its row in tailcar_host, and with it its holds. When the worker
 -- comes back, it must not count as the newest either. So if it has no live hold to inherit from, it gets back its original
 -- began_at, which it passes in `declared`.
-CREATE FUNCTION tailcar_record_holds(host uuid, declared jsonb, ceded text[])
+CREATE OR REPLACE FUNCTION tailcar_record_holds(host uuid, declared jsonb, ceded text[])
  RETURNS boolean
  LANGUAGE sql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

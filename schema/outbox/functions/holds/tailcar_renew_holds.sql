@@ -9,7 +9,7 @@
 --
 -- Returns the destinations that a relay serves, how long ago a relay last ran, the job types whose periodic jobs this host is to
 -- enqueue, and the digests (hashes) of the limits that have changed.
-CREATE FUNCTION tailcar_renew_holds(
+CREATE OR REPLACE FUNCTION tailcar_renew_holds(
     host uuid,
     declared jsonb,
     lasting interval,

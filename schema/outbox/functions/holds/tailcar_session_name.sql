@@ -1,5 +1,5 @@
 -- Names the caller for the audit log, if it is of a release that does not name itself.
-CREATE FUNCTION tailcar_session_name()
+CREATE OR REPLACE FUNCTION tailcar_session_name()
  RETURNS text
  LANGUAGE sql
  STABLE

@@ -1,6 +1,6 @@
 -- Returns the destinations that the relay of a stack serves. A relay starts each minute, so one that has not run for five minutes
 -- is taken to be gone.
-CREATE FUNCTION tailcar_stack_destinations()
+CREATE OR REPLACE FUNCTION tailcar_stack_destinations()
  RETURNS text[]
  LANGUAGE sql
  STABLE

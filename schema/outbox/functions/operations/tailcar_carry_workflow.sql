@@ -4,7 +4,7 @@
 -- Normally the job keeps the id that it last used, so that the workflow does not start twice. It gets a new id only if it has
 -- certainly started no workflow: either the id belongs to a workflow with different input (WORKFLOW_CONFLICT), or the service
 -- refused the job's only try (WORKFLOW_REFUSED). This is a trigger so that it also covers redrives by an older release.
-CREATE FUNCTION tailcar_carry_workflow()
+CREATE OR REPLACE FUNCTION tailcar_carry_workflow()
  RETURNS trigger
  LANGUAGE plpgsql
 AS $function$

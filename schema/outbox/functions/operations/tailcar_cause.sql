@@ -1,7 +1,7 @@
 -- Returns a hash by which dead jobs are grouped by cause. It covers the destination, the dead reason and the error, but ignores
 -- the numbers, ids, mail addresses, URLs, paths and traceback in the error. A plain name cannot be told from any other word, so it
 -- counts. The hash is in no index, and is stored only in the audit log, so a finer pattern may change it.
-CREATE FUNCTION tailcar_cause(destination text, dead_reason text, error text)
+CREATE OR REPLACE FUNCTION tailcar_cause(destination text, dead_reason text, error text)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

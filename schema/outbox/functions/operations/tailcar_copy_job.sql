@@ -4,7 +4,7 @@
 --
 -- The copy keeps the original's destination, unless the original is dead or cancelled and no live host declares that destination
 -- any more. It then goes to the destination that its type has now.
-CREATE FUNCTION tailcar_copy_job(
+CREATE OR REPLACE FUNCTION tailcar_copy_job(
     id text,
     payload jsonb,
     preview bigint,

@@ -1,7 +1,7 @@
 -- Deletes jobs in two steps. A call with job_ids only records a preview. A call with that preview's action_id in `preview` deletes
 -- those of its jobs that have not changed since, and triggers delete their events, failures and turns. `facts` names the ordered
 -- groups that the deletion unblocks. An id may also be that of an integration event, which counts as finished once it is sent.
-CREATE FUNCTION tailcar_delete_jobs(
+CREATE OR REPLACE FUNCTION tailcar_delete_jobs(
     job_ids text[],
     preview bigint,
     who text,

@@ -1,5 +1,5 @@
 -- Cleans up after tailcar_start_smoke: it deletes the run's artifact row and its finished jobs. Returns how many jobs are left.
-CREATE FUNCTION tailcar_end_smoke(run text, job_ids text[])
+CREATE OR REPLACE FUNCTION tailcar_end_smoke(run text, job_ids text[])
  RETURNS bigint
  LANGUAGE plpgsql
  SECURITY DEFINER

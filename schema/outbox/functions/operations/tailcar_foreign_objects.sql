@@ -5,7 +5,7 @@
 -- This function tells Tailcar's objects from others by their names, so every object that a later release adds must have a name that
 -- begins with tailcar_. For a table the prefix is not enough, and its name must also be added to the list below. A service's own
 -- table may have the same prefix, and if it were taken for Tailcar's, uninstalling would drop it with its rows.
-CREATE FUNCTION tailcar_foreign_objects()
+CREATE OR REPLACE FUNCTION tailcar_foreign_objects()
  RETURNS text
  LANGUAGE sql
  STABLE

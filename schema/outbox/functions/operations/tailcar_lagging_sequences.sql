@@ -2,7 +2,7 @@
 -- after logical replication, which does not copy sequences. New jobs then overtake the older ones of their group.
 --
 -- It reads at most `sample` rows from each place where numbers are stored, or all rows if that is null.
-CREATE FUNCTION tailcar_lagging_sequences(sample bigint, OUT name text, OUT highest bigint)
+CREATE OR REPLACE FUNCTION tailcar_lagging_sequences(sample bigint, OUT name text, OUT highest bigint)
  RETURNS SETOF record
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -21,10 +21,7 @@ begin
                        ('tailcar_bookmark_bookmark_id_seq', 'bookmark_id from tailcar_bookmark'),
                        ('tailcar_group_bookmark_bookmark_id_seq', 'bookmark_id from tailcar_group_bookmark'),
                        ('tailcar_group_bookmark_bookmark_id_seq', 'version from tailcar_group_look'),
-                       ('tailcar_group_bookmark_bookmark_id_seq', 'version from tailcar_admission'),
-                       -- This sequence exists only where the market's schema is installed.
-                       ('news_revision_sequence_seq', 'sequence from news_revision')) as stored (sequence, source)
-         where exists (select from pg_class where relname = sequence and relnamespace = tailcar_schema())
+                       ('tailcar_group_bookmark_bookmark_id_seq', 'version from tailcar_admission')) as stored (sequence, source)
          group by sequence
          order by sequence
     loop

@@ -1,7 +1,7 @@
 -- Finds the session, replication slot or prepared transaction that keeps vacuum from removing dead rows. `since` says approximately
 -- when it began to do so, but at most a day ago. `jobs` is the work done since then: the number of jobs that have succeeded, plus
 -- the number of integration events that have been sent.
-CREATE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp with time zone, OUT jobs bigint)
+CREATE OR REPLACE FUNCTION tailcar_oldest_snapshot(OUT holder text, OUT since timestamp with time zone, OUT jobs bigint)
  RETURNS SETOF record
  LANGUAGE sql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

@@ -3,7 +3,7 @@
 -- a loss. It also inserts an artifact row that no job refers to, for the sweeper to find.
 --
 -- It runs as its owner, so that the operator function needs no permission to enqueue other jobs.
-CREATE FUNCTION tailcar_start_smoke(run text, destinations text[], late text, late_seconds integer)
+CREATE OR REPLACE FUNCTION tailcar_start_smoke(run text, destinations text[], late text, late_seconds integer)
  RETURNS text[]
  LANGUAGE plpgsql
  SECURITY DEFINER

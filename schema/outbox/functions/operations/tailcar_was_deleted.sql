@@ -1,6 +1,6 @@
 -- Returns whether an operator has deleted a job with this id. If so, a message for that job has merely arrived after the deletion,
 -- and need not be quarantined.
-CREATE FUNCTION tailcar_was_deleted(id text)
+CREATE OR REPLACE FUNCTION tailcar_was_deleted(id text)
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE SECURITY DEFINER

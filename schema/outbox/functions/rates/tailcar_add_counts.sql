@@ -1,6 +1,6 @@
 -- Changes the counters of a destination's rates, which are the rows of tailcar_admission. Each element of `changes` names a
 -- different counter, and its `jobs` may be negative. A counter that reaches zero is deleted.
-CREATE FUNCTION tailcar_add_counts(queue text, changes tailcar_admission[])
+CREATE OR REPLACE FUNCTION tailcar_add_counts(queue text, changes tailcar_admission[])
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

@@ -1,6 +1,6 @@
 -- Returns how many jobs of a destination have been admitted under a rate and have not ended yet. The counter with an empty group
 -- name and the time -infinity holds that number.
-CREATE FUNCTION tailcar_admitted(queue text, mark tailcar_group_bookmark DEFAULT NULL::tailcar_group_bookmark)
+CREATE OR REPLACE FUNCTION tailcar_admitted(queue text, mark tailcar_group_bookmark DEFAULT NULL::tailcar_group_bookmark)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE

@@ -4,7 +4,7 @@
 --
 -- counted_at is null if the destination has no rate, and group_counted_at is null if the group has none. The pair for a missing
 -- rate is left out, with one exception: the destination's counter at -infinity includes the job if either rate applies.
-CREATE FUNCTION tailcar_counts(name text, counted_at timestamp with time zone, group_counted_at timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_counts(name text, counted_at timestamp with time zone, group_counted_at timestamp with time zone)
  RETURNS TABLE(group_name text, admitted_at timestamp with time zone)
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

@@ -1,7 +1,7 @@
 -- Returns in `room` how many jobs one call of tailcar_admit may admit, for all groups together. If that is none, look_at says
 -- when to ask again. is_scarce says that the rate's quota is nearly used up. The argument `ended` is the number of admitted jobs
 -- that have ended since the last call.
-CREATE FUNCTION tailcar_destination_room(
+CREATE OR REPLACE FUNCTION tailcar_destination_room(
     rule tailcar_limit,
     ended integer,
     moment timestamp with time zone,

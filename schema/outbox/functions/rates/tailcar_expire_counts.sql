@@ -1,6 +1,6 @@
 -- Deletes up to 10,000 counters of tailcar_admission that are older than the period of each of the destination's rates. It
 -- searches from the time `since`, and returns the time from which the next call should search.
-CREATE FUNCTION tailcar_expire_counts(rule tailcar_limit, since timestamp with time zone, moment timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_expire_counts(rule tailcar_limit, since timestamp with time zone, moment timestamp with time zone)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
 AS $function$

@@ -1,7 +1,7 @@
 -- Subjects jobs without a group to the rate of their destination. It parks those jobs of the given events that have never been
 -- admitted, and returns the ids of their events, which the caller must not send. Since this happens just before sending,
 -- enqueuing such a job need not read the limits.
-CREATE FUNCTION tailcar_hold_back(event_ids text[])
+CREATE OR REPLACE FUNCTION tailcar_hold_back(event_ids text[])
  RETURNS text[]
  LANGUAGE plpgsql
  SECURITY DEFINER

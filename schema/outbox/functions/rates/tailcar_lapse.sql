@@ -1,7 +1,7 @@
 -- Marks a job's admission under a rate as lapsed, and returns whether it has done so. A claim calls this if another transaction
 -- has locked the job, which can then neither start nor be parked. Other jobs no longer wait for its start, and it has to be
 -- admitted again later.
-CREATE FUNCTION tailcar_lapse(id text)
+CREATE OR REPLACE FUNCTION tailcar_lapse(id text)
  RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -3,7 +3,7 @@
 -- This does not slow a relay down, since a relay takes every event that is due, and so leaves none waiting.
 --
 -- `admitted` is the number of admitted jobs that have not ended, and `ended` the number that have just ended.
-CREATE FUNCTION tailcar_lead_room(queue text, admitted integer, ended integer, since timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_lead_room(queue text, admitted integer, ended integer, since timestamp with time zone)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE

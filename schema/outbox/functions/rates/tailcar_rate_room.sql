@@ -1,6 +1,6 @@
 -- Returns in `room` how many more jobs a rate allows now, for the group `name` or, if that is empty, for the whole destination.
 -- If it allows none, look_at says when to ask again.
-CREATE FUNCTION tailcar_rate_room(
+CREATE OR REPLACE FUNCTION tailcar_rate_room(
     queue text,
     name text,
     rate integer,

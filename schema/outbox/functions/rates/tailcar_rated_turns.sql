@@ -1,6 +1,6 @@
 -- Returns the turns that are admitted under the destination's rate, and were admitted at or after `since`. The earliest comes
 -- first.
-CREATE FUNCTION tailcar_rated_turns(queue text, since timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_rated_turns(queue text, since timestamp with time zone)
  RETURNS SETOF tailcar_turn
  LANGUAGE sql
  STABLE

@@ -1,7 +1,7 @@
 -- Updates the counters in tailcar_admission for jobs that are no longer admitted, which the given rows of tailcar_group_note
 -- report. If a job never started, it is also subtracted from the period in which it was counted, so that another job can run in its
 -- place. That room is not carried over into a later period.
-CREATE FUNCTION tailcar_refund(queue text, ended tailcar_group_note[])
+CREATE OR REPLACE FUNCTION tailcar_refund(queue text, ended tailcar_group_note[])
  RETURNS void
  LANGUAGE plpgsql
 AS $function$

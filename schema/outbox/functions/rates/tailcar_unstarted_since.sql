@@ -1,5 +1,5 @@
 -- Finds a job of the group that is admitted but has not started, and returns when it was admitted. Returns null if there is none.
-CREATE FUNCTION tailcar_unstarted_since(queue text, name text)
+CREATE OR REPLACE FUNCTION tailcar_unstarted_since(queue text, name text)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  STABLE

@@ -1,5 +1,5 @@
 -- Returns the time since which work has been waiting for tailcar_admit in a destination, or now() if none is waiting.
-CREATE FUNCTION tailcar_admission_due_at(queue text)
+CREATE OR REPLACE FUNCTION tailcar_admission_due_at(queue text)
  RETURNS timestamp with time zone
  LANGUAGE plpgsql
  STABLE

@@ -1,7 +1,7 @@
 -- Counts how many attempts a job has made since the last one whose end was recorded. An attempt has no recorded end if its
 -- process crashed, so this is the number of consecutive crashes. It also includes the current attempt, if the job is still
 -- claimed. tailcar_keep_failure records in job_failure whether an attempt has ended.
-CREATE FUNCTION tailcar_crashes(id text, generation integer, attempts integer)
+CREATE OR REPLACE FUNCTION tailcar_crashes(id text, generation integer, attempts integer)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE

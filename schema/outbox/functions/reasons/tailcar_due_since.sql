@@ -1,6 +1,6 @@
 -- Returns the time from which a job's delay is measured. Waiting for its run_at, for the end of a snooze or for admission does
 -- not count as a delay, but a backoff after a failure does.
-CREATE FUNCTION tailcar_due_since(
+CREATE OR REPLACE FUNCTION tailcar_due_since(
     ending text,
     deferred_count integer,
     enqueued_at timestamp with time zone,

@@ -2,7 +2,7 @@
 --
 -- No index finds a type's jobs. So it searches only the jobs that finished last, and relies on the reconciler's counts for earlier
 -- ones. Those counts name no destination, and are taken to be about the type's own.
-CREATE FUNCTION tailcar_has_succeeded(queue text, type_name text, since timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_has_succeeded(queue text, type_name text, since timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE

@@ -1,6 +1,6 @@
 -- Returns how a job's last attempt ended, and infers that from other columns if an earlier release wrote the row. Returns null if
 -- no attempt has ended since the job was enqueued or redriven.
-CREATE FUNCTION tailcar_last_ending(last_ending text, last_error text, blocked_count integer, deferred_count integer)
+CREATE OR REPLACE FUNCTION tailcar_last_ending(last_ending text, last_error text, blocked_count integer, deferred_count integer)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE

@@ -1,6 +1,6 @@
 -- Returns the process id of the session whose open transaction has locked a job. It misses a lock that is shared, or was taken
 -- within a savepoint.
-CREATE FUNCTION tailcar_locked_by(id text)
+CREATE OR REPLACE FUNCTION tailcar_locked_by(id text)
  RETURNS integer
  LANGUAGE plpgsql
  STABLE

@@ -1,6 +1,6 @@
 -- Records each destination's backlog in tailcar_backlog, from which the console tells whether it grows and why its jobs wait.
 -- It reads up to `most` due jobs of each, and skips a destination that was measured recently or has fewer than 20.
-CREATE FUNCTION tailcar_measure_backlogs(most bigint)
+CREATE OR REPLACE FUNCTION tailcar_measure_backlogs(most bigint)
  RETURNS void
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -6,7 +6,7 @@
 --
 -- `old_jobs` counts the jobs that have been due for 15 minutes or, if they are unrunnable, have been so for five. Jobs without a
 -- handler do not count if their type has lately succeeded here, since then only some of the consumers lack it.
-CREATE FUNCTION tailcar_survey(queue text, most bigint)
+CREATE OR REPLACE FUNCTION tailcar_survey(queue text, most bigint)
  RETURNS TABLE(
     job_type text,
     phase text,

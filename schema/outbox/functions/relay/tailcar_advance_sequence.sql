@@ -4,7 +4,7 @@
 -- Events with the same ordering key are sent to a FIFO queue in the order of that column. A restore or logical replication can
 -- leave the sequence below the numbers that are already stored, and new events would then overtake older ones. The clock advances
 -- faster than inserts draw numbers, so the current time is above the stored numbers, and no row has to be read to find the highest.
-CREATE FUNCTION tailcar_advance_sequence()
+CREATE OR REPLACE FUNCTION tailcar_advance_sequence()
  RETURNS void
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'

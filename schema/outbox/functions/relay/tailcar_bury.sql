@@ -1,6 +1,6 @@
 -- Marks events that can never be sent as DEAD, and their jobs too (see shared/tailcar/src/relay/burial.rs). It runs as its owner,
 -- so that the relay needs no permission on jobs.
-CREATE FUNCTION tailcar_bury(event_ids text[], rounds integer[], reasons text[], errors text[], job_reason text)
+CREATE OR REPLACE FUNCTION tailcar_bury(event_ids text[], rounds integer[], reasons text[], errors text[], job_reason text)
  RETURNS TABLE(dead bigint, deferred bigint, jobs bigint)
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,6 +1,6 @@
 -- Deletes the unsent event of a job that was cancelled, or that died while parked. This trigger runs at the commit, since locking
 -- the event for a writer's whole transaction would stall the relay.
-CREATE FUNCTION tailcar_delete_unsent_event()
+CREATE OR REPLACE FUNCTION tailcar_delete_unsent_event()
  RETURNS trigger
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,6 +1,6 @@
 -- Returns those of the given destinations that have an event to send or work for tailcar_admit, or null if none has. If `recent`
 -- is given, an event counts only if it became due within that time.
-CREATE FUNCTION tailcar_due_destinations(queues text[], recent interval)
+CREATE OR REPLACE FUNCTION tailcar_due_destinations(queues text[], recent interval)
  RETURNS text[]
  LANGUAGE plpgsql
  STABLE

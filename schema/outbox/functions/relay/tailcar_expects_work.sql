@@ -2,7 +2,7 @@
 -- A relay that runs only on demand asks this before it exits. `for_workers` has the destinations whose jobs run in
 -- workers. All checks read the same snapshot, so a job that changes its state meanwhile cannot slip between two of
 -- them.
-CREATE FUNCTION tailcar_expects_work(queues text[], for_workers text[], within interval)
+CREATE OR REPLACE FUNCTION tailcar_expects_work(queues text[], for_workers text[], within interval)
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE SECURITY DEFINER

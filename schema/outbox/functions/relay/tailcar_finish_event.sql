@@ -1,7 +1,7 @@
 -- An integration event normally has no job. If the event dies, tailcar_bury gives it one, so that an operator can redrive it like
 -- any dead job. Once the redriven event has been sent, this function marks that job as SUCCEEDED. It is a trigger so that the relay
 -- needs no permission on jobs.
-CREATE FUNCTION tailcar_finish_event()
+CREATE OR REPLACE FUNCTION tailcar_finish_event()
  RETURNS trigger
  LANGUAGE plpgsql
  SECURITY DEFINER

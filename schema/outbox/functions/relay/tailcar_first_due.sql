@@ -6,7 +6,7 @@
 -- Pass next_start as the start of the next call. It lies at least `reach` in the past, because a new event is due from
 -- the start of its transaction, but becomes visible only at the commit. So the next call can miss only the events of a
 -- transaction that is open now, and has been for longer than `reach`.
-CREATE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval, for_relay boolean)
+CREATE OR REPLACE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval, for_relay boolean)
  RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint, next_start timestamp with time zone)
  LANGUAGE plpgsql
  STABLE
@@ -38,7 +38,7 @@ end
 $function$;
 
 -- Workers of 0.1.4 call this form.
-CREATE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval)
+CREATE OR REPLACE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval)
  RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint, next_start timestamp with time zone)
  LANGUAGE plpgsql
  STABLE

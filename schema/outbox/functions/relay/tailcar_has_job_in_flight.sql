@@ -6,7 +6,7 @@
 --
 -- is_for_workers says that workers run the destination's jobs. A worker wakes the relay itself for its follow-up jobs
 -- and retries, so a worker's job counts only if it is in a group.
-CREATE FUNCTION tailcar_has_job_in_flight(queue text, is_for_workers boolean, is_open boolean, horizon timestamp with time zone)
+CREATE OR REPLACE FUNCTION tailcar_has_job_in_flight(queue text, is_for_workers boolean, is_open boolean, horizon timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
  STABLE

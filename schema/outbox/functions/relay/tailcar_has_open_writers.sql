@@ -3,7 +3,7 @@
 --
 -- If the result is false, the relay then checks for work in a separate statement. That check misses no transaction that was just
 -- committing, because PostgreSQL makes a transaction's rows visible before it releases the locks that this function looks for.
-CREATE FUNCTION tailcar_has_open_writers()
+CREATE OR REPLACE FUNCTION tailcar_has_open_writers()
  RETURNS boolean
  LANGUAGE plpgsql
  SECURITY DEFINER

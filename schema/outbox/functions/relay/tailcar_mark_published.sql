@@ -1,7 +1,7 @@
 -- Marks the given events as PUBLISHED, and returns how many it has marked. `rounds` has the send_round that the caller
 -- read with each event. That number rises whenever an event is queued to be sent again, so an event with another one is
 -- skipped: marking it would undo that request. An event that is no longer NEW is skipped too.
-CREATE FUNCTION tailcar_mark_published(event_ids text[], rounds integer[], OUT marked bigint)
+CREATE OR REPLACE FUNCTION tailcar_mark_published(event_ids text[], rounds integer[], OUT marked bigint)
  RETURNS bigint
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

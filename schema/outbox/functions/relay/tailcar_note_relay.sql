@@ -1,6 +1,6 @@
 -- Records in relayed_at that a relay serves the lane. It is a trigger so that it also covers the relays of earlier releases.
 -- A worker that sends integration events takes the same lease, but must not count as a stack.
-CREATE FUNCTION tailcar_note_relay()
+CREATE OR REPLACE FUNCTION tailcar_note_relay()
  RETURNS trigger
  LANGUAGE plpgsql
 AS $function$

@@ -1,6 +1,6 @@
 -- Returns the next events to send to a FIFO queue. For each ordering key after after_key, it returns up to ten NEW events in
 -- order, and stops at the first one that has to wait.
-CREATE FUNCTION tailcar_ordered_events(queue text, after_key text, max_events bigint, max_bytes bigint)
+CREATE OR REPLACE FUNCTION tailcar_ordered_events(queue text, after_key text, max_events bigint, max_bytes bigint)
  RETURNS SETOF outbox_event
  LANGUAGE plpgsql
  STABLE

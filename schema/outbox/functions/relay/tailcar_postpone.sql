@@ -1,6 +1,6 @@
 -- Counts a failed attempt to send each of the given events, and delays the next one. It skips any event that is no longer NEW, or
 -- whose send_round has changed since it was read.
-CREATE FUNCTION tailcar_postpone(event_ids text[], rounds integer[], delays interval[], errors text[], OUT postponed bigint)
+CREATE OR REPLACE FUNCTION tailcar_postpone(event_ids text[], rounds integer[], delays interval[], errors text[], OUT postponed bigint)
  RETURNS bigint
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

@@ -1,6 +1,6 @@
 -- This trigger deletes the events and failures of deleted jobs, all at once. A cascading foreign key would be slower, since it
 -- would run a query for each job.
-CREATE FUNCTION tailcar_delete_events()
+CREATE OR REPLACE FUNCTION tailcar_delete_events()
  RETURNS trigger
  LANGUAGE plpgsql
  SECURITY DEFINER

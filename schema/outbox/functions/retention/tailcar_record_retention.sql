@@ -1,5 +1,5 @@
 -- Records the retention that is now in force because of the host `who`, and writes it into the audit log if it has changed.
-CREATE FUNCTION tailcar_record_retention(in_force interval, who text)
+CREATE OR REPLACE FUNCTION tailcar_record_retention(in_force interval, who text)
  RETURNS void
  LANGUAGE plpgsql
  SECURITY DEFINER

@@ -1,6 +1,6 @@
 -- Deletes up to `most` jobs that succeeded, became STALE, or were dismissed or cancelled longer ago than `age`, the oldest first.
 -- It skips a job that still has an unsent event. Returns how many jobs and events were deleted.
-CREATE FUNCTION tailcar_remove_jobs(age interval, most bigint, OUT jobs bigint, OUT events bigint)
+CREATE OR REPLACE FUNCTION tailcar_remove_jobs(age interval, most bigint, OUT jobs bigint, OUT events bigint)
  RETURNS record
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

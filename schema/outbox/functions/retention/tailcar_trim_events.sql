@@ -4,7 +4,7 @@
 --
 -- No job is visited twice. So an event is missed if it is still NEW at the time, or if its job's success commits after
 -- trimmed_until has passed the job's finished_at. Such an event is deleted later, together with its job.
-CREATE FUNCTION tailcar_trim_events(most bigint, OUT jobs bigint, OUT events bigint)
+CREATE OR REPLACE FUNCTION tailcar_trim_events(most bigint, OUT jobs bigint, OUT events bigint)
  RETURNS record
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

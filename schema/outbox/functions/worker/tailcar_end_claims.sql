@@ -4,7 +4,7 @@
 --
 -- Each outcome is one that tailcar_give_back returns, or `done` if the job has succeeded, or `locked` if another
 -- transaction has locked the job, which is then left unchanged.
-CREATE FUNCTION tailcar_end_claims(
+CREATE OR REPLACE FUNCTION tailcar_end_claims(
     job_ids text[],
     holders uuid[],
     attempts integer[],

@@ -8,7 +8,7 @@
 --
 -- The first row has the outcomes of the completions and the next cursor. Each further row has an event. If may_claim is
 -- true and tailcar_claim_new could claim the event's job, the row has that job in place of the event's body.
-CREATE FUNCTION tailcar_exchange(
+CREATE OR REPLACE FUNCTION tailcar_exchange(
     queue text,
     job_ids text[],
     holders uuid[],

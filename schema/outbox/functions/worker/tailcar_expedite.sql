@@ -4,7 +4,7 @@
 --
 -- An index of these events would slow down every job. Instead, this function reads each event of the backlog once, when
 -- it has been due for the time `lag`, and records in the destination's lane how far it has read.
-CREATE FUNCTION tailcar_expedite(queue text, lag interval, OUT expedited bigint, OUT has_more boolean)
+CREATE OR REPLACE FUNCTION tailcar_expedite(queue text, lag interval, OUT expedited bigint, OUT has_more boolean)
  RETURNS record
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -1,6 +1,6 @@
 -- Hides each of the given events from workers, by making it due only after its entry in `waits`. It skips any event that is no
 -- longer NEW, or whose send_round has changed since it was received.
-CREATE FUNCTION tailcar_hide(event_ids text[], rounds integer[], waits interval[], OUT hidden bigint)
+CREATE OR REPLACE FUNCTION tailcar_hide(event_ids text[], rounds integer[], waits interval[], OUT hidden bigint)
  RETURNS bigint
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

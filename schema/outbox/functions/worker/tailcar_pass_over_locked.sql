@@ -1,7 +1,7 @@
 -- Looks through a destination's next due events, and postpones each one whose job another transaction has locked. Without this, a
 -- worker would keep receiving these events, a few at a time, without being able to claim their jobs. The delay is `base`, doubled
 -- send_round times, but at most `cap`. Each postponement raises send_round, so the delay grows while the job stays locked.
-CREATE FUNCTION tailcar_pass_over_locked(queue text, base interval, cap interval, OUT postponed bigint)
+CREATE OR REPLACE FUNCTION tailcar_pass_over_locked(queue text, base interval, cap interval, OUT postponed bigint)
  RETURNS bigint
  LANGUAGE plpgsql
  SET plan_cache_mode TO 'force_generic_plan'

@@ -1,7 +1,7 @@
 -- Gives a worker the oldest due events of a destination. It raises their send_round, so that an earlier receiver can no longer
 -- mark them. They stay NEW, and are due again after hidden_for unless the worker marks them as PUBLISHED or hides them for
 -- longer.
-CREATE FUNCTION tailcar_receive(queue text, most integer, hidden_for interval)
+CREATE OR REPLACE FUNCTION tailcar_receive(queue text, most integer, hidden_for interval)
  RETURNS TABLE(event_id text, send_round integer, body text)
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

@@ -1,6 +1,6 @@
 -- Extends the leases of the given claims that have less than if_less_than left. Returns the tokens of all claims that still hold
 -- their job.
-CREATE FUNCTION tailcar_renew(job_ids text[], holders uuid[], lease interval, if_less_than interval)
+CREATE OR REPLACE FUNCTION tailcar_renew(job_ids text[], holders uuid[], lease interval, if_less_than interval)
  RETURNS uuid[]
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

@@ -3,7 +3,7 @@
 --
 -- If that lock has been released, this function also moves the end of the lease to now. Workers take a job over only some time
 -- after its lease has ended, so that wait starts again, and the job's worker has time to renew if it is still alive.
-CREATE FUNCTION tailcar_was_locked(id text)
+CREATE OR REPLACE FUNCTION tailcar_was_locked(id text)
  RETURNS boolean
  LANGUAGE plpgsql
  SET enable_seqscan TO 'off'

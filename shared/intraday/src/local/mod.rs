@@ -53,7 +53,8 @@ impl Market {
         aws: &SdkConfig,
     ) -> Result<Self, Failed> {
         config.notifications.has_terminal = true;
-        tailcar::database::migrate::install_shared(&db).await?;
+        tailcar::migrate(&db).await?;
+        tailcar::database::migrate::migrate_own(&db, &crate::MIGRATIONS).await?;
         if let Some(model) = &config.model {
             health::check(model, aws, &db).await?;
         }

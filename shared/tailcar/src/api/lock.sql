@@ -15,7 +15,7 @@ select locked.relname::text as "table!", wanted.virtualtransaction as "transacti
    and wanted.database = (select oid from pg_catalog.pg_database where datname = current_database())
    and (wanted.mode = 'AccessExclusiveLock' or $1 and wanted.mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock'))
    and wanted.pid is distinct from pg_backend_pid()
-   and locked.relnamespace = tailcar_outbox.tailcar_schema()
+   and locked.relnamespace = 'tailcar_outbox'::regnamespace
    and (locked.relname in ('job', 'job_failure', 'outbox_event', 'lane', 'operator_action', 'quarantined_message')
         or starts_with(locked.relname, 'tailcar_'))
    -- Autovacuum, which has no user, gives its lock up as soon as somebody waits for it.

@@ -3,8 +3,8 @@
 //! - Connections: `pool` opens and checks them, and `login` keeps their credentials current. `bounded_pool` limits how many of
 //!   them Tailcar's own statements use, and `watchdog`, `backend` and `pooled` detect a connection that has been lost. `url`
 //!   reads a database URL, and `pooler` finds out whether other clients share a connection's server process.
-//! - Schema: `migrate` applies the migrations, mostly as a `script` that runs in a locked `session`. `version` checks that the
-//!   schema is new enough, and `roles` creates the users that log in.
+//! - Schema: `migrate` installs the files of `release`, mostly as a `script` that runs in a locked `session`, and `own_migrations`
+//!   applies those of a service. `version` checks that the schema is new enough, and `roles` creates the users that log in.
 //! - Running code: `job_types` and `limits` are what a pipeline declares, and `holds` decides whose declarations are in force.
 //!   `runner` records whether the outbox belongs to production or to a developer's machine.
 
@@ -15,27 +15,26 @@ mod declarations;
 pub mod holds;
 mod index_build;
 pub mod job_types;
-mod layout;
 pub mod limits;
 pub mod login;
 pub mod migrate;
+mod own_migrations;
 mod permissions;
 pub mod pool;
 pub(crate) mod pooled;
 mod pooler;
+mod release;
 pub(crate) mod retries;
 pub mod roles;
 pub mod runner;
 mod script;
 mod session;
-mod shared_layout;
 pub(crate) mod throttle;
 mod url;
 mod version;
 pub(crate) mod watchdog;
 
 pub use declarations::Declarations;
-pub use layout::Layout;
 
 #[cfg(feature = "lambda")]
 pub use crate::lambda::postgres::{Error, Login, Postgres, SecretError, settings};

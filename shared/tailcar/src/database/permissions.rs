@@ -1,9 +1,8 @@
-//! Reads what the migrator reports about permissions. The permissions themselves are granted by its script, in `permissions.sql`.
+//! Reads what the migrator reports about permissions. The permissions themselves are granted by its script, in `script/permissions.sql`.
 
 use sqlx::PgConnection;
 
-use super::layout::Layout;
-use super::shared_layout::USERS_FROM;
+use super::release;
 
 /// Returns the role whose members may enqueue, or `None` if it is missing because the database user who installed Tailcar could
 /// not create it.
@@ -17,14 +16,7 @@ pub(super) async fn writer_role(connection: &mut PgConnection) -> sqlx::Result<O
 
 /// Returns a warning for each role that has got access to Tailcar's tables, sequences or functions through
 /// `alter default privileges`. Those privileges are not revoked, because a service may depend on them.
-pub(super) async fn default_grants(
-    connection: &mut PgConnection,
-    layout: &Layout,
-) -> sqlx::Result<Vec<String>> {
-    let ours = layout.migrations().into_iter().filter(|migration| migration.version < USERS_FROM);
-    let created = ours.flat_map(|migration| migration.sql.as_str().split("\ncreate table ").skip(1));
-    let tables: Vec<&str> =
-        created.filter_map(|rest| rest.split(' ').next()).chain(["_sqlx_migrations"]).collect();
+pub(super) async fn default_grants(connection: &mut PgConnection) -> sqlx::Result<Vec<String>> {
     sqlx::query_scalar!(
         r#"
         -- permissions::default_grants
@@ -43,7 +35,7 @@ pub(super) async fn default_grants(
             select role, format('revoke all on %s %s from %s;', kind,
                                 string_agg(distinct format('%s.%I', schema::regnamespace, name), ', '), role) as statement
               from objects, aclexplode(acl), coalesce(nullif(grantee, 0)::regrole::text, 'public') as role
-             where schema = tailcar_outbox.tailcar_schema() and grantee <> owner and not starts_with(role, 'tailcar_')
+             where schema = 'tailcar_outbox'::regnamespace and grantee <> owner and not starts_with(role, 'tailcar_')
                and grantee in (select (aclexplode(defaclacl)).grantee
                                  from pg_default_acl
                                 where defaclrole = owner and defaclobjtype::text = type and defaclnamespace in (0, schema))
@@ -55,7 +47,7 @@ pub(super) async fn default_grants(
          group by role
          order by role
         "#,
-        &tables as &[&str],
+        &release::tables() as &[&str],
     )
     .fetch_all(connection)
     .await

@@ -4,12 +4,26 @@
 //! no permissions of its own. It only carries the timeouts for its sessions, which thus apply behind a pooler too. An existing
 //! user is never changed, because somebody may have created it by hand, with a password.
 
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 use super::pool;
-pub use super::shared_layout::ROLES;
 use crate::Error;
 use crate::fault::FaultPoint;
+
+/// The kinds of Lambda function, each of which has a role and a login user. A service that enqueues has the role `writer`.
+pub const COMPONENTS: [&str; 11] = [
+    "api",
+    "collector",
+    "consumer",
+    "dead_letter",
+    "inbox",
+    "janitor",
+    "monitor",
+    "operator",
+    "reconciler",
+    "relay",
+    "sweeper",
+];
 
 /// Returns the name of the login user for `role`.
 pub fn login(role: &str) -> String {
@@ -33,15 +47,14 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
         r#"
         -- roles::lacking
         select tailcar_outbox.tailcar_role(component) as "role!"
-          from tailcar_outbox.tailcar_schema() as schema
-         cross join lateral (values
-               ('consumer', has_function_privilege(schema || '.tailcar_wait_in_outbox(text, text, integer, text, timestamptz)',
+          from (values
+               ('consumer', has_function_privilege('tailcar_outbox.tailcar_wait_in_outbox(text, text, integer, text, timestamptz)',
                                                    'execute')
-                            and has_table_privilege(schema || '.job_failure', 'select')
-                            and has_table_privilege(to_regclass(schema || '.tailcar_worker'), 'insert')),
-               ('relay', has_column_privilege(schema || '.lane', 'lease_token', 'update')),
-               ('reconciler', has_table_privilege(schema || '.tailcar_runner', 'update')),
-               ('janitor', has_table_privilege(schema || '.job', 'delete'))) as checks (component, is_granted)
+                            and has_table_privilege('tailcar_outbox.job_failure', 'select')
+                            and has_table_privilege('tailcar_outbox.tailcar_worker', 'insert')),
+               ('relay', has_column_privilege('tailcar_outbox.lane', 'lease_token', 'update')),
+               ('reconciler', has_table_privilege('tailcar_outbox.tailcar_runner', 'update')),
+               ('janitor', has_table_privilege('tailcar_outbox.job', 'delete'))) as checks (component, is_granted)
          where component = any($1) and not is_granted
         "#,
         components as &[&str],
@@ -66,7 +79,8 @@ pub(crate) async fn exist(db: &PgPool) -> Result<bool, Error> {
 ///
 /// [`Error::Logins`]: the user of `db` may not create these roles or grant them.
 pub async fn create_logins(db: &PgPool) -> Result<(), Error> {
-    sqlx::raw_sql(
+    let components = COMPONENTS.join(", ");
+    sqlx::raw_sql(AssertSqlSafe(format!(
         r"
         -- roles::create_logins
         do $$
@@ -76,8 +90,7 @@ pub async fn create_logins(db: &PgPool) -> Result<(), Error> {
         begin
             for role in
                 select tailcar_outbox.tailcar_role(component)
-                  from unnest('{api, collector, consumer, dead_letter, inbox, janitor, monitor, operator, reconciler,
-                                relay, sweeper}'::text[]) as component
+                  from unnest('{{{components}}}'::text[]) as component
             loop
                 login := role || '_login';
                 continue when exists (select from pg_roles where rolname = login);
@@ -104,7 +117,7 @@ pub async fn create_logins(db: &PgPool) -> Result<(), Error> {
         end
         $$
         ",
-    )
+    )))
     .execute(db)
     .fault_point("roles::create_logins")
     .await

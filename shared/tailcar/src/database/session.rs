@@ -15,11 +15,13 @@ use tracing::subscriber::NoSubscriber;
 use tracing::{Dispatch, dispatcher};
 
 use super::index_build::IndexBuild;
-use super::layout::Layout;
 use super::pooler;
+use super::release::MIGRATOR;
 use super::script::Script;
 use crate::job::error::is_locked;
 
+/// The table that lists the outbox's applied migrations.
+pub(super) const RECORD: &str = "tailcar_outbox._sqlx_migrations";
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const BUILD_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The migrator says that it waits only after this many polls, because instances that start together always wait for a moment.
@@ -103,6 +105,9 @@ impl Session {
     /// Commits. If the server process proves to be this connection's own, the advisory lock and the timeouts then last until the
     /// connection is closed. Returns whether they do.
     pub async fn try_exclusive(&mut self, db: &PgPool) -> sqlx::Result<bool> {
+        if self.is_exclusive {
+            return Ok(true);
+        }
         self.execute("commit").await?;
         self.is_exclusive = pooler::has_own_process(&mut self.connection, db).await?;
         self.begin().await?;
@@ -116,25 +121,13 @@ impl Session {
         Ok(self.is_exclusive)
     }
 
-    /// Puts the schema that holds Tailcar's tables at the front of the search path. That lasts for the rest of an exclusive
-    /// session, and otherwise until the next commit.
-    pub async fn enter(&mut self, layout: &Layout) -> sqlx::Result<()> {
-        let enter = sqlx::query!(
-            "-- session::enter
-             select set_config('search_path', concat_ws(', ', $1::text, nullif(current_setting('search_path'), '')), $2)
-              where quote_ident(current_schema()) is distinct from $1",
-            layout.schema(),
-            !self.is_exclusive,
-        );
-        enter.fetch_optional(&mut self.connection).await.map(drop)
-    }
-
     /// Returns those of `migrations` that the table `record` does not list, comparing by number. Fails if a migration that it
-    /// does list has been edited since, or was only partly applied.
+    /// does list was only partly applied, or has been edited since and has at least the number `checksums_from`.
     pub async fn pending<'m>(
         &mut self,
         mut migrations: Vec<&'m Migration>,
         record: &str,
+        checksums_from: i64,
     ) -> Result<Vec<&'m Migration>, MigrateError> {
         migrations.retain(|migration| !migration.migration_type.is_down_migration());
         let exists = sqlx::query_scalar!(
@@ -151,7 +144,8 @@ impl Session {
         let mut pending = Vec::new();
         for migration in migrations {
             match applied.iter().find(|applied| applied.version == migration.version) {
-                Some(applied) if applied.checksum == migration.checksum => {}
+                Some(applied)
+                    if applied.checksum == migration.checksum || migration.version < checksums_from => {}
                 Some(_) => return Err(MigrateError::VersionMismatch(migration.version)),
                 None => pending.push(migration),
             }
@@ -159,8 +153,16 @@ impl Session {
         Ok(pending)
     }
 
-    pub async fn run(&mut self, script: Script<'_>) -> sqlx::Result<()> {
-        sqlx::raw_sql(AssertSqlSafe(script.sql())).execute(&mut self.connection).await.map(drop)
+    /// Runs `script` with logging turned off. sqlx logs the text of any statement that takes a second, and an upgrade is one
+    /// statement of hundreds of kilobytes.
+    pub async fn run(&mut self, script: Script) -> sqlx::Result<()> {
+        let run = sqlx::raw_sql(AssertSqlSafe(script.sql())).execute(&mut self.connection);
+        // If there is no subscriber, do not set even a silent one. Once any subscriber has been set, `tracing` stops passing
+        // records on to a logger that the service has installed with the crate `log`.
+        if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+            return run.await.map(drop);
+        }
+        run.with_subscriber(NoSubscriber::new()).await.map(drop)
     }
 
     /// Rolls back after a lock timeout, and returns that error again with the names of the lock's possible holders, if it finds any.
@@ -168,17 +170,6 @@ impl Session {
     pub async fn name_lock_holders(&mut self) -> Option<sqlx::Error> {
         self.execute("rollback").await.ok()?;
         self.execute(include_str!("lock_holders.sql")).await.err().filter(is_locked)
-    }
-
-    /// Like `run`, but with logging turned off. sqlx logs the text of any statement that takes a second, and the script that
-    /// installs Tailcar's tables is one statement of half a megabyte.
-    pub async fn run_unlogged(&mut self, script: Script<'_>) -> sqlx::Result<()> {
-        // If there is no subscriber, do not set even a silent one. Once any subscriber has been set, `tracing` stops passing
-        // records on to a logger that the service has installed with the crate `log`.
-        if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
-            return self.run(script).await;
-        }
-        self.run(script).with_subscriber(NoSubscriber::new()).await
     }
 
     /// Applies `migration` as it is written, lists it in the table `record`, and commits. A migration that must run outside a
@@ -209,9 +200,7 @@ impl Session {
         &mut self,
         builder: &mut PgConnection,
         migration: &Migration,
-        layout: &Layout,
     ) -> Result<bool, MigrateError> {
-        self.enter(layout).await?;
         let earlier = IndexBuild::of(&mut self.connection, migration).await?;
         self.execute("set local idle_in_transaction_session_timeout = 0").await?;
         if let Some(earlier) = earlier {
@@ -223,23 +212,20 @@ impl Session {
             }
             earlier.discard(builder).await?;
         }
-        // The builder must not set a search path, so the statement has to name the schema.
-        let build = statement(migration).replacen(" on ", &format!(" on {}.", layout.schema()), 1);
-        let built = sqlx::raw_sql(AssertSqlSafe(build)).execute(builder).await;
+        let built = sqlx::raw_sql(migration.sql.clone()).execute(builder).await;
         built.map_err(|error| MigrateError::ExecuteMigration(error, migration.version))?;
-        self.connection.skip(&layout.record(), migration).await?;
+        self.connection.skip(RECORD, migration).await?;
         self.commit().await?;
         Ok(true)
     }
 
-    pub async fn has_invalid_index(&mut self, layout: &Layout) -> sqlx::Result<bool> {
+    pub async fn has_invalid_index(&mut self) -> sqlx::Result<bool> {
         sqlx::query_scalar!(
             r#"
             -- session::has_invalid_index
             select exists (select from pg_index join pg_class on pg_class.oid = indexrelid
-                            where not indisvalid and relnamespace = to_regnamespace($1)) as "exists!"
-            "#,
-            layout.schema(),
+                            where not indisvalid and relnamespace = to_regnamespace('tailcar_outbox')) as "exists!"
+            "#
         )
         .fetch_one(&mut self.connection)
         .await
@@ -247,12 +233,11 @@ impl Session {
 
     /// Rebuilds the indexes that are invalid although their migrations are recorded as applied.
     ///
-    /// This happens if sqlx's own migrator, as in `sqlx migrate run`, repeats an interrupted
-    /// `create index concurrently if not exists`. The statement takes the invalid index for a finished one and succeeds, so sqlx
-    /// records the migration. The session must be exclusive.
-    pub async fn repair_indexes(&mut self, layout: &Layout) -> sqlx::Result<()> {
+    /// An interrupted `reindex concurrently` leaves such indexes, and so did sqlx's own migrator, which took an invalid index for
+    /// a finished one. The session must be exclusive.
+    pub async fn repair_indexes(&mut self) -> sqlx::Result<()> {
         self.execute("commit").await?;
-        for migration in layout.migrations() {
+        for migration in MIGRATOR.iter() {
             if let Some(build) = self.prepare_for(migration).await? {
                 build.repair(&mut self.connection).await?;
             }
@@ -287,11 +272,6 @@ impl Session {
     async fn execute(&mut self, statement: &'static str) -> sqlx::Result<()> {
         sqlx::raw_sql(statement).execute(&mut self.connection).await.map(drop)
     }
-}
-
-/// Tailcar's own migrations leave their transaction only to build or to drop an index.
-pub(super) fn builds_index_concurrently(migration: &Migration) -> bool {
-    migration.no_tx && !drops_index_concurrently(migration)
 }
 
 fn drops_index_concurrently(migration: &Migration) -> bool {

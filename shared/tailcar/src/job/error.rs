@@ -40,9 +40,9 @@ pub enum Error {
     Migration(MigrateError),
     /// The database lacks a migration that this release needs. Run the migrator first.
     SchemaTooOld {
-        /// The first migration that is missing.
+        /// The revision of the schema, or the migration, that is missing.
         needed: String,
-        /// The applied migration that precedes the missing one, or `none`.
+        /// What the database has instead, or `none`.
         there: String,
     },
     /// The database to migrate is missing, and could not be created.
@@ -125,7 +125,7 @@ impl Error {
     /// Returns the error for a database that has no outbox, or whose outbox is so old that it lacks the PostgreSQL schema
     /// `tailcar_outbox`.
     pub(crate) fn no_schema() -> Self {
-        Self::SchemaTooOld { needed: "0010 guest".to_owned(), there: NO_MIGRATION.to_owned() }
+        Self::SchemaTooOld { needed: "an outbox".to_owned(), there: NO_MIGRATION.to_owned() }
     }
 
     /// Converts the error of a call that a service makes, such as enqueuing. Unlike Tailcar's own Lambda functions, a user's
@@ -169,9 +169,7 @@ fn too_old(needed: &str, there: &str) -> String {
     match there {
         NO_MIGRATION => "the database has no outbox in the schema tailcar_outbox".to_owned(),
         _ => {
-            format!(
-                "the schema is too old: this release requires migration {needed}, but the database has {there}"
-            )
+            format!("the schema is too old: this release requires {needed}, but the database has {there}")
         }
     }
 }

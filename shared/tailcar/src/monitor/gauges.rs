@@ -200,7 +200,7 @@ pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> 
           from pg_class as job
           join pg_class as unfinished using (relnamespace)
           join pg_class as dead using (relnamespace)
-         where relnamespace = tailcar_outbox.tailcar_schema()
+         where relnamespace = 'tailcar_outbox'::regnamespace
            and (job.relname, unfinished.relname, dead.relname) = ('job', 'job_unfinished', 'job_dead')
         "#
     )

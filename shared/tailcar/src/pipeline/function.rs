@@ -11,7 +11,7 @@ use super::Pipeline;
 use super::router::UNKNOWN_GRACE;
 use crate::database::holds::Holds;
 use crate::job::job_type::destinations;
-use crate::lambda::deploy::{self, Needs, Plan, Tables};
+use crate::lambda::deploy::{self, Needs, Plan};
 use crate::lambda::{api, functions, relay};
 use crate::process::{Failed, function};
 use crate::receive;
@@ -71,7 +71,8 @@ pub(super) async fn serve(pipeline: Pipeline) -> Result<(), Failed> {
                 own: pipeline.migrations,
                 needs: Some(needs(&pipeline)),
                 declarations: pipeline.declarations(),
-                ..Plan::new(Tables::OwnSchema)
+                is_pipeline: true,
+                ..Plan::default()
             })
             .await
         }

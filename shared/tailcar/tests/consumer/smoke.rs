@@ -4,7 +4,6 @@ use serde_json::json;
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tailcar::JobId;
-use tailcar::database::roles::{create_logins, login};
 use tailcar::job::JobStatus;
 use tailcar::repair::operator;
 use testkit::inbox::body;
@@ -12,13 +11,12 @@ use testkit::jobs::{DESTINATION, state_of};
 
 use crate::consumer::script::Bench;
 
-mod shared_only {
+mod needs_session {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(OwnSchema)]
     async fn connection_limit_is_the_tightest_one_and_counts_only_other_applications(db: PgPool) {
-        create_logins(&db).await.unwrap();
-        let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));
+        let options = testkit::pools::login(&db, "operator").await;
         let operator_db = tailcar::database::pool::lazy(options.application_name("tailcar"), 1);
         let size = json!({ "action": "size_smoke", "shares_login": false });
         let of_server = operator::answer(&operator_db, &size).await.unwrap();
@@ -36,10 +34,9 @@ mod shared_only {
         assert!(of_server["allowed"].as_i64() > Some(9), "{of_server}");
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(OwnSchema)]
     async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
-        create_logins(&db).await.unwrap();
-        let options = (*db.connect_options()).clone().username(&login("tailcar_operator"));
+        let options = testkit::pools::login(&db, "operator").await;
         let operator_db = PgPoolOptions::new().max_connections(1).connect_with(options).await.unwrap();
         let start = json!({ "action": "start_smoke", "run": "a", "destinations": [DESTINATION, "other"],
                             "late": "other", "late_seconds": 60 });

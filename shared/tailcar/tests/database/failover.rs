@@ -14,7 +14,7 @@ fn function_pool(db: &PgPool) -> PgPool {
     pool::lazy((*db.connect_options()).clone(), 1)
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
     let (admin, function) = (function_pool(&db), function_pool(&db));
     let alter = format!("alter database \"{}\"", db.connect_options().get_database().unwrap());
@@ -28,7 +28,7 @@ async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
     execute(&function, WRITE).await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
     let function = function_pool(&db);
     let first = texts(&function, BACKEND).await;
@@ -42,7 +42,7 @@ async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
     execute(&function, WRITE).await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn check_takes_no_more_round_trips_than_a_ping(db: PgPool) {
     let pinged =
         round_trips(&db, |options| PgPoolOptions::new().max_connections(1).connect_lazy_with(options));

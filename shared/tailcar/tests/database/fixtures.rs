@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::{JobType, Payload};
@@ -14,9 +16,21 @@ pub async fn texts(db: &PgPool, query: &'static str) -> Vec<String> {
     sqlx::query_scalar(query).fetch_all(db).await.unwrap()
 }
 
-/// Migrates an empty database as the first release did.
-pub async fn first_release(db: &PgPool) {
-    testkit::MIGRATOR.run_to(2, db).await.unwrap();
+/// Waits for another session that meets `condition`, and returns its process id.
+pub async fn session(db: &PgPool, condition: &str) -> i32 {
+    let query = format!(
+        "select pid from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid() and {condition}"
+    );
+    let found = async {
+        loop {
+            if let Some(pid) =
+                sqlx::query_scalar(sqlx::AssertSqlSafe(&*query)).fetch_optional(db).await.unwrap()
+            {
+                break pid;
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), found).await.expect(condition)
 }
 
 #[derive(Serialize, Deserialize)]

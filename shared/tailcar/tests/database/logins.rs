@@ -1,8 +1,8 @@
 //! The users for IAM logins, on a server that has the role `rds_iam`.
 
-use tailcar::database::migrate::migrate;
-use tailcar::database::roles::{ROLES, create_logins};
+use tailcar::database::roles::{COMPONENTS, create_logins};
 use tailcar::lambda::telemetry::Chain;
+use tailcar::migrate;
 
 use crate::database::fixtures::{execute, texts};
 use testkit::server::Server;
@@ -21,6 +21,6 @@ async fn owner_who_may_not_grant_rds_iam_is_told_to_use_the_master_and_leaves_no
 
     create_logins(&server.superuser).await.unwrap();
     let members = "select member::regrole::text from pg_auth_members where roleid = 'rds_iam'::regrole";
-    assert_eq!(texts(&server.owner, members).await.len(), ROLES.len());
+    assert_eq!(texts(&server.owner, members).await.len(), COMPONENTS.len());
     create_logins(&server.owner).await.unwrap();
 }

@@ -91,7 +91,7 @@ async fn function_works_on_no_event_before_the_schema_is_new_enough(db: PgPool) 
     let refusal = postgres.ready().await.unwrap_err();
     assert!(matches!(refusal, Error::Database(tailcar::Error::SchemaTooOld { .. })), "{refusal:?}");
 
-    tailcar::database::migrate::migrate(&db).await.unwrap();
+    tailcar::migrate(&db).await.unwrap();
     postgres.ready().await.unwrap();
 }
 

@@ -227,36 +227,33 @@ async fn payload_is_refused_by_rust_as_by_sql(db: PgPool) {
     }
 }
 
-mod shared_only {
-    use super::*;
-
-    #[testkit::test(Shared)]
-    async fn writer_needs_no_right_but_to_execute_it(db: PgPool) {
-        let mut tx = db.begin().await.unwrap();
-        for statement in [
-            "create role tailcar_test_writer",
-            "grant execute on function tailcar_enqueue(json, boolean) to tailcar_test_writer",
-            "set local role tailcar_test_writer",
-            // The caller's own table of that name must not be used.
-            "create temporary table job (job_id text)",
-        ] {
-            sqlx::query(statement).execute(&mut *tx).await.unwrap();
-        }
-
-        assert_eq!(
-            outcomes(&mut tx, &format!("[{}]", mail(r#"{"n":1}"#, "{}")), false).await.unwrap(),
-            ["CREATED"]
-        );
-
-        sqlx::query("reset role").execute(&mut *tx).await.unwrap();
-        let (real, own): (i64, i64) =
-            sqlx::query_as("select (select count(*) from public.job), (select count(*) from pg_temp.job)")
-                .fetch_one(&mut *tx)
-                .await
-                .unwrap();
-        assert_eq!((real, own), (1, 0));
-        tx.rollback().await.unwrap();
+#[testkit::test(OwnSchema)]
+async fn writer_needs_no_right_but_to_execute_it(db: PgPool) {
+    let mut tx = db.begin().await.unwrap();
+    for statement in [
+        "create role tailcar_test_writer",
+        "grant execute on function tailcar_enqueue(json, boolean) to tailcar_test_writer",
+        "set local role tailcar_test_writer",
+        // The caller's own table of that name must not be used.
+        "create temporary table job (job_id text)",
+    ] {
+        sqlx::query(statement).execute(&mut *tx).await.unwrap();
     }
+
+    assert_eq!(
+        outcomes(&mut tx, &format!("[{}]", mail(r#"{"n":1}"#, "{}")), false).await.unwrap(),
+        ["CREATED"]
+    );
+
+    sqlx::query("reset role").execute(&mut *tx).await.unwrap();
+    let (real, own): (i64, i64) = sqlx::query_as(
+        "select (select count(*) from tailcar_outbox.job), (select count(*) from pg_temp.job)",
+    )
+    .fetch_one(&mut *tx)
+    .await
+    .unwrap();
+    assert_eq!((real, own), (1, 0));
+    tx.rollback().await.unwrap();
 }
 
 #[testkit::test(OwnSchema)]

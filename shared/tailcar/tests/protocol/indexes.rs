@@ -30,23 +30,19 @@ async fn unindexed(db: &PgPool) -> Vec<String> {
     sqlx::query_scalar(UNINDEXED).fetch_all(db).await.unwrap()
 }
 
-mod shared_only {
-    use super::*;
+#[testkit::test(Shared)]
+async fn every_foreign_key_has_an_index(db: PgPool) {
+    assert_eq!(unindexed(&db).await, [""; 0]);
 
-    #[testkit::test(Shared)]
-    async fn every_foreign_key_has_an_index(db: PgPool) {
-        assert_eq!(unindexed(&db).await, [""; 0]);
-
-        let useless = "drop index job_by_artifact, collection_window_by_artifact, news_revision_by_artifact;
-                       create index on job (artifact_key) where finished_at is null;
-                       create index on collection_window (artifact_state);
-                       create index on news_revision (feed, artifact_key)";
-        sqlx::raw_sql(useless).execute(&db).await.unwrap();
-        assert_eq!(
-            unindexed(&db).await,
-            ["collection_window_artifact_fkey", "job_artifact_fkey", "news_revision_artifact_fkey"]
-        );
-    }
+    let useless = "drop index job_by_artifact, collection_window_by_artifact, news_revision_by_artifact;
+                   create index on job (artifact_key) where finished_at is null;
+                   create index on collection_window (artifact_state);
+                   create index on news_revision (feed, artifact_key)";
+    sqlx::raw_sql(useless).execute(&db).await.unwrap();
+    assert_eq!(
+        unindexed(&db).await,
+        ["collection_window_artifact_fkey", "job_artifact_fkey", "news_revision_artifact_fkey"]
+    );
 }
 
 #[testkit::test(OwnSchema)]

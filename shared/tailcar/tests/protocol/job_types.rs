@@ -58,11 +58,12 @@ async fn key_stays_known_when_its_type_gets_another_destination(db: PgPool) {
     assert_eq!(outcome(r#", payload => '{"a": 1}'"#).await, "CONFLICT");
 }
 
-mod shared_only {
+mod needs_session {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(OwnSchema)]
     async fn writer_who_may_read_no_table_gets_the_same(db: PgPool) {
+        tailcar::migrate(&db).await.unwrap();
         add_missing(&db, &declared(WELCOME)).await.unwrap();
         let role = text(&db, "select tailcar_outbox.tailcar_role('writer')").await;
 

@@ -22,7 +22,7 @@ mod typed_jobs;
 mod unrunnable;
 mod windows;
 
-mod shared_only {
+mod needs_session {
     mod migrations;
     mod roles;
 }

@@ -62,36 +62,32 @@ async fn only_a_higher_generation_is_a_window_that_moved(db: PgPool) {
     }
 }
 
-mod shared_only {
-    use super::*;
+/// The lock blocks only the correction, not other jobs of the window or rows that refer to it.
+#[testkit::test(Shared)]
+async fn lock_holds_off_a_correction_and_nothing_else(db: PgPool) {
+    let window = opened(&db, first_minute()).await;
+    let mut holder = db.begin().await.unwrap();
+    assert_eq!(lock(&mut *holder, &[&window]).await.unwrap()[&window], WindowState::Current);
 
-    /// The lock blocks only the correction, not other jobs of the window or rows that refer to it.
-    #[testkit::test(Shared)]
-    async fn lock_holds_off_a_correction_and_nothing_else(db: PgPool) {
-        let window = opened(&db, first_minute()).await;
-        let mut holder = db.begin().await.unwrap();
-        assert_eq!(lock(&mut *holder, &[&window]).await.unwrap()[&window], WindowState::Current);
+    let mut other = db.begin().await.unwrap();
+    sqlx::query("set local lock_timeout = '50ms'").execute(&mut *other).await.unwrap();
+    assert_eq!(lock(&mut *other, &[&window]).await.unwrap()[&window], WindowState::Current);
+    sqlx::query(
+        "insert into price_bar (dataset, symbol, window_start, open, high, low, close, volume)
+         values ($1, 'AAPL', $2, 1, 1, 1, 1, 0)",
+    )
+    .bind(&window.dataset)
+    .bind(window.start)
+    .execute(&mut *other)
+    .await
+    .unwrap();
+    other.rollback().await.unwrap();
 
-        let mut other = db.begin().await.unwrap();
-        sqlx::query("set local lock_timeout = '50ms'").execute(&mut *other).await.unwrap();
-        assert_eq!(lock(&mut *other, &[&window]).await.unwrap()[&window], WindowState::Current);
-        sqlx::query(
-            "insert into price_bar (dataset, symbol, window_start, open, high, low, close, volume)
-             values ($1, 'AAPL', $2, 1, 1, 1, 1, 0)",
-        )
-        .bind(&window.dataset)
-        .bind(window.start)
-        .execute(&mut *other)
-        .await
-        .unwrap();
-        other.rollback().await.unwrap();
-
-        let mut correction = db.begin().await.unwrap();
-        sqlx::query("set local lock_timeout = '50ms'").execute(&mut *correction).await.unwrap();
-        let error = correct(&mut *correction, &empty(window.start, &digest('b')), 1).await.unwrap_err();
-        assert!(error.is_transient(), "{error:?}");
-        correction.rollback().await.unwrap();
-        holder.commit().await.unwrap();
-        corrected(&db, &window).await;
-    }
+    let mut correction = db.begin().await.unwrap();
+    sqlx::query("set local lock_timeout = '50ms'").execute(&mut *correction).await.unwrap();
+    let error = correct(&mut *correction, &empty(window.start, &digest('b')), 1).await.unwrap_err();
+    assert!(error.is_transient(), "{error:?}");
+    correction.rollback().await.unwrap();
+    holder.commit().await.unwrap();
+    corrected(&db, &window).await;
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
-use tailcar::database::roles;
 use tailcar::repair::janitor::remove_quarantined;
 use tailcar::{Failure, Job, JobStatus, NewEvent, ReceivedMessage};
 use testkit::HandlerKit;
@@ -143,13 +142,16 @@ async fn kit_applies_a_message_once_and_an_unreadable_body_makes_a_dead_job(db: 
     assert_eq!(published.into_iter().map(|event| event.body).collect::<Vec<_>>(), ["17"]);
 }
 
-#[testkit::test(Shared)]
-async fn consumers_role_may_store_and_quarantine_in_the_shared_layout(db: PgPool) {
-    roles::create_logins(&db).await.unwrap();
-    let options = (*db.connect_options()).clone().username(&roles::login("tailcar_consumer"));
-    let consumer = PgPoolOptions::new().connect_with(options).await.unwrap();
+mod needs_session {
+    use super::*;
 
-    queue("q.fifo").store(&consumer, &[message("1", "x"), message("2", "\0")]).await.unwrap();
+    #[testkit::test(OwnSchema)]
+    async fn consumers_role_may_store_and_quarantine(db: PgPool) {
+        let consumer =
+            PgPoolOptions::new().connect_with(testkit::pools::login(&db, "consumer").await).await.unwrap();
 
-    assert_eq!(texts(&db, "select status from job order by 1").await, ["DEAD", "PENDING"]);
+        queue("q.fifo").store(&consumer, &[message("1", "x"), message("2", "\0")]).await.unwrap();
+
+        assert_eq!(texts(&db, "select status from job order by 1").await, ["DEAD", "PENDING"]);
+    }
 }

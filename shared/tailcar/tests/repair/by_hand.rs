@@ -34,7 +34,7 @@ async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
     sqlx::raw_sql("delete from job; select tailcar_publish('mail', 'x')").execute(&db).await.unwrap();
     queued(&db, &new_job("kept")).await;
 
-    tailcar::database::migrate::migrate(&db).await.unwrap();
+    tailcar::migrate(&db).await.unwrap();
 
     queued(&db, &new_job("deleted")).await;
     assert_eq!(whole(&db, "select count(*) from outbox_event").await, 3);

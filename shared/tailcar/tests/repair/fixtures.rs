@@ -182,7 +182,7 @@ pub fn order(job_ids: &[&JobId]) -> Order {
 /// Replaces the schema with that of the first release, and lets today's `enqueue` write to it as that one did.
 pub async fn first_release(db: &PgPool) {
     testkit::pools::empty(db).await;
-    testkit::MIGRATOR.run_to(2, db).await.unwrap();
+    testkit::releases::restore_schema(db, testkit::releases::FIRST).await;
     let enqueue = "create schema tailcar_outbox;
                    create function tailcar_outbox.tailcar_write_jobs(json) returns table (job_id text, outcome text)
                        language sql as 'select * from tailcar_insert_jobs($1)';

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::database::migrate::migrate;
+use tailcar::migrate;
 use tailcar::repair::operator::redrive::redrive;
 use tailcar::workflow::{Starter, Workflows, conflict};
 use tailcar::{Failure, JobId, JobStatus, JobType, NewJob};

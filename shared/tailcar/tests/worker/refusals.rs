@@ -82,14 +82,10 @@ async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
 }
 
 mod needs_session {
-    use testkit::harness::{Database, Layout};
-
     use super::*;
 
-    #[tokio::test]
-    async fn user_without_permissions_is_told_the_steps_which_are_then_enough() {
-        // Only an outbox in its own schema can lack its roles, since those of the shared layout are the same for every database.
-        let (_database, db) = Database::create(Layout::OwnSchema).await;
+    #[testkit::test(OwnSchema)]
+    async fn user_without_permissions_is_told_the_steps_which_are_then_enough(db: PgPool) {
         let user = format!("service_{}", uuid::Uuid::new_v4().simple());
         execute(&db, &format!("create role {user} login password 'secret'")).await;
         let service = Service::quick();

@@ -23,7 +23,7 @@ impl Database {
         let (name, template) = (new_name(), layout.template().await);
         let mut admin = server().connect().await.unwrap();
         execute(&mut admin, format!("create database {name} template {template}")).await;
-        if layout == Layout::OwnSchema {
+        if layout != Layout::Empty {
             execute(&mut admin, format!("alter database {name} set search_path = public, tailcar_outbox"))
                 .await;
         }

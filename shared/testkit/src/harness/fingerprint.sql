@@ -16,7 +16,7 @@ select row(
     (select sum(xmin::text::bigint) from pg_default_acl),
     (select row(datdba, datacl, datconnlimit, array(select setconfig::text from pg_db_role_setting where setdatabase = oid))
        from pg_database where datname = current_database()),
-    -- The record of migrations keeps its rows. Its schema depends on the layout, so it takes a dynamic query.
+    -- The records of migrations keep their rows. Which ones exist depends on the layout, so it takes a dynamic query.
     array(select query_to_xml(format('select sum(xmin::text::bigint) from %s', oid::regclass), false, true, '')
             from pg_class where relname = '_sqlx_migrations' and relkind = 'r')
 )::text

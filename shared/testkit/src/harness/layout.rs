@@ -2,11 +2,14 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use sqlx::migrate::Migrator;
 use sqlx::{ConnectOptions, Connection, PgPool};
-use tailcar::database::migrate::{install, install_shared, migration_sql};
+use tailcar::database::migrate::{install, migrate_own, migration_sql};
 use tokio::sync::OnceCell;
 
 use super::{execute, server};
+
+static MARKET: Migrator = sqlx::migrate!("../intraday/migrations");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Layout {
@@ -14,17 +17,11 @@ pub enum Layout {
     Empty,
     /// The outbox is in `tailcar_outbox`, as users have it. That schema is on the search path, for the test's own SQL.
     OwnSchema,
-    /// The outbox and the market's tables are in `public`.
+    /// The database also has the market's tables, in `public`.
     Shared,
 }
 
 impl Layout {
-    /// `make test-shared-layout` sets the variable, to repeat the tests of one layout on the other.
-    pub(super) fn or_override(self) -> Self {
-        let is_overridden = self == Self::OwnSchema && std::env::var_os("TEST_SHARED_LAYOUT").is_some();
-        if is_overridden { Self::Shared } else { self }
-    }
-
     /// The name of a database with this layout. The first test that asks creates it.
     pub(super) async fn template(self) -> &'static str {
         static OWN_SCHEMA: OnceCell<String> = OnceCell::const_new();
@@ -55,7 +52,7 @@ impl Layout {
     fn template_name(self) -> String {
         let mut hasher = DefaultHasher::new();
         (self, migration_sql()).hash(&mut hasher);
-        crate::MIGRATOR.iter().for_each(|migration| migration.checksum.hash(&mut hasher));
+        MARKET.iter().for_each(|migration| migration.checksum.hash(&mut hasher));
         format!("template_{:x}", hasher.finish())
     }
 
@@ -64,7 +61,10 @@ impl Layout {
         execute(&mut admin, format!("drop database if exists {name} with (force)")).await;
         execute(&mut admin, format!("create database {name} template template0")).await;
         let db = PgPool::connect_lazy_with(server().database(name));
-        if self == Self::Shared { install_shared(&db).await } else { install(&db).await }.unwrap();
+        install(&db).await.unwrap();
+        if self == Self::Shared {
+            migrate_own(&db, &MARKET).await.unwrap();
+        }
         db.close().await;
         // PostgreSQL cannot copy a database while somebody is connected to it.
         execute(&mut admin, format!("alter database {name} is_template true allow_connections false")).await;

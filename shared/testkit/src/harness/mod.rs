@@ -29,7 +29,6 @@ const CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
 pub fn run(layout: Layout, test: fn(PgPool) -> Pin<Box<dyn Future<Output = ()>>>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let database = runtime.block_on(async {
-        let layout = layout.or_override();
         let (database, db) = match take_used(layout) {
             Some(used) => used.reset().await,
             None => Database::create(layout).await,

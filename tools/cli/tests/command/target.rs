@@ -110,7 +110,7 @@ async fn database_url_that_cannot_be_read_never_leads_to_the_stack(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn default_is_the_stack_unless_the_database_has_an_outbox_in_its_own_schema(db: PgPool) {
+async fn default_is_the_stack_unless_the_database_has_an_outbox(db: PgPool) {
     let stack = Stack::with(&[], &[]).await;
     let url = url_after(&db, "select").await;
     assert_says(stack.run(&url, "status").await, 0, "Using the database test_");
@@ -118,8 +118,6 @@ async fn default_is_the_stack_unless_the_database_has_an_outbox_in_its_own_schem
 
     assert_says(stack.run("", CANCEL).await, 0, "Using the stack tailcar");
     testkit::pools::empty(&db).await;
-    assert_says(stack.run(&url, CANCEL).await, 0, "Using the stack tailcar");
-    tailcar::database::migrate::install_shared(&db).await.unwrap();
     assert_says(stack.run(&url, CANCEL).await, 0, "Using the stack tailcar");
 }
 

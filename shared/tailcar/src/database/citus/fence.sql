@@ -44,7 +44,6 @@ with fenced (relation, events) as (values
            format('create or replace trigger tailcar_fence after %s on %s '
                   'execute function tailcar_outbox.tailcar_force_two_phase(); '
                   'alter trigger tailcar_fence on %2$s depends on extension plpgsql', events, name)
-      from fenced, pg_proc, format('%s.%s', pronamespace::regnamespace, relation) as name
-     where proname = 'tailcar_insert_jobs'
+      from fenced, format('tailcar_outbox.%s', relation) as name
 )
 select statement from parts where is_there is not true order by place

@@ -7,6 +7,7 @@
 
 use sqlx::{AssertSqlSafe, PgPool};
 
+use super::script;
 use crate::Error;
 use crate::fault::FaultPoint;
 
@@ -23,7 +24,7 @@ pub(super) fn check() -> String {
 ///
 /// The enclosing block has to declare a text variable `renewal`.
 pub(super) fn renew_fence() -> String {
-    in_cluster(&format!("foreach renewal in array array(\n{MISSING_PARTS}) loop execute renewal; end loop;"))
+    in_cluster(&script::run(MISSING_PARTS))
 }
 
 /// Fails if the database is a Citus node on which a transaction would not commit atomically across Tailcar's tables and

@@ -12,7 +12,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
-use super::Tables;
 use super::migration::Migration;
 use super::ownership::{Change, Stack};
 use crate::process::settings::environment;
@@ -186,7 +185,7 @@ async fn carry_out(
 ) -> Result<Value, String> {
     // With an empty `DatabaseName`, the migrations would run in whichever database the login's secret names, which may not be the
     // one in which the user's service enqueues.
-    if migration.plan.tables == Tables::OwnSchema && request.has_new_name(|name| name.trim().is_empty()) {
+    if migration.plan.is_pipeline && request.has_new_name(|name| name.trim().is_empty()) {
         return Err(NO_NAME.to_owned());
     }
     // Somebody has given a whole database URL as the name. The stack's outputs show that name, so they would reveal the URL's

@@ -11,7 +11,7 @@ use tracing::warn;
 
 use super::function_login::FunctionLogin;
 use super::ownership::Stack;
-use super::{Plan, Tables, default_privileges};
+use super::{Plan, default_privileges};
 use crate::database::{migrate, roles, runner};
 use crate::lambda::postgres::{self, Postgres, SecretError};
 use crate::process::telemetry::Chain;
@@ -43,15 +43,11 @@ pub enum Error {
     /// The migrator could not log in, so nothing was changed.
     #[error("cannot reach the database")]
     Database(#[from] postgres::Error),
-    /// A migration failed; earlier ones stay applied.
+    /// Tailcar's migrations failed, or one of the pipeline's own.
     #[error("failed to migrate the schema")]
     Migration(#[from] crate::Error),
     #[error("the functions failed to log in {0}")]
     FunctionLogin(&'static str, #[source] postgres::Error),
-    #[error(
-        "the database contains another pipeline's outbox: use a separate database for the market pipeline"
-    )]
-    OtherPipeline,
     #[error("the migrator panicked")]
     Panicked,
     /// The invocation has run out of time. Invoke the migrator again, with a longer timeout if necessary. An index that is being
@@ -207,14 +203,7 @@ impl Migration<'_> {
             Some(stack) => Some(stack.admit(db, time_left).await?),
             None => None,
         };
-        let migrate::Migrated { applied, mut warnings, .. } = match self.plan.tables {
-            Tables::OwnSchema => migrate::install(db).await?,
-            Tables::Shared | Tables::Market => migrate::install_shared(db).await?,
-        };
-        let all = migrate::applied(db).await?;
-        if self.plan.tables == Tables::Market && !migrate::has_market(&all) {
-            return Err(Error::OtherPipeline);
-        }
+        let migrate::Migrated { applied, mut warnings, .. } = migrate::install(db).await?;
         runner::mark_deployed(db).await?;
         if let Some(admission) = admission {
             admission.record(db, time_left).await?;
@@ -223,7 +212,7 @@ impl Migration<'_> {
         if self.logins {
             roles::create_logins(db).await?;
         }
-        if self.is_stacks_cluster && self.plan.tables == Tables::OwnSchema {
+        if self.is_stacks_cluster && self.plan.is_pipeline {
             default_privileges::grant_to_consumer(db).await?;
         }
         let own = match self.plan.own {
@@ -234,7 +223,7 @@ impl Migration<'_> {
             warn!("{ABORTS}");
             warnings.push(ABORTS.to_owned());
         }
-        let version = all.last().map_or(0, |(version, _)| *version);
+        let version = migrate::applied(db).await?.last().map_or(0, |(version, _)| *version);
         warnings.extend(self.creation());
         let database = if self.has_created.get() {
             format!("{} (it {CREATED})", self.address())

@@ -45,8 +45,11 @@ const URL_AS_POOLER: &str =
     "PoolerHost is a URL: pass only the host, and change the password if the URL contains one";
 
 /// What the migrator function has to install and check for one particular pipeline, that is, for one program of job handlers.
+#[derive(Default)]
 pub struct Plan<'a> {
-    pub tables: Tables,
+    /// Whether the program is a `Pipeline`, whose outbox is in the database of the user's service, and not a set of separate
+    /// functions.
+    pub is_pipeline: bool,
     /// The migrations of the user's own tables, which run after Tailcar's.
     pub own: Option<&'a Migrator>,
     /// The queues and other resources that the code needs. A deploy compares them with those that the CloudFormation template
@@ -59,23 +62,6 @@ pub struct Plan<'a> {
 }
 
 pub type Check = LocalBoxFuture<'static, Result<(), Error>>;
-
-/// Where the migrator creates the tables of a new outbox: in a schema of their own, or in the first schema of the search path,
-/// which they then share with the user's tables.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tables {
-    OwnSchema,
-    Shared,
-    /// Like `Shared`, for the market-data pipeline that is bundled with Tailcar. An existing outbox that lacks that pipeline's
-    /// tables is refused.
-    Market,
-}
-
-impl Plan<'_> {
-    pub fn new(tables: Tables) -> Self {
-        Self { tables, own: None, needs: None, declarations: Declarations::default(), check: None }
-    }
-}
 
 /// Runs the migrator function, which migrates the database whenever CloudFormation asks for it in a deploy. Any other event
 /// counts as a direct invocation, which migrates without a deploy's checks of the template, the configuration and the logins.

@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(pools[1].size(), 0);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(OwnSchema)]
     async fn old_password_stays_in_use_while_the_secret_cannot_be_read(db: PgPool) {
         let url = sqlx::ConnectOptions::to_url_lossy(&*db.connect_options());
         let manager = SecretsManager::with(&json!({

@@ -23,8 +23,8 @@ use self::components::Components;
 use self::settings::Settings;
 use super::Pipeline;
 use crate::database::login::{self, Keeper, Source};
+use crate::database::migrate;
 use crate::database::runner::{self, Runner};
-use crate::database::{Layout, migrate};
 use crate::job::error::is_denied;
 use crate::process::Failed;
 use crate::process::function::is_watched;
@@ -69,7 +69,7 @@ async fn start(pipeline: Pipeline, settings: &Settings) -> Result<(Components, K
     let (start, keeper) = settings.start().await?;
     let db = &start.pools.main;
     let mut connection = keeper.connect(CONNECT_TIME).await.map_err(|error| cannot_connect(&error))?;
-    if pipeline.migrations.is_some() && Layout::find(&mut connection).await?.is_none() {
+    if pipeline.migrations.is_some() && migrate::find_outbox(&mut connection).await?.is_none() {
         migrate::install(db).await?;
     }
     match migrate::require(db).await {

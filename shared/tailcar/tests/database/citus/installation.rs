@@ -1,7 +1,7 @@
 //! The migrator fences an outbox on any node, and the fence holds while the cluster changes.
 
 use sqlx::PgPool;
-use tailcar::database::migrate::{install_shared, require};
+use tailcar::database::migrate::require;
 use tailcar::{migrate, migration_sql};
 use testkit::number::whole;
 
@@ -64,8 +64,8 @@ async fn printed_sql_fences_every_write_on_every_node_and_leaves_later_statement
 
 #[tokio::test]
 #[ignore = "needs Citus"]
-async fn shared_layout_is_fenced_on_every_node() {
-    every_node_is_fenced_by(async |db| drop(install_shared(db).await.unwrap())).await;
+async fn migrator_fences_every_node() {
+    every_node_is_fenced_by(async |db| drop(migrate(db).await.unwrap())).await;
 }
 
 #[tokio::test]

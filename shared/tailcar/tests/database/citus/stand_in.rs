@@ -1,7 +1,7 @@
 //! What needs no Citus, but only a stand-in for its catalogs: what is installed, restored and refused.
 
 use sqlx::PgPool;
-use tailcar::database::migrate::{install_shared, require};
+use tailcar::database::migrate::require;
 use tailcar::{Pipeline, migrate, migration_sql};
 use testkit::number::whole;
 
@@ -34,11 +34,14 @@ async fn plain_postgres_gets_no_fence(db: PgPool) {
 }
 
 #[testkit::test(Empty)]
-async fn every_write_that_may_share_a_transaction_passes_the_fence_in_both_layouts(db: PgPool) {
+async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
     execute(&db, CATALOGS).await;
-    for is_shared in [false, true] {
+    for is_moved in [false, true] {
         testkit::pools::empty(&db).await;
-        if is_shared { install_shared(&db).await } else { migrate(&db).await }.unwrap();
+        if is_moved {
+            testkit::releases::restore_schema(&db, "57924a00-market").await;
+        }
+        migrate(&db).await.unwrap();
         let count_passages = "
             create table passage ();
             create function pass() returns trigger language plpgsql

@@ -1,7 +1,7 @@
 //! An installation in a service's own database touches nothing of the service's, and lets nobody else in.
 
-use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::database::migrate::{install_shared, migration_sql_without_roles, require};
+use sqlx::PgPool;
+use tailcar::database::migrate::require;
 use tailcar::database::pool;
 use tailcar::database::roles::create_logins;
 use tailcar::{NewEvent, Payload, migrate, migration_sql};
@@ -55,8 +55,6 @@ async fn installation_changes_nothing_outside_its_schema_and_gives_default_grant
     let before = objects(db, "public").await;
 
     let migrated = migrate(db).await.unwrap();
-    // Another migrator keeps the layout that it finds.
-    assert_eq!(install_shared(db).await.unwrap().applied, [""; 0]);
     enqueue(db).await.unwrap();
 
     assert_eq!(objects(db, "public").await, before);
@@ -113,16 +111,13 @@ async fn owner_who_may_create_no_role_installs_it_and_can_let_a_writer_in() {
 async fn writer_with_grants_of_its_own_enqueues_after_an_upgrade_whatever_the_default_privileges() {
     for defaults in ["revoke execute on functions from public", "grant execute on functions to shop"] {
         let server = Server::start().await;
+        testkit::releases::restore(&server.owner, "52ddbe0-ledger").await;
         execute(&server.superuser, "alter role owner nocreaterole; create role shop login").await;
         execute(&server.owner, &format!("alter default privileges {defaults}")).await;
-        let until_0016 =
-            migration_sql_without_roles().replace("bytea, sql text)", "bytea, sql text) where version <= 16");
-        sqlx::raw_sql(AssertSqlSafe(until_0016)).execute(&server.owner).await.unwrap();
-        let least = "grant execute on function tailcar_outbox.tailcar_write_jobs,
-                                               tailcar_outbox.tailcar_insert_jobs_as_owner to shop";
+        let least = "grant execute on function tailcar_outbox.tailcar_write_job, tailcar_outbox.tailcar_write_job_as_owner to shop";
         execute(&server.owner, least).await;
 
-        assert_eq!(migrate(&server.owner).await.unwrap().applied[0], "0017 job check");
+        migrate(&server.owner).await.unwrap();
 
         assert_eq!(enqueue(&server.login("shop")).await, Ok(()), "{defaults}");
     }
@@ -230,10 +225,10 @@ async fn older_schema_is_refused_until_either_kind_of_migrator_has_upgraded_it(d
     let current = objects(&db, "tailcar_outbox").await;
     for printed in [false, true] {
         let undo = "drop index tailcar_outbox.job_by_artifact;
-                    drop function tailcar_outbox.tailcar_mark_published, tailcar_outbox.tailcar_postpone;
-                    delete from tailcar_outbox._sqlx_migrations where version in (3, 9)";
+                    drop function tailcar_outbox.tailcar_mark_published, tailcar_outbox.tailcar_revision;
+                    delete from tailcar_outbox._sqlx_migrations where version = 3";
         execute(&db, undo).await;
-        assert!(require(&db).await.unwrap_err().to_string().contains("requires migration 0003"));
+        assert!(require(&db).await.unwrap_err().to_string().contains("the database has the schema of 0.1"));
 
         if printed {
             execute(&db, &migration_sql()).await;

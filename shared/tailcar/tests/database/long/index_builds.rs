@@ -1,15 +1,15 @@
 //! Indexes are built beside writers and other migrators, and an interrupted build is repaired.
 
-use std::time::Duration;
-
 use sqlx::migrate::{Migrate, Migration, MigrationType, Migrator};
 use sqlx::{PgPool, Postgres, SqlSafeStr, Transaction};
-use tailcar::database::migrate::{migrate, migrate_own};
+use tailcar::database::migrate::migrate_own;
 use tailcar::database::pool;
 use tailcar::lambda::telemetry::Chain;
+use tailcar::migrate;
+use testkit::releases::{FIRST, restore};
 use tokio::task::JoinHandle;
 
-use crate::database::fixtures::{execute, first_release, texts};
+use crate::database::fixtures::{execute, session, texts};
 
 const INVALID: &str = "select indexrelid::regclass::text from pg_index where not indisvalid order by 1";
 /// Ten times the lock timeout of [`impatient`].
@@ -23,7 +23,7 @@ fn impatient(db: &PgPool, name: &str) -> PgPool {
 
 fn migrator(db: &PgPool, name: &str) -> JoinHandle<Result<Vec<String>, tailcar::Error>> {
     let db = impatient(db, name);
-    tokio::spawn(async move { migrate(&db).await })
+    tokio::spawn(async move { Ok(migrate(&db).await?.applied) })
 }
 
 fn own(sql: &'static str) -> Migrator {
@@ -36,30 +36,13 @@ fn own(sql: &'static str) -> Migrator {
     )])
 }
 
-/// Waits for another session that meets `condition`, and returns its process id.
-async fn session(db: &PgPool, condition: &str) -> i32 {
-    let query = format!(
-        "select pid from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid() and {condition}"
-    );
-    let found = async {
-        loop {
-            if let Some(pid) =
-                sqlx::query_scalar(sqlx::AssertSqlSafe(&*query)).fetch_optional(db).await.unwrap()
-            {
-                break pid;
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_mins(1), found).await.expect(condition)
-}
-
-/// A database of the first release, in which a transaction that writes jobs is open.
+/// A database that lacks an index, and in which a transaction that writes jobs is open.
 async fn busy_database(db: &PgPool) -> Transaction<'static, Postgres> {
-    first_release(db).await;
+    execute(db, "drop index job_by_artifact; delete from _sqlx_migrations where version = 3").await;
     db.begin_with("begin; lock table job in row exclusive mode").await.unwrap()
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(OwnSchema)]
 async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(db: PgPool) {
     let open = busy_database(&db).await;
     let first = migrator(&db, "first");
@@ -75,7 +58,7 @@ async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(
     assert_eq!(texts(&db, INVALID).await, [""; 0]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn migrator_waits_for_the_lock_of_an_earlier_release(db: PgPool) {
     let mut earlier = db.acquire().await.unwrap();
     earlier.lock().await.unwrap();
@@ -88,7 +71,7 @@ async fn migrator_waits_for_the_lock_of_an_earlier_release(db: PgPool) {
     second.await.unwrap().unwrap();
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(OwnSchema)]
 async fn build_that_was_killed_is_done_again(db: PgPool) {
     let open = busy_database(&db).await;
     let killed = migrator(&db, "first");
@@ -103,17 +86,17 @@ async fn build_that_was_killed_is_done_again(db: PgPool) {
     execute(&db, "select 'job_by_artifact'::regclass").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
     let index = "select 'job_by_artifact'::regclass::oid::text";
     let before = texts(&db, index).await;
     execute(&db, "delete from _sqlx_migrations where version = 3").await;
 
-    assert_eq!(migrate(&db).await.unwrap(), ["0003 job artifact index"]);
+    assert_eq!(migrate(&db).await.unwrap().applied, ["0003 job artifact index"]);
     assert_eq!(texts(&db, index).await, before);
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(OwnSchema)]
 async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_left(db: PgPool) {
     let open = busy_database(&db).await;
     for interrupted in [
@@ -124,7 +107,8 @@ async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_
         sqlx::raw_sql(interrupted).execute(&impatient(&db, "user")).await.unwrap_err();
     }
     open.commit().await.unwrap();
-    sqlx::migrate!("../../migrations").run(&db).await.unwrap();
+    // As sqlx's own migrator does, which takes the invalid index for a finished one.
+    execute(&db, "insert into _sqlx_migrations values (3, 'job artifact index', now(), true, '', 0)").await;
     assert_eq!(texts(&db, INVALID).await, ["job_by_artifact", "job_by_artifact_ccnew", "job_of_a_user"]);
 
     migrate(&db).await.unwrap();
@@ -133,7 +117,7 @@ async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_
     execute(&db, "select 'job_by_artifact'::regclass").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn failed_build_of_a_pipeline_succeeds_once_its_cause_is_gone(db: PgPool) {
     for sql in [
         "create unique index concurrently Once on shop.\"Order\"(n)",
@@ -147,11 +131,11 @@ async fn failed_build_of_a_pipeline_succeeds_once_its_cause_is_gone(db: PgPool) 
 
         assert_eq!(migrate_own(&db, &own(sql)).await.unwrap(), ["0001 own"]);
         assert_eq!(texts(&db, INVALID).await, [""; 0]);
-        execute(&db, "drop schema shop cascade; drop table _own_migrations").await;
+        execute(&db, "drop schema shop cascade; drop table public._sqlx_migrations").await;
     }
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(OwnSchema)]
 async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
     let _open = busy_database(&db).await;
     let blocking = own("-- not: create index concurrently a on job\ncreate index a on job (job_type)");
@@ -163,13 +147,13 @@ async fn migration_that_would_block_writers_keeps_the_lock_timeout(db: PgPool) {
 
 #[testkit::test(Empty)]
 async fn upgrade_that_times_out_behind_a_backup_names_it_and_succeeds_afterwards(db: PgPool) {
-    first_release(&db).await;
+    restore(&db, FIRST).await;
     let options = (*db.connect_options()).clone().application_name("pg_dump");
     let mut backup = PgPool::connect_lazy_with(options).begin().await.unwrap();
     let locks = "lock table job, outbox_event, lane in access share mode; select pg_backend_pid()";
     let pid: i32 = sqlx::Row::get(&sqlx::raw_sql(locks).fetch_one(&mut *backup).await.unwrap(), 0);
 
-    let error = tailcar::migrate(&db).await.unwrap_err();
+    let error = migrate(&db).await.unwrap_err();
 
     let said = Chain(&error).to_string();
     let words = [
@@ -180,10 +164,10 @@ async fn upgrade_that_times_out_behind_a_backup_names_it_and_succeeds_afterwards
     ];
     assert!(words.iter().all(|part| said.contains(part)), "{said}");
     backup.commit().await.unwrap();
-    tailcar::migrate(&db).await.unwrap();
+    migrate(&db).await.unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn drop_outwaits_a_long_transaction_too(db: PgPool) {
     execute(&db, "create table item (id int); create index item_by_id on item (id)").await;
     let open = db.begin_with("begin; select from item").await.unwrap();

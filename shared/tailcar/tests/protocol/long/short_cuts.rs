@@ -208,8 +208,8 @@ async fn job_is_completed_alone_exactly_as_among_others(db: PgPool) {
 /// Causes are in links and in the audit log, so those that the first release got right keep their ids.
 #[testkit::test(OwnSchema)]
 async fn cause_of_an_error_with_only_numbers_and_uuids_is_that_of_the_first_release(db: PgPool) {
-    let first = include_str!("../../../migrations/0001_base.sql");
-    let (_, function) = first.split_once("create function tailcar_cause").unwrap();
+    let first = testkit::releases::dump(testkit::releases::FIRST);
+    let (_, function) = first.split_once("CREATE FUNCTION public.tailcar_cause").unwrap();
     let released = format!("create function released{} $$", function.split_once("$$;").unwrap().0);
     sqlx::raw_sql(sqlx::AssertSqlSafe(released)).execute(&db).await.unwrap();
 

@@ -15,7 +15,7 @@ async fn migration(url: String) -> Migration<'static> {
     let database = Postgres::new(&settings, &aws).unwrap();
     Migration {
         database,
-        plan: Plan::new(Tables::Market),
+        plan: Plan::default(),
         template: None,
         logins: false,
         function_login: FunctionLogin { settings, user: User::Owner, pooler: None, aws },
@@ -82,7 +82,7 @@ async fn create_and_update_migrate_and_name_the_same_resource(db: PgPool) {
 #[testkit::test(Empty)]
 async fn pipeline_needs_a_database_name_unless_its_stack_already_runs_without_one(db: PgPool) {
     let market = migration(sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string()).await;
-    let pipeline = Migration { plan: Plan::new(Tables::OwnSchema), ..market };
+    let pipeline = Migration { plan: Plan { is_pipeline: true, ..Plan::default() }, ..market };
 
     for (request_type, old, new, status) in [
         ("Create", None, "", "FAILED"),
@@ -109,7 +109,7 @@ async fn pipeline_needs_a_database_name_unless_its_stack_already_runs_without_on
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails(db: PgPool) {
     let name = format!("misspelt_{}", std::process::id());
     let url = sqlx::ConnectOptions::to_url_lossy(&(*db.connect_options()).clone().database(&name));
@@ -121,7 +121,7 @@ async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails
         false,
     )]);
     for own in [None, Some(&broken)] {
-        let plan = Plan { own, ..Plan::new(Tables::Market) };
+        let plan = Plan { own, ..Plan::default() };
         let migration = Migration { plan, ..migration(url.to_string()).await };
 
         let first = response_to("Create", &migration, a_minute()).await;
@@ -138,14 +138,8 @@ async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails
 
 #[testkit::test(Empty)]
 async fn second_stack_is_refused_before_any_migration(db: PgPool) {
-    let mut released = sqlx::migrate::Migrator::new(std::path::Path::new("../../migrations")).await.unwrap();
-    released.migrations.to_mut().retain(|migration| migration.version <= 42);
-    released.run(&db).await.unwrap();
-    let running = "create schema tailcar_outbox;
-                   create view tailcar_outbox.lane as table lane;
-                   create view tailcar_outbox.tailcar_runner as table tailcar_runner;
-                   insert into lane (destination) values ('mail');
-                   update lane set watched_until = now()";
+    testkit::releases::restore_schema(&db, "c84f16d-market").await;
+    let running = "insert into lane (destination) values ('mail'); update lane set watched_until = now()";
     sqlx::raw_sql(running).execute(&db).await.unwrap();
     let migration = migration(sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string()).await;
 
@@ -153,7 +147,7 @@ async fn second_stack_is_refused_before_any_migration(db: PgPool) {
     let upgraded = response_to("Update", &migration, a_minute()).await;
 
     assert!(refused["Reason"].as_str().unwrap().contains("another stack"), "{refused}");
-    assert!(upgraded["Data"]["Applied"].to_string().starts_with("\"0043 "), "{upgraded}");
+    assert!(upgraded["Data"]["Applied"].to_string().starts_with("\"0045 "), "{upgraded}");
 }
 
 #[test]

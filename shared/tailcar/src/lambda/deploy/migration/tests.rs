@@ -35,7 +35,7 @@ fn login_of(user: User, manager: &SecretsManager) -> FunctionLogin {
 }
 
 fn by_secret(manager: &SecretsManager) -> Migration<'static> {
-    let (database, plan) = (Postgres::new(&settings(), &manager.aws()).unwrap(), Plan::new(Tables::Market));
+    let (database, plan) = (Postgres::new(&settings(), &manager.aws()).unwrap(), Plan::default());
     Migration {
         database,
         plan,
@@ -56,7 +56,7 @@ async fn deploy(migration: &Migration<'_>) -> Result<Migrated, String> {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn deploy_fails_until_the_functions_can_log_in_with_their_secret(db: PgPool) {
     let there = db.connect_options().get_database().unwrap().to_owned();
     let owner = SecretsManager::with(&secret(&db, "postgres", &there));
@@ -76,7 +76,7 @@ async fn deploy_fails_until_the_functions_can_log_in_with_their_secret(db: PgPoo
     let error = deploy(&direct).await.unwrap_err();
     assert!(error.contains("FunctionSecretArn") && error.contains("mistyped"), "{error}");
 
-    functions.put(&secret(&db, "tailcar_relay_login", &there));
+    functions.put(&secret(&db, &format!("tailcar_{there}_relay_login"), &there));
     deploy(&direct).await.unwrap();
 }
 
@@ -113,7 +113,7 @@ async fn deploy_with_functions_at(db: &PgPool, port: u16) -> Result<Migrated, St
     deploy(&Migration { function_login, ..by_secret(&direct) }).await
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn deploy_fails_if_the_owners_address_rejects_the_options_of_the_functions(db: PgPool) {
     let port = pooler(&db, |startup| startup.contains("statement_timeout")).await;
 
@@ -122,7 +122,7 @@ async fn deploy_fails_if_the_owners_address_rejects_the_options_of_the_functions
     assert!(error.contains("direct address in DatabaseHost") && error.contains("not now"), "{error}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn busy_database_fails_no_deploy(db: PgPool) {
     let logins = AtomicU32::new(0);
     let once = pooler(&db, move |_| logins.fetch_add(1, Ordering::Relaxed) == 0).await;
@@ -133,7 +133,7 @@ async fn busy_database_fails_no_deploy(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn server_that_cannot_be_reached_is_named_with_the_likely_cause(db: PgPool) {
     let secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
     deploy(&Migration { open_port: Some(1), ..by_secret(&SecretsManager::with(&secret)) }).await.unwrap();
@@ -163,7 +163,7 @@ async fn server_that_cannot_be_reached_is_named_with_the_likely_cause(db: PgPool
     .await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn wrong_password_is_blamed_on_its_secret_and_the_corrected_one_works(db: PgPool) {
     let right = secret(&db, "postgres", db.connect_options().get_database().unwrap());
     let mut wrong = right.clone();
@@ -183,7 +183,7 @@ async fn statement_in_the_error_of_a_user_without_privileges_makes_the_next_depl
     let user = format!("plain-{}", std::process::id());
     execute(&db, format!("create role \"{user}\" login")).await;
     let manager = SecretsManager::with(&secret(&db, &user, db.connect_options().get_database().unwrap()));
-    let migration = Migration { plan: Plan::new(Tables::OwnSchema), ..by_secret(&manager) };
+    let migration = by_secret(&manager);
 
     let error = deploy(&migration).await.unwrap_err();
 
@@ -203,7 +203,7 @@ async fn deploy_waits_until_its_new_rights_take_effect(db: PgPool) {
     assert!(!migrated.applied.is_empty());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn missing_database_is_created_if_the_user_has_the_right(db: PgPool) {
     let name = format!("missing-{}", std::process::id());
     execute(&db, format!("create role \"{name}\" login")).await;
@@ -225,22 +225,11 @@ async fn missing_database_is_created_if_the_user_has_the_right(db: PgPool) {
 }
 
 #[testkit::test(Empty)]
-async fn market_is_not_deployed_onto_the_outbox_of_a_service(db: PgPool) {
-    crate::migrate(&db).await.unwrap();
-    let secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
-
-    let error = deploy(&by_secret(&SecretsManager::with(&secret))).await.unwrap_err();
-
-    assert!(error.contains("use a separate database for the market pipeline"), "{error}");
-}
-
-#[testkit::test(Empty)]
 async fn deploy_fails_if_the_functions_cannot_log_in_by_iam(db: PgPool) {
     let manager =
         SecretsManager::with(&secret(&db, "postgres", db.connect_options().get_database().unwrap()));
     let function_login = login_of(User::Iam, &manager);
-    let migration =
-        Migration { plan: Plan::new(Tables::OwnSchema), logins: true, function_login, ..by_secret(&manager) };
+    let migration = Migration { logins: true, function_login, ..by_secret(&manager) };
     let prefix = deploy(&migration).await.unwrap().role_prefix;
     execute(&db, format!("alter role {prefix}monitor_login nologin")).await;
 
@@ -271,8 +260,11 @@ async fn consumer_may_use_new_tables_only_in_the_stacks_own_cluster_and_gains_no
         sqlx::query_scalar::<_, String>(query).fetch_all(&db).await.unwrap()
     };
     for is_stacks_cluster in [false, true] {
-        let migration =
-            Migration { plan: Plan::new(Tables::OwnSchema), is_stacks_cluster, ..by_secret(&manager) };
+        let migration = Migration {
+            plan: Plan { is_pipeline: true, ..Plan::default() },
+            is_stacks_cluster,
+            ..by_secret(&manager)
+        };
         let prefix = deploy(&migration).await.unwrap().role_prefix;
 
         let write = format!(

@@ -70,7 +70,7 @@ async fn recorded(db: &PgPool) -> Vec<String> {
     stacks::read(db).await.unwrap().stacks
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn new_or_moved_stack_is_refused_with_the_name_of_the_one_that_runs(db: PgPool) {
     deploy(&db, PRODUCTION, Change::Create).await.unwrap();
 
@@ -87,7 +87,7 @@ async fn new_or_moved_stack_is_refused_with_the_name_of_the_one_that_runs(db: Pg
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn new_or_moved_stack_takes_over_once_no_relay_has_run_for_five_minutes(db: PgPool) {
     for change in [Change::Create, Change::Database] {
         production_last_ran(&db, "299.5 s").await;
@@ -102,7 +102,7 @@ async fn new_or_moved_stack_takes_over_once_no_relay_has_run_for_five_minutes(db
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn migrator_without_time_to_wait_says_when_to_try_again(db: PgPool) {
     let a_minute = TimeLeft::lasting(Duration::from_mins(1));
     production_last_ran(&db, "1 min").await;
@@ -113,7 +113,7 @@ async fn migrator_without_time_to_wait_says_when_to_try_again(db: PgPool) {
     deploy_within(&db, STAGING, Change::Create, a_minute).await.unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn updates_a_repeated_request_and_a_successor_of_the_same_name_do_not_wait(db: PgPool) {
     production_last_ran(&db, "0").await;
 
@@ -126,7 +126,7 @@ async fn updates_a_repeated_request_and_a_successor_of_the_same_name_do_not_wait
     assert_eq!(recorded(&db).await, [PRODUCTION_AGAIN]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn stack_that_has_not_recorded_its_id_is_protected(db: PgPool) {
     execute(&db, "alter view tailcar_outbox.tailcar_runner rename stacks to not_yet").await;
     for change in [Change::Create, Change::Database] {
@@ -135,7 +135,7 @@ async fn stack_that_has_not_recorded_its_id_is_protected(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn stacks_that_share_can_both_update_until_one_says_that_it_is_alone(db: PgPool) {
     // With `Other`, they have shared the outbox since before there was a record.
     for joining in [Change::Share, Change::Other] {
@@ -150,7 +150,7 @@ async fn stacks_that_share_can_both_update_until_one_says_that_it_is_alone(db: P
     assert_eq!(recorded(&db).await, [STAGING]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn second_of_two_simultaneous_stacks_waits_for_the_relay_of_the_first(db: PgPool) {
     let second = Stack { id: STAGING, change: Change::Create }.admit(&db, as_on_aws()).await.unwrap();
     deploy(&db, PRODUCTION, Change::Create).await.unwrap();
@@ -163,7 +163,7 @@ async fn second_of_two_simultaneous_stacks_waits_for_the_relay_of_the_first(db: 
     assert_eq!(recorded(&db).await, [PRODUCTION]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn wait_outlasts_a_locked_table_and_a_lost_connection(db: PgPool) {
     production_last_ran(&db, "0").await;
     let record = stacks::read(&db).await.unwrap();
@@ -183,7 +183,7 @@ async fn wait_outlasts_a_locked_table_and_a_lost_connection(db: PgPool) {
     assert!(waited.unwrap().since_relay >= Some(SILENCE));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn local_run_and_workers_are_no_stack(db: PgPool) {
     assert_eq!(runner::mark_local(&db).await.unwrap(), runner::Runner::Local);
     execute(&db, &format!("set local application_name = '{}'; {RELAY}", runner::LOCAL_RELAY)).await;
@@ -195,7 +195,7 @@ async fn local_run_and_workers_are_no_stack(db: PgPool) {
     assert_eq!(recorded(&db).await, [PRODUCTION]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn record_that_can_never_be_replaced_fails_the_deploy(db: PgPool) {
     let admission = Stack { id: STAGING, change: Change::Other }.admit(&db, as_on_aws()).await.unwrap();
     execute(&db, "delete from tailcar_runner").await;

@@ -69,7 +69,7 @@ async fn host_without_holds_keeps_its_limits_until_it_is_gone_or_a_hold_begins(d
     assert_eq!(stored_limit(&db, "mail").await, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn fleet_counts_the_workers_that_run_the_destination_now(db: PgPool) {
     let first = worker(&db, ONE, &["mail"]).await;
     let second = worker(&db, TWO, &["mail"]).await;
@@ -81,7 +81,7 @@ async fn fleet_counts_the_workers_that_run_the_destination_now(db: PgPool) {
     assert_eq!(first.renew(&db).await.unwrap().fleet_size, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn host_that_does_not_run_a_destination_leaves_its_limit_and_failure_job(db: PgPool) {
     worker(&db, TWO, &["mail"]).await.end(&db).await.unwrap();
 
@@ -164,7 +164,7 @@ async fn renewal_of_a_fleet_writes_nothing_but_the_rows_of_its_hosts(db: PgPool)
     assert_eq!(texts(&db, versions).await, before);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(OwnSchema)]
 async fn audit_log_has_the_limit_of_a_host_without_holds_and_the_retention_of_a_stack(db: PgPool) {
     limits::keep(&db, &ONE.declarations().limits, WORKER_HOLDS).await.unwrap();
     limits::keep(&db, &TWO.declarations().limits, WORKER_HOLDS).await.unwrap();

@@ -1,0 +1,5 @@
+//! The macro that embeds the market's migrations cannot ask to be run again when one is added.
+
+fn main() {
+    println!("cargo::rerun-if-changed=../intraday/migrations");
+}
