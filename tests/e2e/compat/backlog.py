@@ -1,4 +1,4 @@
-"""Has the market's deployed functions leave jobs and events in every state, for another version to take over."""
+"""Has the market's deployed functions leave jobs and events in every state, for a later release to take over."""
 
 import json
 
@@ -10,6 +10,14 @@ from .market import EVENT_QUEUES, MarketStack
 from .stack import released_event
 
 SMALL_QUEUE_BYTES = 1024
+LEFT = {
+    **dict.fromkeys(["unsent", "in flight", "lost", "redriven"], "PENDING"),
+    **dict.fromkeys(["bad payload", "dismissed"], "BAD_PAYLOAD"),
+    **{name: name.upper() for name in ("succeeded", "stale", "expired", "claimed", "retry")},
+    "exhausted": "ATTEMPTS_EXHAUSTED",
+}
+"""The status or dead reason with which each job is left."""
+LEFT_EVENTS = {"sent": "PUBLISHED", "unsent": "NEW", "redriven": "NEW", "dead": "DEAD", "dismissed": "DEAD"}
 
 
 class Backlog:
@@ -39,7 +47,7 @@ class Backlog:
         """Hands in the same input again, in each way that there is."""
         self._collect(self.minutes)
         self._send_news("succeeded")
-        self._enqueue("bad payload")
+        self._enqueue("bad payload", outcome="KNOWN")
         self._publish("sent")
 
     def _finished_jobs(self) -> None:
@@ -54,13 +62,12 @@ class Backlog:
         self._enqueue("expired", max_age_seconds=60, max_attempts=3, ordering_key="key")
         self.stack.elapse("2 minutes")
         self.stack.work()
-        if self.states()["bad payload"] == "RETRY":
-            self._use_up_waits_for_a_release()
+        self._use_up_waits_for_a_release()
         self._act("dismiss", self.jobs["dismissed"])
         self.stack.do("dead-letter", released_event("dead-letter"))  # of an unknown job, so it is quarantined
 
     def _use_up_waits_for_a_release(self) -> None:
-        """From 0.1.6, a job with an unreadable payload dies only after those."""
+        """A job with an unreadable payload dies only after those."""
         self.stack.rows("update job set unrunnable_count = 85 where last_ending = 'bad_payload'")
         self.stack.elapse("1 minute")
         self.stack.work()
@@ -112,13 +119,13 @@ class Backlog:
     def _newest_job(self, job_type: str) -> str:
         return str(self.stack.rows(f"select job_id from job where job_type = '{job_type}' order by created_at desc")[0][0])
 
-    def _enqueue(self, name: str, **options: object) -> None:
+    def _enqueue(self, name: str, outcome: str = "CREATED", **options: object) -> None:
         identity = {"name": self._key(name), "amount": -7}
         jobs = [{"job_type": "news", "destination": "news", "identity": identity, "payload": {}, **options}]
         [[self.jobs[name]]] = self.stack.rows(f"""
             set role service;
             select job_id from tailcar_enqueue(jobs => {literal(json.dumps(jobs))}, report_conflicts => true)
-             where outcome = '{"KNOWN" if name in self.jobs else "CREATED"}'
+             where outcome = '{outcome}'
                and job_id = tailcar_job_id(job_type => 'news', identity => {literal(json.dumps(identity))})""")
 
     def _publish(self, name: str, padding: int = 0) -> None:

@@ -1,33 +1,24 @@
-"""What a release showed its users, unchanged, in a workspace with today's crates."""
+"""What the last release showed its users, in a workspace with today's crates."""
 
 import functools
 import json
-import os
 import re
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
-from e2e.support import pages
-from e2e.support.release import FIRST, Release
+from e2e.support.release import LAST
 from tools.stack.paths import HOME, PROJECT
 
 from . import shop
-from .workspace import TARGET, Workspace, add_programs
+from .workspace import TARGET, Workspace
 
 
 @functools.cache
-def on_todays_crates(release: Release) -> Workspace:
-    """With the release's examples, tutorial and README program."""
-    source = release.source()
-    examples = copy_examples(source, release.commit)
-    shutil.copy(Path(__file__).with_name("released_types.rs"), examples / "orders/tests")
-    if release == FIRST:
-        _write_greetings(source, examples)
-    else:
-        shop.write(source, examples / "shop")
-    add_programs(release, examples)
+def on_todays_crates() -> Workspace:
+    """With the last release's examples, tutorial and README program."""
+    examples = copy_examples(LAST.source(), LAST.commit)
+    shop.write(LAST.source(), examples / "shop")
     return workspace_around(examples)
 
 
@@ -57,13 +48,3 @@ def example_targets(workspace: Workspace) -> list[str]:
     packages = json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]
     targets = (target for each in packages if f"/{workspace.name}/" in each["manifest_path"] for target in each["targets"])
     return [f"--{kind}={target['name']}" for target in targets for kind in target["kind"] if kind in ("bin", "test")]
-
-
-def _write_greetings(source: Path, examples: Path) -> None:
-    """The first release's tutorial adds an example to the workspace."""
-    pages.write(
-        examples, {name.removeprefix("examples/"): text for name, text in pages.files(source / "docs/extending.md").items()}
-    )
-    script = "from tools.stack import commands; commands.new_template('greetings', 'greetings')"
-    template = subprocess.check_output([sys.executable, "-c", script], cwd=source, env={**os.environ, "PYTHONPATH": ""})
-    (examples / "greetings/template.yaml").write_bytes(template)

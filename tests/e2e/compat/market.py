@@ -1,26 +1,24 @@
-"""The market's stack, on the shared layout."""
+"""The market's stack."""
 
 from pathlib import Path
 from typing import Any
 
+from tools.stack import deploy
+from tools.stack.paths import TEMPLATE
 from tools.stack.rehearsal import session
 
 from .stack import Stack
-from .workspace import Workspace
 
 EVENT_QUEUES = ("orders", "orders.fifo")
 
 
 class MarketStack(Stack):
-    def __init__(self, now: dict[str, Any], folder: Path, first: Workspace) -> None:
-        super().__init__(now, folder, EVENT_QUEUES)
-        session.put(now, first.root)
-        self.parameters |= session.PARAMETERS
-        self.install(first, template=first)
-        self.admit_functions("tailcar_")
-        self.rows("grant execute on function tailcar_enqueue, tailcar_publish to service")
-        self.install(first, template=first)
+    SERVICE_MAY = "execute on function tailcar_enqueue, tailcar_publish"
 
-    def install(self, code: Workspace, template: Workspace) -> None:
+    def __init__(self, now: dict[str, Any], folder: Path, configured_by: Path) -> None:
+        """Its configuration is made from the `tailcar.toml` in the folder `configured_by`."""
+        super().__init__(now, folder, EVENT_QUEUES)
+        session.put(now, configured_by)
+        self.parameters |= session.PARAMETERS
         arns = ",".join(self.arn(url) for url in self.event_queues.values())
-        self.put(code, (template.root / "template.yaml").read_text().replace('&event-queues ""', f"&event-queues {arns}"))
+        self.install(TEMPLATE.read_text().replace('&event-queues ""', f"&event-queues {arns}"), deploy.ALL_FUNCTIONS)

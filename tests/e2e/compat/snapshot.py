@@ -1,77 +1,69 @@
-"""What a stack holds and offers, as sets of facts. A later version may add facts, but must lose none."""
+"""What a database defines, holds and permits, in forms that can be compared."""
 
-from collections.abc import Iterator
+import json
+import re
+import subprocess
+from typing import Any
 
-from .stack import Stack
+from tools.stack import postgres, sql
+from tools.stack.servers import DATABASE
 
-SPAN = "dataset=us8&from=2018-04-04T13:00:00Z&to=2018-04-04T15:00:00Z"
-PIPELINE_ROUTES = (
-    "/pipeline",
-    "/pipeline/actions",
-    "/pipeline/causes/{cause}",
-    "/pipeline/jobs/{job_id}",
-    "/v1/pipeline",
-    "/v1/pipeline/actions",
-    "/v1/pipeline/jobs/{job_id}",
-)
-MARKET_ROUTES = (
-    "/",
-    "/day/us8/2018-04-04/AAPL",
-    f"/v1/bars?{SPAN}&symbol=AAPL&bucket=5m",
-    f"/v1/mentions?{SPAN}&symbol=AAPL",
-    f"/v1/news?{SPAN}",
-    f"/v1/triggers?{SPAN}",
-)
+Server = dict[str, Any]
+Rows = dict[str, list[dict[str, Any]]]
 
-
-def columns(stack: Stack) -> dict[str, str]:
-    """The select list of each table, without the time that says which code is running."""
-    statement = f"""
-        select table_name::text, string_agg(quote_ident(column_name), ', ' order by ordinal_position)
-          from information_schema.columns
-         where table_schema in ('public', '{stack.SCHEMA}') and column_name <> 'held_until'
-         group by 1"""
-    return dict(stack.rows(statement))
+TABLES = """
+select relname::text, oid::regclass::text from pg_class
+ where relkind = 'r' and relnamespace::regnamespace::text in ('public', 'tailcar_outbox') and relname <> '_sqlx_migrations'"""
+PERMISSIONS = """
+with roles (role) as (select rolname from pg_roles where rolname ~ '^(tailcar_.*|functions|service)$' union select 'public'),
+tables as (select oid, relname from pg_class
+            where relkind = 'r' and relnamespace::regnamespace::text in ('public', 'tailcar_outbox')
+              and relname <> '_sqlx_migrations')
+select role::text, privilege, relname || '.' || attname, has_column_privilege(role, tables.oid, attnum, privilege)
+  from roles, unnest('{select, insert, update}'::text[]) as privilege, tables
+  join pg_attribute on attrelid = tables.oid and attnum > 0 and not attisdropped
+union all
+select role, privilege, relname, has_table_privilege(role, oid, privilege)
+  from roles, unnest('{delete, truncate, trigger}'::text[]) as privilege, tables
+union all
+-- Any other function has only its caller's permissions.
+select role, 'execute', format('%s(%s)', proname, oidvectortypes(proargtypes)), has_function_privilege(role, oid, 'execute')
+  from roles, pg_proc where prosecdef and prorettype <> 'trigger'::regtype"""
 
 
-def rows(stack: Stack, tables: dict[str, str]) -> set[str]:
-    selects = (f"select '{table} ' || row({names})::text from {table}" for table, names in tables.items())
-    return {row for (row,) in stack.rows(" union all ".join(selects))}
+def definitions(server: Server, schemas: list[str]) -> set[str]:
+    """Each object as pg_dump writes it, without its comment, owner and permissions."""
+    options = ["--schema-only", "--no-comments", "--no-owner", "--no-privileges", "--exclude-table=public._sqlx_migrations"]
+    command = [postgres.programs() / "pg_dump", *options, *(f"--schema={name}" for name in schemas), postgres.url(server, DATABASE)]
+    dump = re.sub(r"(?m)^\\.*", "", subprocess.check_output(command, text=True))
+    return set(re.split(r"\n+--\n-- .*\n--\n+", dump)[1:])
 
 
-def grants(stack: Stack) -> set[str]:
-    statement = """
-        select concat_ws(' ', grantee, privilege_type, name)
-          from (select grantee, privilege_type, table_name::text as name from information_schema.table_privileges
-                union select grantee, privilege_type, table_name || '.' || column_name from information_schema.column_privileges
-                union select grantee, privilege_type, routine_name from information_schema.routine_privileges) as granted
-         where grantee not in ('postgres', 'PUBLIC')"""
-    return {grant for (grant,) in stack.rows(statement)}
+def rows(server: Server) -> Rows:
+    """The rows of each table by its name, in whichever schema it is."""
+    tables = sql.execute(server, TABLES, DATABASE)
+    selects = (f"select '{name}', coalesce(json_agg(stored), '[]') from {table} as stored" for name, table in tables)
+    return dict(sql.execute(server, " union all ".join(selects), DATABASE))
 
 
-def routes(stack: Stack, job_id: str) -> set[str]:
-    """The documented routes with their parameters, and the fields of real responses. Fails if a route does."""
-    facts = set()
-    has_market = "inbox" in stack.now["functions"]
-    for function in ("api", "operator", "inbox") if has_market else ("api", "operator"):
-        for path, methods in stack.request(function, "/v1/openapi.json")["paths"].items():
-            for method, operation in methods.items():
-                route = f"{function}: {method} {path}"
-                facts |= {route, *(f"{route} takes {parameter['name']}" for parameter in operation.get("parameters", []))}
-    cause = stack.request("api", "/v1/pipeline")["causes"][0]["cause"]
-    for route in PIPELINE_ROUTES + MARKET_ROUTES if has_market else PIPELINE_ROUTES:
-        facts.update(_fields(stack.request("api", route.format(cause=cause, job_id=job_id)), f"{route} returns $"))
-    return facts
+def differences(before: Rows, after: Rows, changes: set[str]) -> set[str]:
+    """The rows that only one side has. It ignores new tables and columns, and those in `changes`, such as `job.payload`."""
+    found: set[str] = set()
+    for table in before.keys() - changes:
+        if before[table]:
+            columns = [column for column in before[table][0] if f"{table}.{column}" not in changes]
+            old, new = (
+                {f"{table} {json.dumps([row[each] for each in columns])}" for row in side[table]} for side in (before, after)
+            )
+            found |= old ^ new
+    return found
 
 
-def _fields(value: object, path: str) -> Iterator[str]:
-    """Names and types, not values: those depend on the time, and a wrong one may be corrected."""
-    yield path
-    if isinstance(value, dict):
-        for name, field in value.items():
-            yield from _fields(field, f"{path}.{name}")
-    elif isinstance(value, list):
-        for item in value:
-            yield from _fields(item, f"{path}[]")
-    elif value is not None:
-        yield f"{path} as {type(value).__name__}"
+def permissions(server: Server) -> tuple[dict[str, set[str]], set[str]]:
+    """What each role may do, also through others, and all that a role could be allowed."""
+    allowed: dict[str, set[str]] = {}
+    possible = set()
+    for role, privilege, target, is_allowed in sql.execute(server, PERMISSIONS, DATABASE):
+        possible.add(permission := f"{privilege} {target}")
+        allowed.setdefault(role, set()).update([permission] * is_allowed)
+    return allowed, possible

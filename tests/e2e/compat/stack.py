@@ -8,63 +8,56 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 from pg8000.native import Connection
 from samtranslator.yaml_helper import yaml_parse
 
 from e2e.support.deployment import Deployment
-from e2e.support.release import FIRST
+from e2e.support.release import LAST
 from tools.stack import aws, deploy, postgres, process, sam, servers
 from tools.stack.say import Failed, step
 
-from .workspace import Workspace
+from . import clock
+from .workspace import TODAY
 
 ROLES = "collector relay consumer dead_letter reconciler sweeper janitor monitor operator api inbox"
-TIMES = {
-    "job": ("enqueued_at", "next_attempt_at", "lease_until", "last_requeued_at", "finished_at", "dismissed_at"),
-    "outbox_event": ("created_at", "next_attempt_at", "published_at"),
-    "lane": ("lease_until", "retry_at", "paused_until"),
-    "job_failure": ("failed_at",),
-}
 
 
 class Stack(Deployment):
-    SCHEMA = "public"
-    """Where its outbox is."""
     PROFILE = "economy"
     """It has production's timeouts, and a relay that returns when it has sent everything."""
-    EVENT_TYPES: tuple[str, ...] = ()
-    """The types of SAM events that do invoke its functions."""
+    SERVICE_MAY = f"tailcar_{servers.DATABASE}_writer"
+    """What the user `service` is granted."""
 
     def __init__(self, now: dict[str, Any], folder: Path, event_queues: tuple[str, ...]) -> None:
         super().__init__(now, folder)
         self.sqs = self.client("sqs")
         self.event_queues = {name: self._create_queue(name) for name in event_queues}
-        # Neither logs in as the owner, so that a lost permission shows.
-        self.rows("create role functions login; create role service login")
         self.parameters = {"Profile": self.PROFILE, "DatabaseSecretArn": now["database_secret"]}
 
-    def rows(self, statement: str) -> Any:
-        return super().rows(f"set search_path = public, {self.SCHEMA}; {statement}")
-
-    def put(self, code: Workspace, template: str) -> None:
-        described = yaml_parse(template)
-        functions = list(deploy._functions(described))
-        for function, _ in functions:
-            events = function["Properties"].pop("Events", {})
-            if kept := {name: event for name, event in events.items() if event["Type"] in self.EVENT_TYPES}:
-                function["Properties"]["Events"] = kept
-        code.build(*{name for _, name in functions})
-        with step(f"Deploying ({code.name})"), patch.dict(os.environ, CARGO_TARGET_DIR=str(code.target)):
-            deploy.put(self.now, sam.STACK, deploy._with_code(self.now, described), self.parameters)
-        self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
-
-    def admit_functions(self, prefix: str) -> None:
-        """Gives the functions their own login in the next deploy. The first one has to create the roles."""
-        self.rows(f"grant {', '.join(prefix + role for role in ROLES.split())} to functions")
+    def install(self, template: str, program: str) -> None:
+        """Deploys today's functions. Neither they nor the service log in as the owner, so that a lost permission shows."""
+        TODAY.build(program, "tailcar")
+        # A restored outbox has these users, and names the stack that it was dumped from.
+        if self.rows("select from pg_roles where rolname = 'functions'"):
+            template = template.replace("ShareOutbox: false", "ShareOutbox: true")
+        else:
+            self._put(template, program)
+            roles = ", ".join(f"tailcar_{servers.DATABASE}_{role}" for role in ROLES.split())
+            self.rows(f"create role functions login in role {roles}")
+            self.rows(f"create role service login; grant {self.SERVICE_MAY} to service")
         login = {**postgres.secret(self.now["postgres"], servers.DATABASE), "username": "functions"}
         self.parameters["FunctionSecretArn"] = aws.keep_secret(self.now, "functions", login)
+        self._put(template, program)
+
+    def _put(self, template: str, program: str) -> None:
+        described = yaml_parse(template)
+        for function, _ in deploy._functions(described):
+            function["Properties"].pop("Events", None)
+        with step("Deploying"):
+            code = deploy._with_code(self.now, described, in_one=program == deploy.ALL_FUNCTIONS)
+            deploy.put(self.now, sam.STACK, code, self.parameters)
+        self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
 
     def kill_in_handler(self, destination: str, table: str, is_claimed: Callable[[], bool]) -> None:
         """Delivers what is due, and kills the consumer while its handler waits for a lock on `table`."""
@@ -88,9 +81,9 @@ class Stack(Deployment):
             raise Failed(f"{function} responds to {target} with {response['statusCode']}: {response['body'][-500:]}")
         return json.loads(response["body"]) if "json" in response["headers"].get("content-type", "") else response.get("body")
 
-    def tailcar(self, code: Workspace, *arguments: str) -> None:
+    def tailcar(self, *arguments: str) -> None:
         environment = {**os.environ, **self.now["aws"]}
-        subprocess.run([code.program("tailcar"), *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([TODAY.program("tailcar"), *arguments], env=environment, stdout=subprocess.DEVNULL, check=True)
 
     def take(self, url: str) -> Iterator[list[dict[str, Any]]]:
         """Empties a queue, batch by batch."""
@@ -113,11 +106,7 @@ class Stack(Deployment):
                 self.deliver(destination, [message["Body"] for message in batch])
 
     def elapse(self, interval: str) -> None:
-        for table, columns in TIMES.items():
-            earlier = ", ".join(f"{column} = {column} - interval '{interval}'" for column in columns)
-            # It fires no trigger. A parked job or event stays where it is.
-            unparked = "where next_attempt_at < '9999-01-01'" if "next_attempt_at" in columns else ""
-            self.rows(f"set session_replication_role = replica; update {table} set {earlier} {unparked}")
+        clock.elapse(self.now["postgres"], interval)
 
     def _create_queue(self, name: str) -> str:
         attributes = {"FifoQueue": "true"} if name.endswith(".fifo") else {}
@@ -128,4 +117,4 @@ class Stack(Deployment):
 
 
 def released_event(function: str) -> Any:
-    return json.loads((FIRST.source() / f"docs/events/{function}.json").read_text())
+    return json.loads((LAST.source() / f"docs/events/{function}.json").read_text())

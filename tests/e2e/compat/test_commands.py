@@ -1,72 +1,58 @@
-"""The commands, flags, make targets and cargo features of the last release are still there.
+"""Each name that the last release's reference documents is still offered, unless the changelog names it."""
 
-That release has passed the same tests against those before it.
-"""
-
-import json
 import re
 import subprocess
-import sys
 
-import pytest
+from e2e.support.release import BREAKS, LAST
+from tools.stack.paths import PROJECT
 
-from e2e.support.release import LAST
+from .workspace import TODAY
 
-from .workspace import TODAY, released
+CHANGES = (PROJECT / "CHANGELOG.md").read_text().split("\n## ")[1]
+"""The section of the coming release."""
 
-pytestmark = pytest.mark.releases(LAST)
 
-
-def usage(program, *command):
-    """Each subcommand and flag that a program's help lists, and whether the flag takes a value."""
-    text = subprocess.check_output([program, *command, "--help"], text=True)
-    for flag, value in re.findall(r"(?m)^ +(?:-\w, )?(--[\w-]+)( <)?", text):
-        yield " ".join([*command, flag]) + (" VALUE" if value else "")
+def help_texts(*command):
+    text = subprocess.check_output([TODAY.program("tailcar"), *command, "--help"], text=True)
+    yield " ".join(command), text
     for name in re.findall(r"(?m)^  (?!help )(\w[\w-]*)", text.partition("Commands:")[2]):
-        yield from usage(program, *command, name)
+        yield from help_texts(*command, name)
 
 
-class TestCommands:
-    def test_programs_keep_their_subcommands_and_flags(self, old):
-        programs = ("tailcar", "demo")
-        for workspace in (old, TODAY):
-            workspace.build(*programs)
-        self.assert_kept(old, lambda workspace: (f"{name} {each}" for name in programs for each in usage(workspace.program(name))))
+def reference(root):
+    return "".join(page.read_text() for page in [root / "docs/reference.md", *sorted((root / "docs/reference").glob("*.md"))])
 
-    def test_command_tells_its_version_from_the_release_s(self, release):
-        def version(workspace):
-            manifest = (workspace.root / "Cargo.toml").read_text()
-            return tuple(map(int, re.search(r'(?m)^version = "(\d+)\.(\d+)\.(\d+)', manifest).groups()))
 
-        TODAY.build("tailcar")
-        printed = subprocess.check_output([TODAY.program("tailcar"), "--version"], text=True)
-        assert printed.split()[-1] == "{}.{}.{}".format(*version(TODAY))
-        assert version(TODAY) > version(released(release))
+def test_documented_commands_take_their_documented_flags():
+    TODAY.build("tailcar")
+    helps, page = dict(help_texts()), (LAST.source() / "docs/reference/command.md").read_text()
+    commands, flags = set(re.findall(r"(?m)^\| `tailcar ([a-z-]+)", page)), set(re.findall(r"`(--[a-z-]+)", page))
 
-    def test_crate_keeps_its_features_and_the_workspace_its_functions(self, release):
-        def offered(workspace):
-            command = ["cargo", "metadata", "--format-version=1", "--no-deps", "--offline"]
-            packages = {each["name"]: each for each in json.loads(subprocess.check_output(command, cwd=workspace.root))["packages"]}
-            return [*packages["tailcar"]["features"], *(f"--bin {each['name']}" for each in packages["functions"]["targets"])]
+    assert len(commands) > 10 and len(flags) > 10
+    assert {name for name in commands - helps.keys() if f"tailcar {name}" not in CHANGES} == set()
+    assert flags - set(re.findall(r"--[a-z-]+", "".join([*helps.values(), CHANGES]))) == set()
 
-        self.assert_kept(released(release), offered)
 
-    def test_makefile_keeps_its_targets_and_their_variables(self, release):
-        def targets(workspace):
-            text = "".join(file.read_text() for file in (workspace.root / "Makefile", *workspace.root.glob("tools/*.mk")))
-            for target, description in re.findall(r"(?m)^([\w-]+):.*## (.*)", text):
-                yield from (f"make {target} {variable}" for variable in ["", *re.findall(r"[A-Z_]+=", description)])
+def test_documented_variables_parameters_routes_fields_and_metrics_are_still_documented():
+    """The tests in `manual` and `template` compare today's reference with the code."""
+    first_cells = re.findall(r"(?m)^\| (.*?) \|", reference(LAST.source()))
+    names, known = set(re.findall("`(.*?)`", " ".join(first_cells))), reference(PROJECT) + CHANGES
 
-        self.assert_kept(released(release), targets)
+    assert len(names) > 200
+    assert {name for name in names if name not in known} == set()
 
-    def test_local_stack_keeps_its_commands(self, release):
-        def commands(workspace):
-            text = subprocess.check_output([sys.executable, "-Em", "tools.stack", "help"], cwd=workspace.root, text=True)
-            return re.findall(r"(?m)^  ([a-z-]+)", text)
 
-        self.assert_kept(released(release), commands)
+def test_each_patch_of_a_released_program_quotes_its_step_in_the_changelog():
+    for patch in BREAKS:
+        step = patch.read_text().partition("diff --git")[0].split()
+        assert step and " ".join(step) in " ".join(CHANGES.split()), patch.name
 
-    def assert_kept(self, old, offered):
-        before = set(offered(old))
-        assert before
-        assert before - set(offered(TODAY)) == set(), "no longer offered"
+
+def test_command_tells_its_version_from_the_release_s():
+    def version(root):
+        return tuple(map(int, re.search(r'(?m)^version = "(\d+)\.(\d+)\.(\d+)', (root / "Cargo.toml").read_text()).groups()))
+
+    TODAY.build("tailcar")
+    printed = subprocess.check_output([TODAY.program("tailcar"), "--version"], text=True)
+    assert printed.split()[-1] == "{}.{}.{}".format(*version(PROJECT))
+    assert version(PROJECT) > version(LAST.source())

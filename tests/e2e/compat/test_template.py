@@ -1,4 +1,4 @@
-"""Each of today's templates updates a stack of the release with the same parameters, and replaces nothing that others rely on."""
+"""Each of today's templates updates a stack of the last release with the same parameters, and replaces nothing that matters."""
 
 import functools
 import math
@@ -7,14 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from e2e.support.generated import DESTINATIONS, PYTHON
-from e2e.support.release import WITH_PIPELINE, WITH_PYTHON, WITH_WORKERS
+from e2e.support.release import LAST, RELEASES
 from e2e.template.translated import WAYS
 from tools.stack import filled, template
 from tools.stack.paths import PROJECT
 
-from . import pipeline
-from .workspace import TODAY
+from . import ledger, stored
 
 REPLACED_BY = {
     "AWS::SQS::Queue": ("QueueName", "FifoQueue"),
@@ -47,8 +45,8 @@ class TestMarket:
     """Parameters beside those of WAYS, as pairs."""
 
     @pytest.fixture(autouse=True)
-    def both(self, release):
-        self.before, self.after = template.translated(release.source() / "template.yaml"), template.translated()
+    def both(self):
+        self.before, self.after = translated(stored.template(LAST, "market")), template.translated()
 
     def ways(self):
         known = self.before["Parameters"]
@@ -58,6 +56,9 @@ class TestMarket:
         return {way: {name: value for name, value in given.items() if name in known} for way, given in ways.items()}
 
     def test_no_queue_bucket_topic_log_or_function_is_replaced(self):
+        self.assert_nothing_is_replaced()
+
+    def assert_nothing_is_replaced(self):
         for way, parameters in self.ways().items():
             lost = identities(self.before, parameters) - identities(self.after, parameters)
             assert lost == set(), f"deleted or replaced ({way})"
@@ -91,7 +92,7 @@ class TestMarket:
         assert len(alarms) > 10
         for alarm in alarms:
             text, _, section = alarm["AlarmDescription"].rpartition(", ")
-            page = text.partition("What to do: ")[2] or "docs/alarms.md"  # only the first two releases name the file
+            page = text.partition("What to do: ")[2] or "docs/alarms.md"
             assert f"## {section}" in (PROJECT / page).read_text().splitlines()
 
     def test_new_parameters_are_optional(self):
@@ -106,23 +107,19 @@ class TestMarket:
             assert new.get("Condition") == ("HasFunctionUrls" if "FunctionUrl" in str(old["Value"]) else old.get("Condition")), name
 
 
-@pytest.mark.releases(*WITH_PIPELINE)
 class TestPipeline(TestMarket):
-    """The same for the template that each version's `tailcar init` writes."""
+    """The same for the templates that `tailcar init` writes."""
 
-    DESCRIBED = (("artifacts", True),)
     REQUIRED = (("DatabaseName", "shop"), ("AuditFifoQueueArn", "arn:aws:sqs:us-east-1:123456789012:audit.fifo"))
 
-    @pytest.fixture(autouse=True)
-    def both(self, old):
-        self.before, self.after = (translated(pipeline.template_of(each, **dict(self.DESCRIBED))) for each in (old, TODAY))
+    @pytest.fixture(autouse=True, params=ledger.TEMPLATES)
+    def both(self, request):
+        self.before, self.after = translated(stored.template(LAST, request.param)), translated(ledger.template(request.param))
 
 
-@pytest.mark.releases(*WITH_PYTHON)
-class TestPython(TestPipeline):
-    DESCRIBED = (("python", PYTHON),)
-
-
-@pytest.mark.releases(*WITH_WORKERS)
-class TestWithWorkers(TestPipeline):
-    DESCRIBED = (("destinations", DESTINATIONS),)
+@pytest.mark.slow
+@pytest.mark.parametrize("release", RELEASES[:-1], ids=lambda release: release.commit)
+def test_nothing_is_replaced_in_the_stack_of_an_older_release(release):
+    older = TestMarket()
+    older.before, older.after = template.translated(release.source() / "template.yaml"), template.translated()
+    older.assert_nothing_is_replaced()

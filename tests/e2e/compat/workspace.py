@@ -1,21 +1,13 @@
-"""The Cargo workspaces under test: today's and those of the releases.
+"""The Cargo workspaces under test. All compile in the project's target folder, so that dependencies are built once."""
 
-All compile in the project's target folder, so that dependencies are built once. Each has its own folder for the binaries.
-"""
-
-import functools
 import os
-import shutil
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from e2e.support.release import WITH_PIPELINE, WITH_WORKERS, Release
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import CARGO_COUNTS, run_logged, step
 
 TARGET = PROJECT / os.environ.get("CARGO_TARGET_DIR", "target")
-PROGRAMS = {"ledger": WITH_PIPELINE, "bank": WITH_WORKERS}
-"""Folders beside this file, and the releases that can compile them."""
 
 
 @dataclass(frozen=True)
@@ -43,17 +35,3 @@ class Workspace:
 
 
 TODAY = Workspace("today", PROJECT, TARGET)
-
-
-@functools.cache
-def released(release: Release) -> Workspace:
-    add_programs(release, release.source() / "examples")
-    return Workspace(release.commit, release.source(), TARGET / "compat" / release.commit)
-
-
-def add_programs(release: Release, examples: Path) -> None:
-    """Makes them members of a workspace. Their manifests have another name here, so that Cargo passes them by."""
-    for name, releases in PROGRAMS.items():
-        if release in releases:
-            copy = shutil.copytree(Path(__file__).with_name(name), examples / name, dirs_exist_ok=True)
-            (copy / "Cargo.toml.txt").rename(copy / "Cargo.toml")

@@ -37,10 +37,15 @@ let (arn, shutdown): (String, std::future::Pending<()>) = any();
 
 @pytest.mark.slow
 def test_every_fragment_compiles_or_is_quoted_from_a_file_that_does():
-    sources: dict[tuple[str, ...], str] = defaultdict(Path(__file__).with_name("stand_ins.rs").read_text)
-    for number, (page, features, text) in enumerate(_fragments()):
+    check(PROJECT)
+
+
+def check(root: Path) -> None:
+    """Compiles the manual of the workspace in `root` with today's crates."""
+    sources: dict[tuple[str, ...], str] = defaultdict((root / "tests/e2e/manual/stand_ins.rs").read_text)
+    for number, (page, features, text) in enumerate(_fragments(root)):
         if origin := next((origin for words, origin in QUOTED.items() if words in text), None):
-            _require_quoted(text, origin)
+            _require_quoted(text, root / origin)
         else:
             sources[features] += _as_item(re.sub(r"\W", "_", f"{page}_{number}"), text)
     for features, source in sources.items():
@@ -48,17 +53,17 @@ def test_every_fragment_compiles_or_is_quoted_from_a_file_that_does():
             outside.require_accepted(source)
 
 
-def _fragments() -> Iterator[tuple[Path, tuple[str, ...], str]]:
-    for page in sorted((PROJECT / "docs").rglob("*.md")):
+def _fragments(root: Path) -> Iterator[tuple[Path, tuple[str, ...], str]]:
+    for page in sorted((root / "docs").rglob("*.md")):
         for section in re.split(r"(?m)^##+ ", page.read_text()):
             features = next((features for words, features in FEATURES.items() if words in section), ("worker",))
             for file, language, text in BLOCK.findall(section):
                 if language == "rust" and not file.endswith(".rs"):
-                    yield page.relative_to(PROJECT), features, text
+                    yield page.relative_to(root), features, text
 
 
-def _require_quoted(text: str, origin: str) -> None:
-    lines = (line.removeprefix("//!").strip() for line in (PROJECT / origin).read_text().splitlines())
+def _require_quoted(text: str, origin: Path) -> None:
+    lines = (line.removeprefix("//!").strip() for line in origin.read_text().splitlines())
     for line in text.splitlines():
         # The search uses up the lines before the match, so their order counts.
         if line.strip() not in lines:

@@ -1,62 +1,40 @@
-"""An upgrade from the last release with messages in flight, a failed deploy, a rollback, and the deletion of the stack."""
+"""A failed deploy and a successful one with messages in flight, and the deletion of the stack. `compat` has the old releases."""
 
 import json
-import shlex
 import unittest
 
 import pytest
-from samtranslator.yaml_helper import yaml_parse
 
-from e2e.compat.workspace import released
 from e2e.support.deployment import Deployment
-from e2e.support.release import LAST
-from tools.stack import aws, deploy, sam, servers
-from tools.stack.paths import PROJECT
+from tools.stack import aws, sam, servers
 from tools.stack.rehearsal import session
 from tools.stack.say import Failed
 
 UNREACHABLE = {"username": "postgres", "password": "none", "host": "127.0.0.1", "port": 1}
 
 
-@pytest.fixture
-def last_built(tmp_path):
-    """The last release as `sam build` would leave it, but with the programs of `make compat`, which saves an optimised build."""
-    code, described = released(LAST), yaml_parse((LAST.source() / "template.yaml").read_text())
-    functions = list(deploy._functions(described))
-    code.build(*(name for _, name in functions))
-    for function, name in functions:
-        (tmp_path / name).mkdir()
-        (tmp_path / name / "bootstrap").write_text(f"#!/bin/sh\nexec {shlex.quote(str(code.program(name)))}\n")
-        (tmp_path / name / "bootstrap").chmod(0o755)
-        function["Properties"]["CodeUri"] = name
-    (tmp_path / "template.yaml").write_text(json.dumps(described))
-    return tmp_path
-
-
 class Upgrade(unittest.TestCase):
     @pytest.fixture(autouse=True)
-    def build(self, built, last_built):
-        self.today, self.last = built, last_built
+    def build(self, built):
+        self.today = built
 
-    def test_upgrade_and_rollback_lose_nothing_and_do_nothing_twice(self):
+    def test_deploys_lose_nothing_and_do_nothing_twice(self):
         with servers.temporary() as (now, path):
-            session.put(now, LAST.source())
+            session.put(now)
             stack = Deployment(now, path.parent)
-            self.last_release_leaves_messages_in_flight(stack)
+            self.first_deploy_leaves_messages_in_flight(stack)
             nobody = aws.keep_secret(now, "nobody", UNREACHABLE)
             self.deploy_that_cannot_work_changes_nothing(stack, {"DatabaseSecretArn": nobody}, "the database")
             stack.client("s3").put_object(Bucket=session.BUCKET, Key="wrong.toml", Body=b"[[dataset]]")
             wrong = {"ConfigUri": f"s3://{session.BUCKET}/wrong.toml"}
             self.deploy_that_cannot_work_changes_nothing(stack, wrong, "cannot use the configuration")
-            self.this_release_finishes_what_the_last_one_sent(stack)
-            self.last_release_finishes_what_this_one_sent(stack)
+            self.next_deploy_finishes_what_the_first_one_sent(stack)
             self.deleting_keeps_the_artifacts_and_nothing_else(stack)
 
-    def last_release_leaves_messages_in_flight(self, stack):
-        stack.deploy(self.last, log="last-release")
-        self.schema_is_that_of(stack, LAST.source())
+    def first_deploy_leaves_messages_in_flight(self, stack):
+        stack.deploy(self.today, log="first")
         stack.listen(False)
-        stack.do("collector", session.replay(0, 19))
+        stack.do("collector", session.replay(0, session.LENGTH_MIN - 1))
         stack.do("relay")
         self.assertGreaterEqual(stack.waiting(), 20)
         self.assertEqual(set(stack.jobs()), {"PENDING"})
@@ -75,20 +53,8 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(after, before)
         stack.do("relay")
 
-    def this_release_finishes_what_the_last_one_sent(self, stack):
-        stack.deploy(self.today, log="upgrade")
-        self.schema_is_that_of(stack, PROJECT)
-        stack.listen(True)
-        stack.finish()
-        self.assertEqual(set(stack.jobs()), {"SUCCEEDED"})
-        self.everything_is_there_once(stack, windows=20)
-
-    def last_release_finishes_what_this_one_sent(self, stack):
-        stack.listen(False)
-        stack.do("collector", session.replay(20, session.LENGTH_MIN - 1))
-        stack.do("relay")
-        self.assertGreaterEqual(stack.waiting(), 20)
-        stack.deploy(self.last, log="rollback")
+    def next_deploy_finishes_what_the_first_one_sent(self, stack):
+        stack.deploy(self.today, {"MaximumConcurrency": "3"}, log="next")
         self.assertEqual(json.loads(stack.do("migrator"))["applied"], [])
         stack.listen(True)
         stack.finish()
@@ -103,9 +69,6 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(stack.client("lambda").list_functions()["Functions"], [])
         self.assertEqual(stack.client("sqs").list_queues().get("QueueUrls", []), [])
         self.assertEqual(stack.client("s3").list_objects_v2(Bucket=stack.now["bucket"])["KeyCount"], objects)
-
-    def schema_is_that_of(self, stack, project):
-        self.assertEqual(stack.count("select count(*) from _sqlx_migrations"), len(list(project.glob("migrations/*.sql"))))
 
     def everything_is_there_once(self, stack, windows):
         """Jobs are unique by id, and so are a window's price job and its effects."""

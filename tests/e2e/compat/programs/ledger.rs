@@ -1,5 +1,4 @@
-//! A service written for 52ddbe0, the first release with a `Pipeline`. It is compiled with that release and with this
-//! checkout, so it must not be adapted to a later API.
+//! A service with a stack. Each release has left a dump of it, so its job types, payloads and migration must stay as they are.
 //!
 //! Without arguments it is each function of its stack. With a verb and a name it is the writer, and prints the outcome.
 
@@ -9,7 +8,7 @@ use chrono::{TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use sqlx::migrate::Migrator;
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Failed, Failure, Job, JobType, NewEvent, Payload, Pipeline, external_fn, transaction_fn};
+use tailcar::{Failed, Failure, Job, JobType, NewEvent, Payload, Pipeline, external};
 
 static MIGRATIONS: Migrator = sqlx::migrate!();
 
@@ -32,7 +31,7 @@ impl Payload for Tick {
     const TYPE: JobType = JobType::new("tick").destination("ledger");
 }
 
-async fn book(tx: &mut PgConnection, job: &Job<Entry>) -> Result<(), Failure> {
+async fn book(tx: &mut PgConnection, job: Job<Entry>) -> Result<(), Failure> {
     let Entry { name, cents } = &job.payload;
     sqlx::query("insert into entry values ($1, $2)").bind(name).bind(cents).execute(&mut *tx).await?;
     let trouble = sqlx::query_scalar("select is_permanent from trouble where name = $1").bind(name);
@@ -43,7 +42,8 @@ async fn book(tx: &mut PgConnection, job: &Job<Entry>) -> Result<(), Failure> {
     }
 }
 
-async fn tick(_: &Job<Tick>) -> Result<(), Failure> {
+#[allow(clippy::unused_async, reason = "a handler has to be async")]
+async fn tick(_: Job<Tick>) -> Result<(), Failure> {
     Ok(())
 }
 
@@ -54,11 +54,11 @@ fn pipeline() -> Pipeline {
     Pipeline::new()
         .migrations(&MIGRATIONS)
         .event_queue("audit.fifo")
-        .handler(transaction_fn(book))
+        .transaction(book)
         .handler_with(Tick::TYPE, async move |_| {
             tokio::task::yield_now().await;
             drop(held);
-            Ok(external_fn(tick))
+            Ok(external(tick))
         })
         .every_with("* * * * *", move |time| Tick { minute: time.format(&format).to_string() })
 }

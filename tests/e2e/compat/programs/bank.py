@@ -1,8 +1,4 @@
-"""The twin of `bank/` in Python, written for bd3dd7c, the first release with `tailcar worker`.
-
-It runs on that release's library and on today's, so it must not be adapted to a later API. `python bank.py NUMBER …` writes a
-job of each type for each number.
-"""
+"""The twin of `bank.rs` in Python. `python bank.py NUMBER …` writes a job of each type for each number."""
 
 import os
 import sys

@@ -1,5 +1,4 @@
-//! A service written for c84f16d, the first release with workers and groups. It is compiled with that release and
-//! with this checkout, so it must not be adapted to a later API.
+//! A service with workers and groups. Each release has left a dump of it, so its job types and payloads must stay as they are.
 //!
 //! `bank work NAME` runs a worker until Ctrl-C. `bank enqueue NUMBER …` writes a job of each type for each number.
 //! Both migrate first.
