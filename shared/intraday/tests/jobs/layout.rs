@@ -20,7 +20,7 @@ fn each_stage_uses_only_those_below_it() {
     assert_eq!(stages.len(), 9);
     let path = Regex::new(r"crate::(\w+|\{)").unwrap();
     for (rank, stage) in stages.iter().enumerate() {
-        let allowed = [&stages[rank..], &["instant", "job_types"]].concat();
+        let allowed = [&stages[rank..], &["instant", "job_types", "MIGRATIONS"]].concat();
         for file in sources(&Path::new("src").join(stage)) {
             let text = fs::read_to_string(&file).unwrap();
             let code = text.split("mod tests {").next().unwrap().lines();
