@@ -45,7 +45,7 @@ async fn bonus(_: &PgPool, _: &Job<Bonus>) -> anyhow::Result<()> { any() }
 async fn credit(_: &mut PgConnection, _: i64, _: i64) -> io::Result<()> { any() }
 async fn welcome(_: &Mailer, _: Job<Welcome>) -> anyhow::Result<()> { any() }
 async fn call_bank(_: i64, _: &JobId) -> io::Result<String> { any() }
-async fn require_admin(_: Request, _: Next) {}
+fn logged_in_admin(_: &tailcar::axum::http::HeaderMap) -> Option<String> { any() }
 
 #[derive(Clone)]
 struct Mailer;

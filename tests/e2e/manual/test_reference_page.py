@@ -76,7 +76,7 @@ def strings(text, after=""):
 class ReferencePage(unittest.TestCase):
     def test_environment_variables_are_those_that_are_read(self):
         read = strings(code(BASE, MARKET, CLI, "functions/src"), after=r"(?:\benv\s*\.\w+|environment|env::var(?:_os)?)\(")
-        read |= strings(code(CLI), after="const VARIABLE: &str =")
+        read |= strings(code(BASE, CLI), after="const VARIABLE: &str =")
         read |= strings(code(*(PROJECT / BASE).rglob("settings.rs")))
         read |= set(re.findall(f'"((?:DATABASE|LEASE|STACK|TAILCAR)_{WORD})"', code(*PROJECT.glob("python/src/tailcar/*.py"))))
         self.assertEqual(documented("Environment variables"), read - DEFINED_BY_OTHERS)

@@ -140,7 +140,7 @@ impl Proxy {
     /// client's own query is dropped, so that the client cannot influence the audit log.
     async fn post(&self, path: &str, content_type: &str, body: &str) -> Result<reqwest::Response, Error> {
         let path = match self.key {
-            Key::Random(_) => path.to_owned(),
+            Key::Random(..) => path.to_owned(),
             Key::Shared(_) => format!("{path}?{SHARED_KEY_QUERY}"),
         };
         self.target.post(&path, content_type, body).await

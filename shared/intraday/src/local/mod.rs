@@ -89,7 +89,10 @@ impl Market {
         // The jobs of a session's prices wait for each other's lock.
         let worker =
             Worker::new(db.clone(), move || pipeline(config, objects)).concurrency(PRICE.destination, 1);
-        let router = market.merge(worker.router()).layer(from_fn(refuse_other_sites));
+        // Only this machine can reach the pages.
+        let console =
+            worker.router().layer(axum::Extension(tailcar::api::Caller("the local user".to_owned())));
+        let router = market.merge(console).layer(from_fn(refuse_other_sites));
         tokio::select! {
             ended = worker.run_until(stop) => Ok(ended?),
             ended = axum::serve(pages, router) => Ok(ended?),

@@ -77,7 +77,7 @@ pub use self::problem::Problem;
 #[doc(hidden)]
 pub use self::{
     read_only::{READ_ONLY_HEADER, read_only},
-    shared_key::SHARED_KEY_QUERY,
+    shared_key::{ConsoleKey, SHARED_KEY_QUERY},
 };
 use crate::database::bounded_pool::BoundedPool;
 #[cfg(feature = "api")]

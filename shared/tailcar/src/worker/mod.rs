@@ -239,16 +239,15 @@ impl Worker {
     /// Returns a router with the web console at `/pipeline`, its JSON API, and the routes of [`monitoring`](Self::monitoring).
     /// Merge or nest it into your router, or serve it by itself.
     ///
-    /// **It checks no login**, and can show payloads and cancel jobs. Put it behind your own authentication, and have your
-    /// middleware add an [`api::Caller`](crate::api::Caller) to the request for the audit log.
+    /// The console shows payloads and can cancel jobs, so it requires a login. It admits a request to whose extensions your
+    /// middleware has added an [`api::Caller`](crate::api::Caller), or that has the key in `TAILCAR_CONSOLE_KEY` as its password for
+    /// HTTP Basic authentication. The health check and the metrics need no login.
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
         routes::console(&self.readers).merge(self.monitoring()).with_state(())
     }
 
     /// Like [`router`](Self::router), but it refuses every request other than `GET` and `HEAD` with 403, and its pages offer
     /// no actions.
-    ///
-    /// **It checks no login** either, and shows payloads.
     pub fn read_only_router<S: Clone + Send + Sync + 'static>(&self) -> axum::Router<S> {
         routes::read_only_console(&self.readers).merge(self.monitoring()).with_state(())
     }

@@ -2,6 +2,7 @@
 //!
 //! They all lie under `/pipeline`, and have no fallback, so that they can be merged into the service's own router.
 
+use std::ffi::OsStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use tracing::{Instrument, warn};
 
 use super::metrics::{Metrics, Outbox};
 use super::status::Status;
-use crate::api::{self, Caller, Problem};
+use crate::api::{self, Caller, ConsoleKey, Problem, shared_key};
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
 use crate::process::Failed;
@@ -28,6 +29,16 @@ const READ_TIME: Duration = Duration::from_secs(5);
 const PING_TIME: Duration = Duration::from_secs(2);
 const NO_CONNECTION: &str =
     "cannot reach the database: it is unavailable, or the pool has no free connection";
+const NO_CALLER: &str = "The console requires a login. Have your middleware add a tailcar::api::Caller to the extensions of each \
+                         request that it has authenticated, or set TAILCAR_CONSOLE_KEY.";
+
+/// How a request is authenticated if the service's middleware has not named its caller.
+#[derive(Clone)]
+struct Login {
+    /// The key, or why the console has none.
+    key: Result<ConsoleKey, String>,
+    caller: Caller,
+}
 
 /// Returns the share of the pool for the console and the metrics, which is a tenth. Without that limit, their requests would pile
 /// up while a table is locked, and take every connection.
@@ -36,21 +47,30 @@ pub(super) fn readers(db: &PgPool) -> BoundedPool {
 }
 
 pub(super) fn console(readers: &BoundedPool) -> Router {
-    let db = readers.db();
-    let routes = Router::from(api::routes().merge(api::actions()))
-        .route("/pipeline/", get(async || api::to_pipeline()));
-    let pages =
-        api::framed(routes.route_layer(from_fn_with_state(readers.clone(), needs_database)), db.clone());
-    // `layer` also wraps the router's fallback. The fallback is reset, because after a merge these layers would otherwise also
-    // handle requests for paths that the service does not know.
-    pages
-        .layer(from_fn(outlast_client))
-        .layer(from_fn_with_state(Caller::of_pool(db), admit))
-        .reset_fallback()
+    authenticated(pages(readers), readers.db(), std::env::var_os(ConsoleKey::VARIABLE).as_deref())
 }
 
 pub(super) fn read_only_console(readers: &BoundedPool) -> Router {
-    console(readers).route_layer(from_fn(api::read_only))
+    let pages = pages(readers).route_layer(from_fn(api::read_only));
+    authenticated(pages, readers.db(), std::env::var_os(ConsoleKey::VARIABLE).as_deref())
+}
+
+fn pages(readers: &BoundedPool) -> Router {
+    let db = readers.db();
+    let routes = Router::from(api::routes().merge(api::actions()))
+        .route("/pipeline/", get(async || api::to_pipeline()));
+    api::framed(routes.route_layer(from_fn_with_state(readers.clone(), needs_database)), db.clone())
+        .layer(from_fn(outlast_client))
+}
+
+fn authenticated(pages: Router, db: &PgPool, key: Option<&OsStr>) -> Router {
+    let login = Login {
+        key: key.map_or_else(|| Err(NO_CALLER.to_owned()), ConsoleKey::parse),
+        caller: Caller(Caller::of_pool(db).0 + shared_key::MARK),
+    };
+    // `layer` also wraps the router's fallback. The fallback is reset, because after a merge the console's layers would otherwise
+    // also handle requests for paths that the service does not know.
+    pages.layer(from_fn_with_state(login, admit)).reset_fallback()
 }
 
 pub(super) fn monitoring(readers: &BoundedPool, status: &Arc<Status>) -> Router {
@@ -123,13 +143,19 @@ async fn outlast_client(request: Request, next: Next) -> Result<Response, Status
     tokio::spawn(next.run(request).in_current_span()).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// Refuses forms that are posted from other sites (CSRF), which a browser would send with the cookie of the service's login. It
-/// also adds a default `Caller` to the request for the audit log, unless the service's middleware has added one.
-async fn admit(State(user): State<Caller>, mut request: Request, next: Next) -> Response {
+/// Admits a request whose `Caller` the service's middleware has added, or that has the console's key. It refuses forms that are
+/// posted from other sites (CSRF), which a browser would send with its login.
+async fn admit(State(login): State<Login>, mut request: Request, next: Next) -> Response {
+    if request.extensions().get::<Caller>().is_none() {
+        match login.key {
+            Ok(key) if key.is_in(request.headers()) => drop(request.extensions_mut().insert(login.caller)),
+            Ok(_) => return ConsoleKey::challenge(),
+            Err(why) => return (StatusCode::FORBIDDEN, why).into_response(),
+        }
+    }
     if !request.method().is_safe() && is_from_elsewhere(request.headers()) {
         return (StatusCode::FORBIDDEN, "This form was submitted from another site.").into_response();
     }
-    request.extensions_mut().get_or_insert(user);
     next.run(request).await
 }
 

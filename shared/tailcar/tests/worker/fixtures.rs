@@ -125,7 +125,7 @@ pub struct Running {
 impl Running {
     pub fn spawn(worker: Worker) -> Self {
         let (signal, shutdown) = oneshot::channel();
-        Self { router: worker.router(), signal, task: tokio::spawn(worker.run_until(shutdown)) }
+        Self { router: logged_in(worker.router()), signal, task: tokio::spawn(worker.run_until(shutdown)) }
     }
 
     pub async fn until_health(&self, begins: &str) {
@@ -136,6 +136,11 @@ impl Running {
         drop(self.signal);
         tokio::time::timeout(PATIENCE, self.task).await.unwrap().unwrap().unwrap();
     }
+}
+
+/// Adds what a service's middleware does after it has checked a login.
+pub fn logged_in(router: Router) -> Router {
+    router.layer(axum::Extension(tailcar::api::Caller("ada".to_owned())))
 }
 
 /// The status and the body.

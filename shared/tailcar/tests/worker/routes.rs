@@ -1,9 +1,11 @@
 //! The console, the health check and the metrics in a service's router.
 
 use axum::routing;
-use tailcar::api::Caller;
+use base64::prelude::*;
 
 use super::fixtures::*;
+
+const KEY: &str = "0123456789abcdef0123456789abcdef";
 
 #[testkit::test(OwnSchema)]
 async fn metrics_have_dead_jobs_and_the_oldest_age_of_each_destination_whatever_its_name(db: PgPool) {
@@ -36,7 +38,7 @@ async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPo
 
     assert_eq!(get(&service, "/").await, "200 home");
     assert_eq!(get(&service, "/nothing").await, "404 ");
-    assert!(get(&service, "/pipeline").await.starts_with("200 "));
+    assert!(get(&logged_in(service), "/pipeline").await.starts_with("200 "));
     assert_eq!(get(&worker.monitoring(), "/pipeline").await, "404 ");
 }
 
@@ -44,7 +46,7 @@ async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPo
 async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
     add(&db, Call {}, 2).await;
     execute(&db, "update job set status = 'DEAD', dead_reason = 'NO', finished_at = now() where job_id = (select min(job_id) from job)").await;
-    let service = Router::new().nest("/admin/jobs", Service::quick().worker(&db).router());
+    let service = Router::new().nest("/admin/jobs", logged_in(Service::quick().worker(&db).router()));
     let mut pages = vec!["/admin/jobs/pipeline".to_owned()];
 
     let mut visited = 0;
@@ -68,7 +70,7 @@ async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn action_is_recorded_with_the_services_user_and_refused_from_another_site(db: PgPool) {
     execute(&db, "insert into lane (destination) values ('calls')").await;
-    let service = Service::quick().worker(&db).router().layer(axum::Extension(Caller("ada".to_owned())));
+    let service = logged_in(Service::quick().worker(&db).router());
     for (header, value, status) in [
         ("sec-fetch-site", "cross-site", "403"),
         ("sec-fetch-site", "same-site", "403"),
@@ -91,7 +93,7 @@ async fn action_is_recorded_with_the_services_user_and_refused_from_another_site
 async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own_posts_alone(db: PgPool) {
     execute(&db, "insert into lane (destination) values ('calls')").await;
     let worker = Service::quick().worker(&db);
-    let service = Router::new().nest("/admin", worker.router()).merge(worker.read_only_router());
+    let service = logged_in(Router::new().nest("/admin", worker.router()).merge(worker.read_only_router()));
     let post = async |path| {
         let form = Request::post(path).header("content-type", "application/x-www-form-urlencoded");
         send(&service, form.body("action=pause&destination=calls&why=test".into()).unwrap()).await
@@ -128,9 +130,73 @@ async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_wo
 
 #[testkit::test(OwnSchema)]
 async fn address_with_a_trailing_slash_leads_to_the_console(db: PgPool) {
-    let nested = Router::new().nest("/admin", Service::quick().worker(&db).router());
+    let nested = Router::new().nest("/admin", logged_in(Service::quick().worker(&db).router()));
     for (router, console) in [(nested, "/admin/pipeline"), (tailcar::api::direct(db), "/pipeline")] {
         let request = Request::get(format!("{console}/")).body(Body::empty()).unwrap();
         assert_eq!(router.oneshot(request).await.unwrap().headers()["location"], console);
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn console_refuses_a_request_that_no_middleware_has_given_a_caller(db: PgPool) {
+    execute(&db, "select tailcar_enqueue_job('mail', '{\"to\": \"ada@example.com\"}')").await;
+    execute(&db, "insert into lane (destination) values ('mail') on conflict do nothing").await;
+    let (worker, id) = (Service::quick().worker(&db), text(&db, "select job_id from job").await);
+    let pages = [format!("/v1/pipeline/jobs/{id}"), format!("/pipeline/jobs/{id}")];
+
+    for router in [worker.router(), worker.read_only_router()] {
+        for path in pages.iter().map(String::as_str).chain(["/pipeline", "/v1/pipeline/jobs"]) {
+            let response = get(&router, path).await;
+            assert!(response.starts_with("403 ") && response.contains("Caller"), "{path}: {response}");
+        }
+        let form =
+            Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
+        let pause = form.body("action=pause&destination=mail&why=test".into()).unwrap();
+        assert!(send(&router, pause).await.starts_with("403 "));
+
+        assert!(get(&router, "/pipeline/metrics").await.starts_with("200 "));
+        assert_eq!(get(&router, "/pipeline/health").await, "503 starting");
+        for path in &pages {
+            assert!(get(&logged_in(router.clone()), path).await.contains("ada@example.com"), "{path}");
+        }
+    }
+    assert_eq!(text(&db, "select count(*) from operator_action").await, "0");
+}
+
+/// The key is read from the environment, so each case runs in a process of its own.
+#[test]
+fn console_admits_the_key_of_the_environment_unless_it_is_too_short() {
+    for (key, statuses) in [(KEY, "401 401 200"), (&KEY[..31], "403 403 403")] {
+        let test = std::process::Command::new(std::env::current_exe().unwrap())
+            .args(["--ignored", "--exact", "worker::routes::requests_with_a_key"])
+            .envs([("TAILCAR_CONSOLE_KEY", key), ("STATUSES", statuses)])
+            .output();
+
+        let printed = String::from_utf8(test.unwrap().stdout).unwrap();
+        assert!(printed.contains("1 passed"), "{printed}");
+    }
+}
+
+#[testkit::test(OwnSchema)]
+#[ignore = "the program that the other test starts"]
+async fn requests_with_a_key(db: PgPool) {
+    execute(&db, "insert into lane (destination) values ('calls')").await;
+    let (router, key) =
+        (Service::quick().worker(&db).router(), std::env::var("TAILCAR_CONSOLE_KEY").unwrap());
+    let mut statuses = Vec::new();
+
+    for password in ["", &KEY.to_uppercase(), &key] {
+        let form =
+            Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
+        let form = form
+            .header("authorization", format!("Basic {}", BASE64_STANDARD.encode(format!("ada:{password}"))));
+        let response =
+            send(&router, form.body("action=pause&destination=calls&why=test".into()).unwrap()).await;
+        statuses.push(response[..3].to_owned());
+    }
+
+    assert_eq!(statuses.join(" "), std::env::var("STATUSES").unwrap());
+    let marked =
+        text(&db, "select count(*) from operator_action where who like 'database user % (shared key)'").await;
+    assert_eq!(marked, statuses.iter().filter(|status| *status == "200").count().to_string());
 }

@@ -11,23 +11,18 @@ use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
-use tailcar::job::identity::sha256_hex;
+use tailcar::api::ConsoleKey;
 use uuid::Uuid;
 
 use super::text;
 
-pub const VARIABLE: &str = "TAILCAR_CONSOLE_KEY";
-/// Failed logins are not rate-limited, so a key must be too long to guess.
-const LENGTH_MIN: usize = 32;
-const REMEDY: &str = "generate one with `openssl rand -hex 32`";
+pub const VARIABLE: &str = ConsoleKey::VARIABLE;
 
 pub enum Key {
     /// A key that is made anew at each start, and is part of the printed address.
-    Random(String),
+    Random(ConsoleKey, String),
     /// A key from the environment. It is never printed, and never accepted in a URL, since proxies log those.
-    Shared(String),
+    Shared(ConsoleKey),
 }
 
 impl Key {
@@ -36,28 +31,20 @@ impl Key {
     pub fn choose(given: Option<OsString>, address: IpAddr) -> Result<Self, String> {
         let Some(given) = given else {
             if address.to_canonical().is_loopback() {
-                return Ok(Self::Random(Uuid::new_v4().simple().to_string()));
+                let text = Uuid::new_v4().simple().to_string();
+                return Ok(Self::Random(ConsoleKey::parse(text.as_ref())?, text));
             }
             return Err(format!(
-                "{address} is reachable from other machines, so the console requires a key in {VARIABLE}: {REMEDY}"
+                "{address} is reachable from other machines, so the console requires a key in {VARIABLE}: {}",
+                ConsoleKey::REMEDY
             ));
         };
-        // Trim the key, since a secret that was made from a file often ends with a line break.
-        let key = given.to_string_lossy().trim().to_owned();
-        // Allow only printable ASCII, since clients do not agree on how to encode other characters in a
-        // password.
-        if !key.chars().all(|character| matches!(character, ' '..='~')) {
-            return Err(format!("{VARIABLE} must contain only printable ASCII characters: {REMEDY}"));
-        }
-        if key.len() < LENGTH_MIN {
-            return Err(format!("{VARIABLE} must be at least {LENGTH_MIN} characters long: {REMEDY}"));
-        }
-        Ok(Self::Shared(key))
+        ConsoleKey::parse(&given).map(Self::Shared)
     }
 
     pub fn printed_query(&self) -> String {
         match self {
-            Self::Random(key) => format!("?key={key}"),
+            Self::Random(_, key) => format!("?key={key}"),
             Self::Shared(_) => String::new(),
         }
     }
@@ -71,38 +58,22 @@ impl Key {
         match (request.uri().path(), self.is_in(request.headers()), self) {
             ("/login", true, _) => Some(Html(r#"<a href="/pipeline">Open the console</a>"#).into_response()),
             (_, true, _) => None,
-            ("/login", false, _) | (_, false, Self::Shared(_)) => {
-                let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="tailcar""#)];
-                let advice = "Log in with any user name and the console's key as the password.";
-                Some((StatusCode::UNAUTHORIZED, challenge, advice).into_response())
-            }
-            (_, false, Self::Random(_)) => {
+            ("/login", false, _) | (_, false, Self::Shared(_)) => Some(ConsoleKey::challenge()),
+            (_, false, Self::Random(..)) => {
                 Some((StatusCode::FORBIDDEN, "Open the address that `tailcar open` printed.").into_response())
             }
         }
     }
 
     fn is_in(&self, headers: &HeaderMap) -> bool {
-        password(headers).is_some_and(|password| self.is(&password))
+        let (Self::Random(key, _) | Self::Shared(key)) = self;
+        key.is_in(headers)
             || text(headers, "cookie").unwrap_or_default().split("; ").any(|cookie| self.is_in_pair(cookie))
     }
 
     fn is_in_pair(&self, pair: &str) -> bool {
-        matches!(self, Self::Random(_)) && pair.strip_prefix("key=").is_some_and(|key| self.is(key))
+        matches!((self, pair.strip_prefix("key=")), (Self::Random(key, _), Some(guess)) if key.is(guess))
     }
-
-    /// Whether `guess` is the key. It compares hashes, so that the time it takes does not reveal how much of
-    /// a guess is right.
-    fn is(&self, guess: &str) -> bool {
-        let (Self::Random(key) | Self::Shared(key)) = self;
-        sha256_hex(guess.as_bytes()) == sha256_hex(key.as_bytes())
-    }
-}
-
-fn password(headers: &HeaderMap) -> Option<String> {
-    let (scheme, login) = text(headers, "authorization")?.split_once(' ')?;
-    let login = BASE64_STANDARD.decode(login).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-    Some(String::from_utf8_lossy(&login).split_once(':')?.1.to_owned())
 }
 
 /// Responds to a request for the URL that the command printed at its start, which has the access key in its query. A browser
@@ -131,7 +102,7 @@ mod tests {
             assert!(matches!(Key::choose(Some("k".repeat(32).into()), address), Ok(Key::Shared(_))));
         }
         for address in ["127.0.0.1", "127.0.0.2", "::1"] {
-            assert!(matches!(Key::choose(None, address.parse().unwrap()), Ok(Key::Random(_))), "{address}");
+            assert!(matches!(Key::choose(None, address.parse().unwrap()), Ok(Key::Random(..))), "{address}");
         }
     }
 }
