@@ -603,7 +603,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 6a11ec5b0480f692
+      SchemaHash: c30af7cbb659c575
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

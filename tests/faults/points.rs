@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 41] = [
+const NOT_PASSED: [(&str, &str); 40] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -39,10 +39,6 @@ const NOT_PASSED: [(&str, &str); 41] = [
     (
         "exchange::commit.",
         "only where the default is above read committed; it leaves what the exchange before it does",
-    ),
-    (
-        "session::restart.",
-        "replaces a transaction that has written nothing, if jobs follow each other closely",
     ),
     (
         "history::",

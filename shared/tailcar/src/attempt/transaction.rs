@@ -141,8 +141,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Self { names_its_claim: true, ..self }
     }
 
-    /// If `is_chained`, a single round trip completes the job, commits, and begins a transaction of the same kind for whichever
-    /// job uses the connection next. That saves two of five round trips. It works only for a transaction with one job.
+    /// If `is_chained`, a single round trip completes the job and commits. On a connection of Tailcar's own, it also begins a
+    /// transaction of the same kind for the next job. It works only for a transaction with one job.
     pub(crate) fn chained(self, is_chained: bool) -> Self {
         debug_assert!(!self.is_shared());
         Self { is_chained, ..self }
@@ -313,7 +313,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
             claim.redrive_generation(),
             claim.run_time().as_millis().unwrap_or(0),
         );
-        let message = open.chain(&ending, self.beginning_with(""));
+        let message = open.chain(&ending, &self.beginning_with(""));
         match message.fetch_all(open.tx()).fault_point("transaction::chain").await {
             Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(CLAIM_LOST) => {
                 Err(Unfinished::Lost)

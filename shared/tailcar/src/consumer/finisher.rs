@@ -111,7 +111,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
                 let mut jobs = self.tally.timed(Box::pin(self.together(jobs))).await.into_iter().peekable();
                 while let Some(ready) = jobs.next() {
                     let mode = ready.effects.finish_mode();
-                    let chains = jobs.peek().is_some_and(|next| next.effects.finish_mode() == mode);
+                    let chains = self.host.pools().is_own
+                        && jobs.peek().is_some_and(|next| next.effects.finish_mode() == mode);
                     let mut alone = self.tally.timed(self.alone(begun.take(), ready, chains)).boxed();
                     match timeout(self.deadline.remaining() / 2, &mut alone).await {
                         Ok(next) => begun = next,
@@ -273,7 +274,9 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
             (left, None) => {
                 let acquired = timeout(left, pool::acquire(self.host.db())).await.map_err(|_| too_late())?;
                 let connection = acquired.map_err(Unfinished::blocked)?;
-                Open::begin(connection, transaction.beginning()).await.map_err(Unfinished::blocked)?
+                Open::begin(connection, transaction.beginning(), self.host.pools().is_own)
+                    .await
+                    .map_err(Unfinished::blocked)?
             }
         };
         let is_chained = transaction.is_chained();

@@ -17,7 +17,7 @@ use crate::job::error::is_read_only;
 
 /// A connection is kept from one use to the next for at most this long. Then it goes back to the pool, so that the pool's health
 /// checks and maximum lifetime still apply to it.
-pub(crate) const LOAN_TIME: Duration = Duration::from_secs(1);
+const LOAN_TIME: Duration = Duration::from_secs(1);
 /// How long a kept connection may wait for its next use, before it goes back to the pool.
 pub(crate) const SPARE_TIME: Duration = Duration::from_millis(20);
 

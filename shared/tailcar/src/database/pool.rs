@@ -71,6 +71,10 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections).connect_lazy_with(named(options))
 }
 
+/// The setting that marks a session as one that no pooler shares. The test for that works only until a handler changes a setting.
+#[cfg(feature = "lambda")]
+const DIRECT: &str = "tailcar.is_direct";
+
 /// Says which connections of a pool get the settings of `SESSION`.
 #[cfg(feature = "lambda")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,6 +93,16 @@ pub(crate) enum SessionLimits {
 
 #[cfg(feature = "lambda")]
 impl SessionLimits {
+    /// Returns the statements that make a session as it was after its login. A pooler's sessions are left alone, since the next
+    /// statement may get another anyway.
+    pub(crate) fn reset(self) -> String {
+        let condition = match self {
+            Self::Always | Self::WithIdleTimeout(_) => String::new(),
+            Self::IfDirect | Self::LoginTest => format!("where current_setting('{DIRECT}', true) = 'on'"),
+        };
+        format!("select tailcar_outbox.tailcar_reset_session('{{}}') {condition}; {}", self.statement())
+    }
+
     fn statement(self) -> String {
         use super::pooler::IS_DIRECT;
 
@@ -96,7 +110,7 @@ impl SessionLimits {
             SESSION.map(|(name, value)| format!("set_config('{name}', '{value}', false)")).join(", ");
         match self {
             Self::Always => format!("select {limits}"),
-            Self::IfDirect | Self::LoginTest => format!("select {limits} where {IS_DIRECT}"),
+            Self::IfDirect | Self::LoginTest => format!("select {limits}, set_config('{DIRECT}', 'on', false) where {IS_DIRECT}"),
             // An idle timeout that somebody has chosen stays. On the user or the database, that includes 0.
             Self::WithIdleTimeout(idle) => format!(
                 "select {limits},
@@ -152,19 +166,13 @@ pub(crate) fn close_idle(db: &PgPool) {
 }
 
 fn checked(max_connections: u32) -> PgPoolOptions {
-    let check = Arc::new(Check::default());
-    PgPoolOptions::new()
+    let options = PgPoolOptions::new()
         .max_connections(max_connections)
         .min_connections(0)
         .acquire_timeout(ACQUIRE_TIMEOUT)
         .idle_timeout(IDLE_TIMEOUT)
-        .max_lifetime(MAX_LIFETIME)
-        // `Check` replaces sqlx's ping. It detects a dead connection just as well, and also needs only one round trip.
-        .test_before_acquire(false)
-        .before_acquire(move |connection, meta| {
-            let check = Arc::clone(&check);
-            Box::pin(async move { check.is_usable(connection, meta.idle_for).await })
-        })
+        .max_lifetime(MAX_LIFETIME);
+    Check::default().apply_to(options)
 }
 
 pub(crate) fn named(options: PgConnectOptions) -> PgConnectOptions {
@@ -178,18 +186,39 @@ pub(crate) fn named(options: PgConnectOptions) -> PgConnectOptions {
 #[derive(Clone, Debug)]
 pub(crate) struct Pools {
     pub main: PgPool,
+    /// Whether only Tailcar uses `main`. It then resets a session after each job, and may keep it for the next. A service's pool
+    /// gets its connection back after each job instead, so that its own hooks run, and its settings stay.
+    pub is_own: bool,
+    /// The statements that reset a session of [`Self::for_handler`] before each use, if Tailcar knows how it was set up.
+    reset: Option<String>,
     others: Arc<Mutex<Vec<PgPool>>>,
 }
 
 impl Pools {
     pub fn of(main: PgPool) -> Self {
-        Self { main, others: Arc::default() }
+        Self { main, is_own: false, reset: None, others: Arc::default() }
+    }
+
+    /// Like `of`, for a pool that Tailcar has created. `limits` are those of [`lazy_with_limits`], if that has made the pool.
+    #[cfg(feature = "lambda")]
+    pub fn own(main: PgPool, limits: Option<SessionLimits>) -> Self {
+        Self { is_own: true, reset: limits.map(SessionLimits::reset), ..Self::of(main) }
     }
 
     /// Creates and adds another pool with the main pool's settings and login, and with at most `max` connections.
     pub fn another(&self, max: u32) -> PgPool {
-        let like_main = self.main.options().clone().min_connections(0).max_connections(max);
-        let pool = like_main.connect_lazy_with((*self.main.connect_options()).clone());
+        self.another_with(self.main.options().clone(), max)
+    }
+
+    /// Like `another`, for a pool on which a handler runs its own statements.
+    pub fn for_handler(&self, max: u32) -> PgPool {
+        let Some(reset) = self.reset.clone() else { return self.another(max) };
+        self.another_with(Check { reset, ..Check::default() }.apply_to(self.main.options().clone()), max)
+    }
+
+    fn another_with(&self, options: PgPoolOptions, max: u32) -> PgPool {
+        let options = options.min_connections(0).max_connections(max);
+        let pool = options.connect_lazy_with((*self.main.connect_options()).clone());
         self.add(&pool);
         pool
     }
@@ -264,9 +293,20 @@ struct Check {
     /// When a check last timed out. Connections that were already idle then have probably been dropped too, so they are discarded
     /// without waiting a second for each.
     silent_at: Mutex<Option<Instant>>,
+    /// Statements that reset the session in the same round trip.
+    reset: String,
 }
 
 impl Check {
+    fn apply_to(self, options: PgPoolOptions) -> PgPoolOptions {
+        let check = Arc::new(self);
+        // `Check` replaces sqlx's ping. It detects a dead connection just as well, and also needs only one round trip.
+        options.test_before_acquire(false).before_acquire(move |connection, meta| {
+            let check = Arc::clone(&check);
+            Box::pin(async move { check.is_usable(connection, meta.idle_for).await })
+        })
+    }
+
     /// Whether an idle connection still works and is writable.
     ///
     /// A connection that does not respond is reported as an error instead of `false`. On `false`, sqlx would try to close it
@@ -279,10 +319,12 @@ impl Check {
         if idle_for >= IDLE_TIMEOUT || silent_at().is_some_and(|at| at.elapsed() <= idle_for) {
             return Err(dropped());
         }
-        tokio::time::timeout(CHECK_TIMEOUT, is_writable(connection)).await.unwrap_or_else(|_| {
-            *silent_at() = Some(Instant::now());
-            Err(dropped())
-        })
+        tokio::time::timeout(CHECK_TIMEOUT, is_writable_after(&self.reset, connection)).await.unwrap_or_else(
+            |_| {
+                *silent_at() = Some(Instant::now());
+                Err(dropped())
+            },
+        )
     }
 }
 
@@ -292,8 +334,13 @@ impl Check {
 /// resolves the name again, so the pool closes a read-only one. It does not check a new connection before its first use, so reads
 /// keep working while there is no writer.
 pub(super) async fn is_writable(connection: &mut PgConnection) -> sqlx::Result<bool> {
-    let row = sqlx::raw_sql("show transaction_read_only").fetch_one(connection).await?;
-    let writable = row.try_get::<&str, _>(0)? == "off";
+    is_writable_after("", connection).await
+}
+
+async fn is_writable_after(statements: &str, connection: &mut PgConnection) -> sqlx::Result<bool> {
+    let message = format!("show transaction_read_only; {statements}");
+    let rows = sqlx::raw_sql(sqlx::AssertSqlSafe(message)).fetch_all(connection).await?;
+    let writable = rows.first().ok_or(sqlx::Error::RowNotFound)?.try_get::<&str, _>(0)? == "off";
     if !writable {
         tracing::warn!("closing a read-only database connection");
     }

@@ -49,7 +49,7 @@ impl Start {
     /// Returns a separate pool of at most `max` connections, for use in the handler's `prepare`. Tailcar's own pool is reserved
     /// for completing jobs, which must not have to wait for a `prepare`.
     pub fn connections(&self, max: u32) -> PgPool {
-        self.pools.another(max)
+        self.pools.for_handler(max)
     }
 
     /// *(feature `lambda`)*

@@ -294,7 +294,6 @@ impl Worker {
                 never = context.poller.run(&context.statements, &upkeep_pool, &status) => match never {},
                 never = pollers.run(&status) => match never {},
                 never = context.recorder.run(&context.statements, &context.leases, &status) => match never {},
-                never = context.transactions.connections.return_spare() => match never {},
             }
         });
         let give_up = async {

@@ -179,7 +179,7 @@ impl Bench {
 
     pub async fn with(db: &PgPool, script: &[(&JobId, Act)], inbox: Inbox) -> Self {
         let handler = Scripted::new(db, script).await;
-        Self { engine: Engine::new(db.clone(), inbox, handler, Limits::default()), db: db.clone() }
+        Self { engine: Engine::with_own_pool(db.clone(), inbox, handler, Limits::default()), db: db.clone() }
     }
 
     /// Consumes with a minute left; returns the ids of the messages that are kept.

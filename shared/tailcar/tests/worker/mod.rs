@@ -13,6 +13,7 @@ mod refusals;
 mod resuming;
 mod routes;
 mod sending;
+mod sessions;
 mod sharing;
 mod stopping;
 mod timeouts;

@@ -129,7 +129,7 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
 
     /// Invocations side by side. Their futures are not `Send`, so each has its own thread.
     async fn invoke(&self, handler: impl Handler + 'static, messages: Messages, batch: usize) {
-        let engine = Arc::new(Engine::new(self.functions.clone(), NoRetries, handler, Limits::default()));
+        let engine = Arc::new(Engine::with_own_pool(self.functions.clone(), NoRetries, handler, Limits::default()));
         let consumer = |_| {
             let (engine, messages, runtime) = (engine.clone(), messages.clone(), Handle::current());
             let invocations = async move || {

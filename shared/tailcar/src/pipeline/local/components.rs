@@ -71,7 +71,7 @@ impl Components {
             ..relay::Settings::new(lanes.iter().map(|name| (name.clone(), name.clone())).collect())
         };
         // The relay gets its own pool. Otherwise handlers that hold every connection would keep it from renewing its leases.
-        let own = start.connections(2);
+        let own = start.pools.another(2);
         own.set_connect_options((*own.connect_options()).clone().application_name(runner::LOCAL_RELAY));
         let relay = Relay::new(own, sender, settings);
         let consumer_timeout = start.settings.function_timeout;

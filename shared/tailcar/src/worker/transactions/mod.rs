@@ -1,10 +1,9 @@
 //! Runs the transactions of a worker's jobs, each in its job's task.
 //!
-//! A job first needs one of the `permits`, which limit how much of the service's pool the jobs can take. `connections` passes a
-//! connection from one job to the next, and `sharing` runs several jobs in one transaction. `prefetch` keeps a destination from
-//! claiming many more jobs than it has permits for.
+//! A job first needs one of the `permits`, which limit how much of the service's pool the jobs can take. Each transaction
+//! takes a connection from that pool and gives it back, so that the pool's hooks run between jobs. `sharing` runs several jobs in one
+//! transaction, and `prefetch` keeps a destination from claiming many more jobs than it has permits for.
 
-mod connections;
 mod permits;
 mod prefetch;
 mod sharing;
@@ -13,15 +12,16 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use self::connections::Connections;
 pub(super) use self::permits::{Permit, Permits};
 pub(super) use self::prefetch::Prefetch;
 use self::sharing::Members;
 use super::leases::Hold;
 use crate::Failure;
 use crate::attempt::host::Host;
+use crate::attempt::session::Open;
 use crate::attempt::transaction::{Aborted, Transaction};
 use crate::attempt::{Ready, Unfinished, claim};
+use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::job::error::Obstacle;
 
@@ -30,13 +30,12 @@ const TOO_LONG: &str = "apply was stopped: at isolation levels above read commit
 
 pub(super) struct Transactions {
     pub permits: Permits,
-    pub connections: Connections,
     members: Members,
 }
 
 impl Transactions {
     pub fn new(permits: Permits) -> Self {
-        Self { permits, connections: Connections::default(), members: Members::default() }
+        Self { permits, members: Members::default() }
     }
 
     /// Applies and completes a job in a transaction of its own.
@@ -77,20 +76,19 @@ impl Transactions {
         hold: &Hold,
         permit: Option<Permit>,
     ) -> Result<(), Unfinished> {
-        let ready_at = Instant::now();
         let _permit = match permit {
             Some(permit) => permit,
             None => self.permit_for(ready, hold).await?,
         };
         let transaction = || Transaction::of([ready]).with_settings(hold.settings()).chained(true);
-        let mut done = self.run(transaction(), hold, ready_at).await;
+        let mut done = run(transaction(), hold).await;
         // If the transaction found its claim gone, but the claim is back after the rollback, then the handler has cancelled its
         // own job within the transaction. The second try tells the database which claim is running, so that the database refuses
         // that cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
             && claim::is_held(hold, &ready.attempt.claim).await
         {
-            done = self.run(transaction().naming_its_claim(), hold, ready_at).await;
+            done = run(transaction().naming_its_claim(), hold).await;
         }
         done.map_err(|aborted| {
             aborted.reason().unwrap_or_else(|| Unfinished::Failed("apply", Failure::transient(TOO_LONG)))
@@ -101,22 +99,18 @@ impl Transactions {
         let permit = <dyn Host>::guard(hold, self.permits.take(hold.destination()));
         if ready.attempt.has_prepared { permit.await } else { hold.before_start(permit).await }
     }
+}
 
-    async fn run(
-        &self,
-        transaction: Transaction<'_, '_>,
-        hold: &Hold,
-        ready_at: Instant,
-    ) -> Result<(), Aborted> {
-        let limit = hold.before_transaction(transaction.mode()).await?;
-        let mut connection = self.connections.begin(&transaction, hold, ready_at).await?;
-        hold.watch(Some(connection.open.backend));
-        let done = transaction.run(&mut connection.open, limit, hold).await;
-        hold.watch(None);
-        match &done {
-            Ok(_) => self.connections.pass_on(connection),
-            Err(aborted) => aborted.dispose_of(connection.open),
-        }
-        done.map(drop)
-    }
+async fn run(transaction: Transaction<'_, '_>, hold: &Hold) -> Result<(), Aborted> {
+    let limit = hold.before_transaction(transaction.mode()).await?;
+    let mut open = Box::pin(begin(&transaction, hold)).await.map_err(Unfinished::blocked)?;
+    hold.watch(Some(open.backend));
+    let done = transaction.run(&mut open, limit, hold).await;
+    hold.watch(None);
+    done.inspect_err(|aborted| aborted.dispose_of(open)).map(drop)
+}
+
+async fn begin(transaction: &Transaction<'_, '_>, hold: &Hold) -> sqlx::Result<Open> {
+    let pools = hold.pools();
+    Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await
 }

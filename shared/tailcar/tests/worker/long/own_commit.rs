@@ -76,7 +76,8 @@ mod needs_session {
     async fn only_a_handler_that_ended_its_transaction_is_dead_after_lambdas_deadline(db: PgPool) {
         add_cases(&db).await;
         let limits = Limits { start_time_min: Duration::ZERO, ..Limits::default() };
-        let engine = &Engine::new(pool(&db, 20), Inbox::default(), tailcar::transaction(run_key), limits);
+        let engine =
+            &Engine::with_own_pool(pool(&db, 20), Inbox::default(), tailcar::transaction(run_key), limits);
         let bodies: Vec<String> =
             sqlx::query_scalar("select body from outbox_event").fetch_all(&db).await.unwrap();
 

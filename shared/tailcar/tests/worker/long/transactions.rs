@@ -1,4 +1,4 @@
-//! Transactions follow each other on a connection, or are shared.
+//! Transactions take turns on the pool's connections, or are shared.
 
 use sqlx::PgConnection;
 use tailcar::{FinishMode, Handler, Isolation};
@@ -62,20 +62,16 @@ async fn add_many(db: &PgPool, job_type: &str, jobs: u32, key: &str) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn backlog_takes_six_round_trips_a_row_at_most_and_the_pool_gets_its_connections_back(db: PgPool) {
+async fn backlog_takes_eleven_round_trips_a_row_at_most_and_the_pool_gets_its_connections_back(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let worker = start(&db, pool.clone()).await;
 
-    // A connection waits only briefly for the next job, and a busy machine can miss that moment.
-    let mut round_trips = Vec::new();
-    while round_trips.last().is_none_or(|last| *last > 6 * 300) {
-        assert!(round_trips.len() < 5, "{round_trips:?}");
-        network.round_trips();
-        add_many(&db, "own", 300, "null").await;
-        until_true(&db, ALL_DONE).await;
-        round_trips.push(network.round_trips());
-    }
+    add_many(&db, "own", 300, "null").await;
+    until_true(&db, ALL_DONE).await;
 
+    // Seven belong to the job's transaction, and the worker's own statements serve many jobs each.
+    let round_trips = network.round_trips();
+    assert!(round_trips <= 11 * 300, "{round_trips}");
     until(async || pool.num_idle() == pool.size() as usize).await;
     until_true(&db, "select count(*) = 0 from pg_stat_activity where datname = current_database() and state ~ 'in transaction'").await;
     worker.stop().await;

@@ -46,7 +46,7 @@ impl Host {
             return worker.stop().await;
         }
         let (destination, is_over) = (handler.job_type().destination, std::cell::Cell::new(false));
-        let engine = Engine::new(pool(db, 8), Inbox::default(), handler, Limits::default());
+        let engine = Engine::with_own_pool(pool(db, 8), Inbox::default(), handler, Limits::default());
         let deliver = async {
             while !is_over.get() {
                 for body in due_messages(db, destination).await {
