@@ -69,7 +69,7 @@ impl Invocations {
 
     async fn serve(&mut self, path: &str, body: String) -> Response {
         let body = body.parse().unwrap_or(Value::String(body));
-        let path: Vec<_> = path.trim_start_matches("/2018-06-01/runtime/").split('/').collect();
+        let path: Vec<_> = path.split("/2018-06-01/runtime/").last().unwrap().split('/').collect();
         let status = match path[..] {
             ["invocation", "next"] => return self.next().await,
             ["invocation", id, "response"] => self.end(id, Ok(body)),

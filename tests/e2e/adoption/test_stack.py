@@ -24,7 +24,7 @@ class TestStack:
         walk.follow(TUTORIAL, service.folder, service.environment)
         service.environment |= {"PATH": tools.path_first(), "SAM_CLI_TELEMETRY": "0"}
 
-    def test_cargo_lambda_watch_runs_the_pipeline_and_answers_as_its_operator(self, service, request):
+    def test_cargo_lambda_watch_runs_the_pipeline_and_previews_actions(self, service, request):
         job, port = service.value("select job_id from tailcar_outbox.job"), process.free_port(service.folder)
         options = {"cwd": service.folder, "env": service.environment}
         command = watched.command(port, "--bin=jobs", "--ignore-changes")
@@ -32,9 +32,11 @@ class TestStack:
         request.addfinalizer(lambda: process.end(watch))
         invoke = ["cargo", "lambda", "invoke", "--invoke-address=127.0.0.1", f"--invoke-port={port}", "--data-ascii"]
 
-        until(lambda: "SUCCEEDED" in service.run(*invoke, json.dumps({"action": "inspect", "job_ids": [job]})))
+        preview = {"action": "cancel", "job_ids": [job], "dry_run": True, "who": "me", "why": "to start it"}
 
-        assert service.value("select cents from account") == 500
+        assert job in service.run(*invoke, json.dumps(preview))
+
+        until(lambda: service.value("select coalesce(max(cents), 0) from account") == 500)
 
     def test_two_stacks_beside_the_market_alarm_are_repaired_and_refuse_other_code(self, servers):
         self.edit("src/jobs.rs", "Pipeline::new()", "static M: sqlx::migrate::Migrator = sqlx::migrate!();\nPipeline::new()")

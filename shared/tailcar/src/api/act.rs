@@ -65,7 +65,7 @@ async fn act_json(
     }
     let request = signed(operator::read(&request).map_err(Error::from)?, caller)?;
     if request.action == Action::Inspect {
-        return Ok(Json(operator::answer(&db, &json!(request)).await?).into_response());
+        return Ok(Json(operator::answer_trusted(&db, &json!(request)).await?).into_response());
     }
     let mut answer = operator::act_with_notes(&db, request).await?;
     let report = &mut answer.report;

@@ -78,7 +78,8 @@ pub async fn operator() -> Result<(), Failed> {
         if is_unverified {
             mark_unverified(&mut event.payload);
         }
-        let Some(context) = event.payload.get("requestContext") else {
+        // Under `cargo lambda watch`, the caller writes the whole event, so none counts as a signed request.
+        let Some(context) = event.payload.get("requestContext").filter(|_| !function::is_watched()) else {
             return operator::answer(postgres.pool(), &event.payload).await.map_err(failed);
         };
         let caller =

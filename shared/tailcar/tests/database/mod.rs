@@ -11,6 +11,7 @@ mod migrator_start;
 mod secret;
 mod secret_format;
 mod service_pool;
+mod watched;
 
 use aws_config::{BehaviorVersion, SdkConfig};
 use sqlx::PgPool;

@@ -34,9 +34,13 @@ use tracing::info;
 use self::order::{Order, Selection};
 use self::smoke::SmokeRequest;
 use self::wire::{Action, Report, Request};
+use crate::process::function::is_watched;
 
 pub use copies::ReportWithNotes;
 pub use request::{BadRequest, OperatorRequest, read};
+
+const ONLY_DRY_RUNS: &str =
+    "under `cargo lambda watch`, only dry runs are accepted: use the console or the `tailcar` CLI";
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +56,21 @@ pub enum Error {
 
 /// Carries out an operator's JSON `request`, such as one to inspect, redrive or cancel jobs, and returns the JSON response. After
 /// a failure, the variant of [`Error`] says whether something may have been done.
+///
+/// This is what an invocation calls. Under `cargo lambda watch` it accepts only dry runs, since that tool checks no credentials,
+/// and listens on every network interface by default.
 pub async fn answer(db: &PgPool, request: &Value) -> Result<Value, Error> {
+    let is_dry_run = |Request { action, dry_run, .. }| {
+        dry_run == Some(true) && action != Action::Inspect && !action.is_about_destination()
+    };
+    if is_watched() && !read(request).is_ok_and(is_dry_run) {
+        return Err(BadRequest(ONLY_DRY_RUNS.to_owned()).into());
+    }
+    answer_trusted(db, request).await
+}
+
+/// Like [`answer`], for a request whose caller has been authenticated.
+pub(crate) async fn answer_trusted(db: &PgPool, request: &Value) -> Result<Value, Error> {
     if let Ok(request) = SmokeRequest::deserialize(request) {
         return Ok(smoke::answer(db, request).await?);
     }
