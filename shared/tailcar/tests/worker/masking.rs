@@ -66,5 +66,5 @@ async fn worker_masks_the_urls_of_an_error_before_it_stores_or_logs_it(db: PgPoo
 
 #[testkit::test(OwnSchema)]
 async fn consumer_masks_the_urls_of_an_error_before_it_stores_or_logs_it(db: PgPool) {
-    pipeline().run_until(&db, check(&db)).await.unwrap();
+    pipeline().run_until(&db, Box::pin(check(&db))).await.unwrap();
 }
