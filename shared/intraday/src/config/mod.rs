@@ -122,7 +122,7 @@ pub struct Listing {
     /// A path or an S3 address.
     pub place: String,
     pub shape: Shape,
-    /// What was left out or guessed when it was read.
+    /// What was left out when it was read.
     pub warnings: Vec<String>,
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::records::{self, Row, Rows};
 use super::sources::FileKind;
-use super::text::decode;
+use super::text::decode_lossy;
 use super::{bars, feeds};
 use crate::config::{Dataset, Shape, preset_shapes};
 
@@ -63,9 +63,9 @@ pub(super) fn shape_of_bars<'s>(bytes: &[u8], shape: &'s Shape) -> Cow<'s, Shape
 /// response of a preset's provider, or the only list with those names in a JSON object.
 pub(super) fn rows<'s>(kind: FileKind, bytes: &[u8], shape: &'s Shape) -> Option<Cow<'s, Shape>> {
     let plain = || has_rows(kind, bytes, shape, true).then_some(Cow::Borrowed(shape));
-    let may_be_object = decode(bytes, shape.encoding).trim_start().starts_with(OBJECT_STARTS);
-    let Some(Value::Object(members)) = may_be_object.then(|| records::document(bytes, shape)).flatten()
-    else {
+    let text = decode_lossy(bytes, shape.encoding);
+    let may_be_object = text.trim_start().starts_with(OBJECT_STARTS);
+    let Some(Value::Object(members)) = may_be_object.then(|| records::document_of(&text)).flatten() else {
         return plain();
     };
     let presets = if kind == FileKind::Bars { &BAR_PRESETS } else { &NEWS_PRESETS };
@@ -92,12 +92,12 @@ pub(super) fn rows<'s>(kind: FileKind, bytes: &[u8], shape: &'s Shape) -> Option
 
 /// Passes the header and the first rows of CSV to `rows`. JSON can only be read whole.
 pub(super) fn read_head(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Option<u64> {
-    let text = decode(bytes, shape.encoding);
+    let text = decode_lossy(bytes, shape.encoding);
     let is_json =
         shape.rows.is_some() || text.trim_start().starts_with(|c| c == '[' || OBJECT_STARTS.contains(&c));
     let end =
         text.match_indices('\n').nth(HEAD_LINES).filter(|_| !is_json).map_or(text.len(), |(at, _)| at + 1);
-    records::count(text[..end].as_bytes(), shape, rows)
+    records::counted(records::read_text(&text[..end], shape, rows))
 }
 
 fn has_rows(kind: FileKind, bytes: &[u8], shape: &Shape, is_guess: bool) -> bool {

@@ -48,9 +48,9 @@ pub fn add(dataset: &mut Dataset, bytes: Vec<u8>) -> Result<(), String> {
     let Listing { shape, warnings, .. } = dataset.listing.get_or_insert_default();
     let mut listing = Companies::default();
     let bytes = text::unpacked(bytes, BYTES_MAX)?;
-    records::read(&bytes, shape, &mut listing)?;
-    warnings
-        .extend(text::doubt(&bytes, shape.encoding).map(|doubt| format!("{doubt} in `instruments_format`")));
+    let text =
+        text::decode(&bytes, shape.encoding).map_err(|error| format!("{error}, in `instruments_format`"))?;
+    records::read_text(&text, shape, &mut listing)?;
     if let Some((first, count)) = listing.left_out {
         warnings.push(format!("{count} row(s) were skipped, starting with {first}"));
     }

@@ -1,9 +1,9 @@
-//! Unpacks documents and finds out their character set.
+//! Unpacks documents and decodes their text: by the configured encoding, else the declared one, else as UTF-8.
 
 use std::borrow::Cow;
 use std::io::Read;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::read::MultiGzDecoder;
 
 /// An XML declaration is at the very beginning.
@@ -25,86 +25,78 @@ pub fn unpacked(bytes: Vec<u8>, bytes_max: u64) -> Result<Vec<u8>, String> {
     }
 }
 
-/// `bytes` as text, without a byte order mark. If nothing tells their character set, it is taken to be Western.
-pub fn decode<'b>(bytes: &'b [u8], configured: Option<&'static Encoding>) -> Cow<'b, str> {
-    encoding(bytes, configured).unwrap_or(WINDOWS_1252).decode(bytes).0
+/// `bytes` as text, without a byte order mark. Such a mark decides the encoding.
+pub fn decode<'b>(bytes: &'b [u8], configured: Option<&'static Encoding>) -> Result<Cow<'b, str>, String> {
+    decode_as(bytes, configured, declared(bytes))
 }
 
-/// A warning if [`decode`] has to guess.
-pub fn doubt(bytes: &[u8], configured: Option<&'static Encoding>) -> Option<&'static str> {
-    let warning = "is not UTF-8 and was read as windows-1252; if that garbles it, set `encoding`";
-    encoding(bytes, configured).is_none().then_some(warning)
-}
-
-/// UTF-8 is recognised whatever is declared: other text is almost never valid as UTF-8, but declarations are often wrong.
-fn encoding(bytes: &[u8], configured: Option<&'static Encoding>) -> Option<&'static Encoding> {
-    match (Encoding::for_bom(bytes), bytes) {
-        (Some((marked, _)), _) => Some(marked),
-        (_, [0, ..]) => Some(UTF_16BE),
-        (_, [_, 0, ..]) => Some(UTF_16LE),
-        _ if bytes.is_ascii() => configured.or(Some(UTF_8)),
-        _ if str::from_utf8(bytes).is_ok() => Some(UTF_8),
-        _ => configured.or_else(|| is_mostly_utf8(bytes).then_some(UTF_8)).or_else(|| declared(bytes)),
+fn decode_as<'b>(
+    bytes: &'b [u8],
+    configured: Option<&'static Encoding>,
+    declared: Option<&'static Encoding>,
+) -> Result<Cow<'b, str>, String> {
+    let (text, used, is_malformed) = configured.or(declared).unwrap_or(UTF_8).decode(bytes);
+    // UTF-16 without its mark is valid UTF-8.
+    if is_malformed || text.chars().take(2).any(|c| c == '\0') {
+        let line = text.split(['\u{fffd}', '\0']).next().unwrap_or_default().matches('\n').count() + 1;
+        return Err(format!(
+            "is not valid {} at line {line}; save it as UTF-8, or set `encoding`, as in encoding = \"euc-kr\" or \"windows-1252\"",
+            used.name()
+        ));
     }
+    // Any bytes are valid in an encoding such as Latin-1, so a wrong declaration would garble the text unnoticed.
+    if configured.is_none() && used != UTF_8 && !bytes.is_ascii() && str::from_utf8(bytes).is_ok() {
+        return Err(format!(
+            "is declared as {} but is also valid UTF-8; set `encoding`, as in encoding = \"utf-8\"",
+            used.name()
+        ));
+    }
+    Ok(text)
 }
 
-/// The character set in the XML declaration of a document that is known to be no Unicode.
+/// Only for telling what kind of document `bytes` are, so that the right reader refuses malformed ones.
+pub(super) fn decode_lossy<'b>(bytes: &'b [u8], configured: Option<&'static Encoding>) -> Cow<'b, str> {
+    configured.or(declared(bytes)).unwrap_or(UTF_8).decode(bytes).0
+}
+
+/// The encoding in the XML declaration.
 fn declared(bytes: &[u8]) -> Option<&'static Encoding> {
     let start = String::from_utf8_lossy(&bytes[..bytes.len().min(DECLARATION_BYTES_MAX)]);
     let declaration = start.split_once("<?xml")?.1.split_once("?>")?.0;
     let value = declaration.split_once("encoding")?.1.trim_start().strip_prefix('=')?.trim_start();
     let quote = value.chars().next()?;
     let label = value[quote.len_utf8()..].split(quote).next()?;
-    Encoding::for_label(label.trim().as_bytes()).filter(|declared| declared.output_encoding() != UTF_8)
+    // A declaration that can be read as ASCII is not in UTF-16, whatever it says.
+    Encoding::for_label(label.trim().as_bytes()).map(Encoding::output_encoding)
 }
 
-/// Converts a response to UTF-8 if only its `Content-Type` tells its character set.
-pub fn from_response(bytes: Vec<u8>, content_type: &str, configured: Option<&'static Encoding>) -> Vec<u8> {
+/// Converts a response to UTF-8 if only its `Content-Type` declares its encoding.
+pub fn from_response(
+    bytes: Vec<u8>,
+    content_type: &str,
+    configured: Option<&'static Encoding>,
+) -> Result<Vec<u8>, String> {
     let content_type = content_type.to_ascii_lowercase();
     let label = content_type.split(';').find_map(|parameter| parameter.trim().strip_prefix("charset="));
     match label.and_then(|label| Encoding::for_label_no_replacement(label.trim_matches('"').as_bytes())) {
-        Some(sent) if sent != UTF_8 && encoding(&bytes, configured).is_none() => {
-            sent.decode(&bytes).0.into_owned().into_bytes()
+        Some(sent) if sent != UTF_8 && configured.or(declared(&bytes)).is_none() => {
+            Ok(decode_as(&bytes, None, Some(sent))?.into_owned().into_bytes())
         }
-        _ => bytes,
+        _ => Ok(bytes),
     }
 }
 
 /// Ends the last line of a document that is known to be whole, so that its last row does not count as cut off.
-pub fn end_last_line(bytes: &mut Vec<u8>) {
-    let end: &[u8] = match bytes[..] {
-        [] | [0x1f, 0x8b, ..] => return,
-        [0xfe, 0xff, ..] | [0, ..] => b"\0\n",
-        [0xff, 0xfe, ..] | [_, 0, ..] => b"\n\0",
+pub fn end_last_line(bytes: &mut Vec<u8>, configured: Option<&'static Encoding>) {
+    let end: &[u8] = match Encoding::for_bom(bytes).map(|(marked, _)| marked).or(configured) {
+        _ if matches!(bytes[..], [] | [0x1f, 0x8b, ..]) => return,
+        Some(encoding) if encoding == UTF_16BE => b"\0\n",
+        Some(encoding) if encoding == UTF_16LE => b"\n\0",
         _ => b"\n",
     };
     if !bytes.ends_with(end) {
         bytes.extend_from_slice(end);
     }
-}
-
-/// The original of a `text` whose UTF-8 was read as Western and encoded again: `Société` for `SociÃ©tÃ©`.
-pub fn encoded_twice(text: &str) -> Option<String> {
-    // `NESTLÉ’s` would be valid UTF-8, too. These are the traces of Latin letters, of punctuation and of other scripts.
-    let is_suspect = text.contains(['Â', 'Ã', 'â'])
-        || text.split(|c: char| c.is_ascii()).any(|run| run.chars().count() > 3);
-    let byte = |c: char| {
-        u8::try_from(c).ok().or_else(|| match *WINDOWS_1252.encode(c.encode_utf8(&mut [0; 4])).0 {
-            [byte] => Some(byte),
-            _ => None,
-        })
-    };
-    is_suspect.then(|| String::from_utf8(text.chars().map(byte).collect::<Option<_>>()?).ok())?
-}
-
-/// Whether at least half of the characters beyond ASCII are valid.
-fn is_mostly_utf8(bytes: &[u8]) -> bool {
-    let (mut valid, mut broken) = (0, 0);
-    for chunk in bytes.utf8_chunks() {
-        valid += chunk.valid().chars().filter(|c| !c.is_ascii()).count();
-        broken += usize::from(!chunk.invalid().is_empty());
-    }
-    valid >= broken
 }
 
 #[cfg(test)]
@@ -114,49 +106,42 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unicode_is_recognised_whatever_is_declared() {
-        let text = "<?xml version='1.0' encoding='iso-8859-1'?>Börse";
-        for marked in [text.to_owned(), format!("\u{feff}{text}")] {
-            let utf16 =
-                |bytes_of: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes_of).collect::<Vec<u8>>();
-            for mut bytes in [marked.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
-                assert_eq!(decode(&bytes, Some(EUC_KR)), text);
-                end_last_line(&mut bytes);
-                end_last_line(&mut bytes);
-                assert_eq!(decode(&bytes, None), format!("{text}\n"));
-            }
+    fn byte_order_mark_decides_the_encoding() {
+        let marked = "\u{feff}Börse";
+        let utf16 =
+            |bytes_of: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes_of).collect::<Vec<u8>>();
+        for mut bytes in [marked.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+            assert_eq!(decode(&bytes, Some(EUC_KR)).unwrap(), "Börse");
+            end_last_line(&mut bytes, None);
+            end_last_line(&mut bytes, None);
+            assert_eq!(decode(&bytes, None).unwrap(), "Börse\n");
         }
     }
 
     #[test]
     fn configuration_goes_before_declaration_and_that_before_the_response_header() {
-        let read = |declaration: &str, header: &str, configured| {
+        let is_read = |declaration: &str, header: &str, configured| {
             let bytes = WINDOWS_1251.encode(&format!("<?xml {declaration}?>Биржа")).0.into_owned();
-            let bytes = from_response(bytes, header, configured);
-            (decode(&bytes, configured).ends_with("Биржа"), doubt(&bytes, configured).is_some())
+            let bytes = from_response(bytes, header, configured).unwrap();
+            decode(&bytes, configured).is_ok_and(|text| text.ends_with("Биржа"))
         };
-        assert_eq!(read("encoding='big5'", "text/xml; charset=big5", Some(WINDOWS_1251)), (true, false));
-        assert_eq!(read("encoding='windows-1251'", "text/xml; charset=big5", None), (true, false));
-        assert_eq!(read("encoding='utf-8'", "text/xml; Charset=\"Windows-1251\"", None), (true, false));
-        assert_eq!(read("", "text/xml", None), (false, true));
+        assert!(is_read("encoding='big5'", "text/xml; charset=big5", Some(WINDOWS_1251)));
+        assert!(is_read("encoding='windows-1251'", "text/xml; charset=big5", None));
+        assert!(is_read("", "text/xml; Charset=\"Windows-1251\"", None));
+        assert!(!is_read("", "text/xml", None));
     }
 
     #[test]
-    fn bad_byte_affects_one_character_and_other_bytes_are_western() {
-        assert_eq!(decode(b"B\xc3\xb6rse B\xc3", None), "Börse B\u{fffd}");
-        assert_eq!(decode(b"B\xf6rse", None), "Börse");
-    }
-
-    #[test]
-    fn only_text_that_was_encoded_twice_is_repaired() {
-        for text in ["Société à Paris", "Apple’s 5 €", "Биржа", "배당 확대"] {
-            let latin: String = text.bytes().map(char::from).collect();
-            assert_eq!(encoded_twice(&latin).as_deref(), Some(text));
-            assert_eq!(encoded_twice(&WINDOWS_1252.decode(text.as_bytes()).0).as_deref(), Some(text));
-            assert_eq!(encoded_twice(text), None);
-        }
-        for text in ["NESTLÉ’s day", "SÃO PAULO", "“AMANHÃ”", "château"] {
-            assert_eq!(encoded_twice(text), None);
+    fn malformed_or_mislabelled_text_is_refused_until_its_encoding_is_set() {
+        let mislabelled = "<?xml encoding='iso-8859-1'?>Börse";
+        for (bytes, cause, encoding, text) in [
+            (&EUC_KR.encode("a\n배당").0[..], "not valid UTF-8 at line 2", EUC_KR, "a\n배당"),
+            (b"a\0b\0", "not valid UTF-8 at line 1", UTF_16LE, "ab"),
+            (mislabelled.as_bytes(), "also valid UTF-8", UTF_8, mislabelled),
+        ] {
+            let error = decode(bytes, None).unwrap_err();
+            assert!(error.contains(cause) && error.contains("`encoding`"), "{error}");
+            assert_eq!(decode(bytes, Some(encoding)).unwrap(), text);
         }
     }
 }

@@ -184,9 +184,15 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
                 self.found.errors.push(self.origin.left_out(self.clashes.first().copied(), None, message));
             }
             Ok(_) => self.check_all(),
-            Err(message) => self.found.errors.push(self.origin.left_out(None, None, message)),
+            Err(message) => self.refuse(None, None, message),
         }
         (self.found, self.reader.numbers, self.reader.signs)
+    }
+
+    /// Drops all that was read. The other errors would only hide this one.
+    fn refuse(&mut self, at: Option<Position>, field: Option<&str>, message: impl Into<String>) {
+        self.found = FoundBars { incomplete: true, ..FoundBars::default() };
+        self.found.errors.push(self.origin.left_out(at, field, message));
     }
 
     /// Takes yfinance's further header rows: the symbols, and the name of the time column.

@@ -58,6 +58,8 @@ pub(super) struct FeedEntries {
     pub total: usize,
     /// They come from rows of CSV or JSON, and not from a feed.
     pub are_rows: bool,
+    /// The document may have further entries, which cannot be read as it is.
+    pub is_refused: bool,
     /// The address that the feed gives for itself or its site.
     pub site: Option<String>,
     /// What all links are relative to, outermost first.

@@ -28,7 +28,7 @@ use crate::input::detect;
 use crate::input::error::{InputErrors, Origin, quoted};
 use crate::input::records::{self, ONLY_HEADER};
 use crate::input::sources::FileKind;
-use crate::input::text::{decode, doubt, encoded_twice};
+use crate::input::text::{decode, decode_lossy};
 use crate::input::time::TimeReader;
 
 pub(crate) const SHARED_LINK: &str = "links to the same page as an earlier item; if each item has its own guid, set guid_is_identity for this source";
@@ -61,6 +61,8 @@ pub struct ParsedFeed {
     pub errors: InputErrors,
     /// The document is no feed at all, but a login page, for example.
     pub unreadable: bool,
+    /// It has headlines that were refused, and that a setting or a correction of the file would bring in.
+    pub is_refused: bool,
 }
 
 /// Reads `bytes`, the document that `origin` names, as its `source` says. If that says nothing, the content decides.
@@ -99,37 +101,39 @@ pub(super) fn count(bytes: &[u8], shape: &Shape) -> Option<u64> {
 
 /// Whether `bytes` are RSS, Atom or a JSON Feed.
 pub(super) fn is_feed(bytes: &[u8], shape: &Shape) -> bool {
-    let (entries, read) = feed_entries(bytes, shape);
+    let (entries, read) = feed_entries(&decode_lossy(bytes, shape.encoding));
     read.is_ok() || entries.total > 0
 }
 
 /// Reads a feed, or else rows. The error says why there are not more entries.
 fn entries(bytes: &[u8], shape: &Shape) -> (FeedEntries, Result<(), String>) {
+    let text = match decode(bytes, shape.encoding) {
+        Ok(text) => text,
+        Err(error) => return (FeedEntries { is_refused: true, ..FeedEntries::default() }, Err(error)),
+    };
     if shape.is_declared() {
-        return rows::entries(bytes, shape, false);
+        return rows::entries(&text, shape, false);
     }
-    let (entries, read) = feed_entries(bytes, shape);
+    let (entries, read) = feed_entries(&text);
     if read.is_ok() || entries.total > 0 {
         return (entries, read);
     }
     if let Some(shape) = detect::rows(FileKind::News, bytes, shape) {
-        return rows::entries(bytes, &shape, true);
+        return rows::entries(&text, &shape, true);
     }
     // The reader of rows has the better message for a table: it names the columns that are missing.
-    let text = decode(bytes, shape.encoding);
     let is_table = match text.trim_start().chars().next() {
-        Some('{') if records::document(bytes, shape).is_some_and(|json| json.get("version").is_none()) => {
+        Some('{') if records::document_of(&text).is_some_and(|json| json.get("version").is_none()) => {
             let advice = |error| format!("{error}; for other JSON, set `rows` and `fields`");
             return (entries, read.map_err(advice));
         }
         None | Some('<' | '{') => false,
         Some(first) => first == '[' || text.contains([',', ';', '\t']),
     };
-    if is_table { rows::entries(bytes, shape, true) } else { (entries, read) }
+    if is_table { rows::entries(&text, shape, true) } else { (entries, read) }
 }
 
-fn feed_entries(bytes: &[u8], shape: &Shape) -> (FeedEntries, Result<(), String>) {
-    let text = decode(bytes, shape.encoding);
+fn feed_entries(text: &str) -> (FeedEntries, Result<(), String>) {
     let (entries, read) = match text.trim_start() {
         "" => {
             let message = "the file is empty; expected an RSS, Atom or JSON Feed document";
@@ -196,7 +200,7 @@ impl<'f> FeedReader<'f> {
 
     fn read(mut self, bytes: &[u8]) -> ParsedFeed {
         let (entries, read) = entries(bytes, self.shape);
-        self.has_rows = entries.are_rows;
+        (self.has_rows, self.feed.is_refused) = (entries.are_rows, entries.is_refused);
         let is_empty = read.is_ok() && entries.total == 0;
         if let Err(message) = read {
             self.leave_out(None, message);
@@ -214,7 +218,7 @@ impl<'f> FeedReader<'f> {
             }
         }
         self.feed.unreadable = self.feed.items.is_empty() && !is_empty;
-        self.note_doubts(bytes);
+        self.note_doubts();
         self.feed
     }
 
@@ -279,11 +283,7 @@ impl<'f> FeedReader<'f> {
         let item_id = identity::item_id(page, guid, &title);
         let id_without_link = Some(identity::item_id(None, guid, &title)).filter(|id| *id != item_id);
 
-        let (headline, body) = (secrets.mask_document(headline), secrets.mask_document(body));
-        let (title, text) = title_and_text(
-            encoded_twice(&headline).as_deref().unwrap_or(&headline),
-            encoded_twice(&body).as_deref().unwrap_or(&body),
-        )?;
+        let (title, text) = title_and_text(&secrets.mask_document(headline), &secrets.mask_document(body))?;
         let summary = entry.summary.as_deref().filter(|_| self.subject.is_some());
         let title = summary
             .and_then(|summary| filing::headline(&title, &secrets.mask_document(summary)))
@@ -329,7 +329,7 @@ impl<'f> FeedReader<'f> {
         None
     }
 
-    fn note_doubts(&mut self, bytes: &[u8]) {
+    fn note_doubts(&mut self) {
         let undated = self.feed.items.iter().filter(|item| item.published_at.is_none()).count();
         if undated > 0 {
             let advice = self
@@ -376,9 +376,6 @@ impl<'f> FeedReader<'f> {
                 Some("link"),
                 format!("{link} is not an absolute URL; such items are stored without a link"),
             );
-        }
-        if let Some(doubt) = doubt(bytes, self.shape.encoding).filter(|_| !self.feed.items.is_empty()) {
-            self.note(None, doubt);
         }
     }
 

@@ -19,11 +19,12 @@ const PUBLISHED_RARELY: [&str; 8] = [
     "createdat",
 ];
 
-/// The error says why `bytes` have no items, or no more.
-pub(super) fn entries(bytes: &[u8], shape: &Shape, is_guess: bool) -> (FeedEntries, Result<(), String>) {
+/// The error says why `text` has no items, or no more.
+pub(super) fn entries(text: &str, shape: &Shape, is_guess: bool) -> (FeedEntries, Result<(), String>) {
     let mut items = Items { is_guess, ..Items::default() };
-    let read = records::read(bytes, shape, &mut items);
-    (FeedEntries { are_rows: true, ..items.entries }, read.map(drop))
+    let read = records::read_text(text, shape, &mut items);
+    let is_refused = !items.names.is_empty() && records::counted(read.clone()).is_none();
+    (FeedEntries { are_rows: true, is_refused, ..items.entries }, read.map(drop))
 }
 
 /// Fails with what `names` lack to be the columns of news.

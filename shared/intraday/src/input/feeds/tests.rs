@@ -324,10 +324,12 @@ fn completed_link_leaves_the_identity_as_it_was() {
 }
 
 #[test]
-fn text_that_was_encoded_twice_is_repaired_under_the_same_identity() {
-    let item = &rss("<item><title>BÃ¶rse</title><description>Itâ€™s up</description></item>").items[0];
-    assert_eq!((item.title.as_str(), item.text.as_str()), ("Börse", "It’s up"));
-    assert_eq!(item.item_id, sha256_hex("title:BÃ¶rse".as_bytes()));
+fn quotes_within_a_headline_stay_and_a_stray_one_hides_no_row() {
+    let parsed = parse_text("date\ttitle\n2018-04-04T08:00Z\t\"No comment\", says Acme\n");
+    assert_eq!(parsed.items[0].title, "\"No comment\", says Acme");
+
+    let parsed = parse_text("date,title\n2018-04-04T08:00Z,\"No comment\n2018-04-04T09:00Z,Acme \"falls\n");
+    assert!(parsed.is_refused && messages(&parsed)[0].contains("line 2 has a quote that is not closed"));
 }
 
 #[test]

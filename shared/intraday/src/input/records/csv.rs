@@ -1,16 +1,18 @@
 //! CSV with commas, semicolons, tabs or bars, as RFC 4180 and spreadsheets write it.
 //!
-//! The header is the first line that has the needed names. Quotes span lines only in a well-formed record of the header's
-//! width. With the `csv` crate one stray quote would swallow every row after it.
+//! The header is the first line that has the needed names. The `csv` crate splits the records. It accepts any quotes, so
+//! each record is compared with its text: a stray quote would silently swallow the rows after it.
 
 use std::borrow::Cow;
+
+use csv::{ReaderBuilder, StringRecord};
 
 use super::shape::Place;
 use super::{Position, Row, Rows, Shape};
 use crate::input::error::quoted;
 
-/// A longer line does not hold a row, and its fields could use up the memory.
-const LINE_BYTES_MAX: usize = 64 * 1024;
+/// A line with more is no row, and its fields could use up the memory.
+const FIELDS_MAX: usize = 65_536;
 /// Of several that occur equally often, the last is taken.
 const DELIMITERS: [char; 4] = ['|', '\t', ';', ','];
 /// One of these columns stays what it is when another price is taken from it.
@@ -18,32 +20,48 @@ const PRICES: [&str; 4] = ["open", "high", "low", "close"];
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 /// How many lines are searched for the header and the delimiter.
 const LINES_SEARCHED: usize = 50;
-/// The search for closing quotes may read the document this many times.
-const READS_MAX: usize = 20;
 
+const EMPTY: &str = "the file is empty; expected a header and rows";
 pub const ONLY_HEADER: &str = "the file has a header but no rows";
 
 pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
-    let mut lines = Lines { rest: text, number: 0 };
-    let mut table = if shape.columns.is_empty() {
-        Table::with_header(&mut lines, shape, rows)?
-    } else {
-        Table::declared(&lines, shape, rows)?
-    };
-    let mut count = 0;
-    while let Some(line) = lines.next() {
+    let is_endless =
+        |line: &Line| line.text.len() > FIELDS_MAX && line.text.matches(DELIMITERS).nth(FIELDS_MAX).is_some();
+    if let Some(line) = lines(text).find(is_endless) {
+        return Err(format!("line {} has more than {FIELDS_MAX} fields", line.number));
+    }
+    let table =
+        if shape.columns.is_empty() { with_header(text, shape, rows)? } else { declared(text, shape, rows)? };
+    rows.delimiter(table.delimiter);
+    let body = &text[table.header.end..];
+    let is_padded = lines(body).take(LINES_SEARCHED).all(|line| {
+        line.text.ends_with(table.delimiter) && width(line.text, table.delimiter) == table.width + 1
+    });
+    let (mut reader, mut record) = (reader(body, table.delimiter), StringRecord::new());
+    let (mut count, mut line, mut start, mut end) = (0, table.header.number.max(1), 0, 0);
+    while reader.read_record(&mut record).map_err(|error| error.to_string())? {
+        let after = usize::try_from(reader.position().byte()).unwrap_or(body.len());
+        let written = body[end..after].trim_start_matches(LINE_ENDS);
+        line += line_ends(&body[start..after - written.len()]);
+        (start, end) = (after - written.len(), after);
+        let (is_cut, written) = (!written.ends_with(LINE_ENDS), written.trim_end_matches(LINE_ENDS));
         // Files that were joined repeat their header.
-        if line.text.trim_start_matches('\u{feff}') == table.header {
+        if !has_content(written) || written.trim_start_matches('\u{feff}') == table.header.text {
             continue;
         }
-        let (fields, length) = table.record(line);
-        lines.skip_to(&line.onwards[length..]);
-        let value = |field| if shape.is_missing(field) { "" } else { field };
-        let values =
-            fields.as_ref().map(|fields| fields.iter().map(|field| value(field.trim())).collect::<Vec<_>>());
-        let values = values.map(|values| table.with_copies(values));
-        let fields = values.as_deref().map_err(|error| (*error).clone());
-        rows.row(Row { at: Position::Line(line.number), fields, is_cut: length == line.onwards.len() });
+        let mut fields = fields(&record, written, table.delimiter);
+        if is_padded && fields.len() == table.width + 1 && written.ends_with(table.delimiter) {
+            fields.pop();
+        }
+        if written.contains(LINE_ENDS) && !(is_well_formed(&record, written) && fields.len() == table.width) {
+            return Err(format!("line {line} has a quote that is not closed; close it, or remove it"));
+        }
+        let mut values: Vec<&str> =
+            fields.iter().map(|field| if shape.is_missing(field) { "" } else { field.as_ref() }).collect();
+        for at in &table.copies {
+            values.push(values.get(*at).copied().unwrap_or_default());
+        }
+        rows.row(Row { at: Position::Line(line), fields: Ok(&values), is_cut });
         count += 1;
     }
     if count == 0 { Err(ONLY_HEADER.to_owned()) } else { Ok(count) }
@@ -51,209 +69,133 @@ pub(super) fn read(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u6
 
 struct Table<'t> {
     /// Empty if there is none.
-    header: &'t str,
+    header: Line<'t>,
     delimiter: char,
     width: usize,
-    /// The rows end with a delimiter, and the header does not.
-    is_padded: bool,
-    bytes_left: usize,
     /// The columns that fill more than one field.
     copies: Vec<usize>,
 }
 
-impl<'t> Table<'t> {
-    const EMPTY: &'static str = "the file is empty; expected a header and rows";
-
-    fn new(header: &'t str, delimiter: char, width: usize, rows: &Lines) -> Self {
-        let is_padded =
-            rows.preview().all(|line| line.text.ends_with(delimiter) && line.width(delimiter) == width + 1);
-        Self {
-            header,
-            delimiter,
-            width,
-            is_padded,
-            bytes_left: rows.rest.len() * READS_MAX,
-            copies: Vec::new(),
-        }
-    }
-
-    fn with_copies<'v>(&self, mut values: Vec<&'v str>) -> Vec<&'v str> {
-        for at in &self.copies {
-            values.push(values.get(*at).copied().unwrap_or_default());
-        }
-        values
-    }
-
-    /// Reads `lines` up to the header. If there is none, the error is about the line with the most values.
-    fn with_header(lines: &mut Lines<'t>, shape: &Shape, rows: &mut impl Rows) -> Result<Self, String> {
-        let (mut most, mut error) = (0, Self::EMPTY.to_owned());
-        for above in 0..LINES_SEARCHED {
-            let Some(line) = lines.next() else { break };
-            let delimiter = line.delimiter();
-            let header = line.split(delimiter)?;
-            let named = renamed(&header, shape).and_then(|(names, copies)| {
-                rows.names(&names).map(|()| copies).map_err(|error| format!("the header {error}"))
-            });
-            let message = match named {
-                Ok(copies) => {
-                    if above > 0 {
-                        rows.late_header(Position::Line(line.number));
-                    }
-                    return Ok(Self { copies, ..Self::new(line.text, delimiter, header.len(), lines) });
+/// If no line is the header, the error is about the one with the most values.
+fn with_header<'t>(text: &'t str, shape: &Shape, rows: &mut impl Rows) -> Result<Table<'t>, String> {
+    let (mut most, mut error) = (0, EMPTY.to_owned());
+    for (above, line) in lines(text).take(LINES_SEARCHED).enumerate() {
+        let delimiter = delimiter(line.text);
+        let record = reader(line.text, delimiter).into_records().flatten().next().unwrap_or_default();
+        let header = fields(&record, line.text, delimiter);
+        let named = renamed(&header, shape).and_then(|(names, copies)| {
+            rows.names(&names).map(|()| copies).map_err(|error| format!("the header {error}"))
+        });
+        let message = match named {
+            Ok(copies) => {
+                if above > 0 {
+                    rows.late_header(Position::Line(line.number));
                 }
-                Err(message) => message,
+                return Ok(Table { header: line, delimiter, width: header.len(), copies });
+            }
+            Err(message) => message,
+        };
+        // A header may leave its first column unnamed, so a row must be clearly wider to replace it.
+        let values = header.iter().filter(|name| !name.is_empty()).count();
+        if above == 0 || values > most + 1 {
+            (most, error) = (values, message);
+        }
+    }
+    Err(error)
+}
+
+fn declared<'t>(text: &'t str, shape: &Shape, rows: &mut impl Rows) -> Result<Table<'t>, String> {
+    let names: Vec<&str> = shape.columns.iter().map(String::as_str).collect();
+    rows.names(&names).map_err(|error| format!("`columns` {error}"))?;
+    let first = lines(text).next().ok_or(EMPTY)?;
+    let fitting =
+        |line: Line| DELIMITERS.into_iter().find(|delimiter| width(line.text, *delimiter) == names.len());
+    let delimiter =
+        lines(text).take(LINES_SEARCHED).find_map(fitting).unwrap_or_else(|| delimiter(first.text));
+    Ok(Table { header: Line::default(), delimiter, width: names.len(), copies: Vec::new() })
+}
+
+fn reader(text: &str, delimiter: char) -> csv::Reader<&[u8]> {
+    ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .delimiter(delimiter as u8)
+        .from_reader(text.as_bytes())
+}
+
+/// The trimmed fields of `record`, which was `written` so. Quotes that do not enclose their field are a part of it, as in
+/// `"No comment", says Acme` between tabs.
+fn fields<'r>(record: &'r StringRecord, written: &'r str, delimiter: char) -> Vec<Cow<'r, str>> {
+    let plain = |field: &'r str| match field.trim() {
+        text if text.contains('\r') => text.replace("\r\n", "\n").replace('\r', "\n").into(),
+        // The crate takes a quote after a space for a character.
+        text if field.starts_with(" \"") && written.contains(&format!("{delimiter}{field}")) => {
+            text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text).into()
+        }
+        text => text.into(),
+    };
+    if is_well_formed(record, written) {
+        record.iter().map(plain).collect()
+    } else {
+        written.split(delimiter).map(plain).collect()
+    }
+}
+
+/// Whether each field of `record` is `written` either as it is, or within quotes.
+fn is_well_formed(record: &StringRecord, written: &str) -> bool {
+    let mut rest = written;
+    !written.contains('"')
+        || record.iter().all(|field| {
+            let after = match rest.strip_prefix('"') {
+                // Spaces after the closing quote are added to the field.
+                Some(inside) => [field, field.trim_end_matches(' ')].into_iter().find_map(|text| {
+                    let after = inside.strip_prefix(&text.replace('"', "\"\""))?.strip_prefix('"')?;
+                    Some(after.trim_start_matches(' '))
+                }),
+                None => rest.strip_prefix(field),
             };
-            // A header may leave its first column unnamed, so a row must be clearly wider to replace it.
-            let values = header.iter().filter(|name| !name.is_empty()).count();
-            if above == 0 || values > most + 1 {
-                (most, error) = (values, message);
-            }
-        }
-        Err(error)
-    }
-
-    fn declared(lines: &Lines<'t>, shape: &Shape, rows: &mut impl Rows) -> Result<Self, String> {
-        let names: Vec<&str> = shape.columns.iter().map(String::as_str).collect();
-        rows.names(&names).map_err(|error| format!("`columns` {error}"))?;
-        let first = lines.preview().next().ok_or(Self::EMPTY)?;
-        let fitting =
-            |line: Line| DELIMITERS.into_iter().find(|delimiter| line.width(*delimiter) == names.len());
-        let delimiter = lines.preview().find_map(fitting).unwrap_or_else(|| first.delimiter());
-        Ok(Self::new("", delimiter, names.len(), lines))
-    }
-
-    /// The fields of the record that begins with `line`, and its length without the last line end.
-    fn record(&mut self, line: Line<'t>) -> (Result<Vec<Cow<'t, str>>, String>, usize) {
-        if line.text.contains('"') && self.bytes_left > 0 {
-            let mut rest = line.onwards;
-            let fields = self.well_formed(&mut rest);
-            let length = line.onwards.len() - rest.len();
-            self.bytes_left = self.bytes_left.saturating_sub(length);
-            if let Some(fields) = fields {
-                return (Ok(fields), length);
-            }
-        }
-        let text = line.text.strip_suffix(self.delimiter).filter(|_| self.is_padded).unwrap_or(line.text);
-        (Line { text, ..line }.split(self.delimiter), line.text.len())
-    }
-
-    /// Takes a record of the table's width off `rest`.
-    fn well_formed(&self, rest: &mut &'t str) -> Option<Vec<Cow<'t, str>>> {
-        let mut fields = vec![self.field(rest)?];
-        while fields.len() < self.width + usize::from(self.is_padded) {
-            *rest = rest.strip_prefix(self.delimiter)?;
-            fields.push(self.field(rest)?);
-        }
-        fields.truncate(self.width);
-        (rest.is_empty() || rest.starts_with(LINE_ENDS)).then_some(fields)
-    }
-
-    fn field(&self, rest: &mut &'t str) -> Option<Cow<'t, str>> {
-        let start = rest.trim_start_matches(' ');
-        if !start.starts_with('"') {
-            let field;
-            (field, *rest) = start.split_at(start.find([self.delimiter, '\r', '\n']).unwrap_or(start.len()));
-            return Some(field.into());
-        }
-        *rest = start;
-        // A doubled quote closes one stretch and opens the next.
-        while let Some(inside) = rest.strip_prefix('"') {
-            *rest = inside.split_once('"')?.1;
-        }
-        let field = unquoted(&start[..start.len() - rest.len()]);
-        *rest = rest.trim_start_matches(' ');
-        Some(field)
-    }
+            after.inspect(|after| rest = after.get(1..).unwrap_or_default()).is_some()
+        })
 }
 
-/// The lines that have content.
-#[derive(Clone)]
-struct Lines<'t> {
-    rest: &'t str,
-    /// How many lines come before `rest`.
-    number: u64,
-}
-
-impl<'t> Lines<'t> {
-    /// The next lines, without consuming them.
-    fn preview(&self) -> impl Iterator<Item = Line<'t>> {
-        self.clone().take(LINES_SEARCHED)
-    }
-
-    /// Goes on after the line in which `rest` begins.
-    fn skip_to(&mut self, rest: &str) {
-        while self.rest.len() > rest.len() {
-            self.advance();
-        }
-    }
-
-    fn advance(&mut self) -> Line<'t> {
-        let onwards = self.rest;
-        let length = onwards.bytes().position(|byte| byte == b'\n' || byte == b'\r').unwrap_or(onwards.len());
-        let (text, end) = onwards.split_at(length);
-        self.rest = end.strip_prefix("\r\n").or_else(|| end.get(1..)).unwrap_or_default();
-        self.number += 1;
-        Line { text, onwards, number: self.number }
-    }
-}
-
-impl<'t> Iterator for Lines<'t> {
-    type Item = Line<'t>;
-
-    fn next(&mut self) -> Option<Line<'t>> {
-        std::iter::from_fn(|| (!self.rest.is_empty()).then(|| self.advance())).find(|line| line.has_content())
-    }
-}
-
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Line<'t> {
     /// Without its end.
     text: &'t str,
-    /// The document from the start of this line.
-    onwards: &'t str,
+    /// From 1.
     number: u64,
+    /// The offset after `text`.
+    end: usize,
 }
 
-impl<'t> Line<'t> {
-    /// Bare delimiters, a rule of dashes and Excel's `sep=;` are none. An open quote has its content in the next line.
-    fn has_content(self) -> bool {
-        let is_hint = self.number == 1 && self.text.trim_start_matches('"').starts_with("sep=");
-        !is_hint && (self.text.contains(char::is_alphanumeric) || !self.has_paired_quotes())
-    }
-
-    fn has_paired_quotes(self) -> bool {
-        self.text.matches('"').count().is_multiple_of(2)
-    }
-
-    fn delimiter(self) -> char {
-        DELIMITERS.into_iter().max_by_key(|delimiter| self.width(*delimiter)).unwrap_or(',')
-    }
-
-    fn width(self, delimiter: char) -> usize {
-        self.split(delimiter).map_or(0, |fields| fields.len())
-    }
-
-    /// The fields of this line alone. Quotes count only in pairs.
-    fn split(self, delimiter: char) -> Result<Vec<Cow<'t, str>>, String> {
-        if self.text.len() > LINE_BYTES_MAX {
-            return Err(format!("the line is {} bytes long; the limit is {LINE_BYTES_MAX}", self.text.len()));
-        }
-        let (in_pairs, mut is_quoted) = (self.has_paired_quotes(), false);
-        let is_end = |c| {
-            is_quoted ^= in_pairs && c == '"';
-            c == delimiter && !is_quoted
-        };
-        Ok(self.text.split(is_end).map(|field| unquoted(field.trim())).collect())
-    }
+/// The lines that have content.
+fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
+    let all = text.split_inclusive(LINE_ENDS).scan((1, 0), |(number, start), piece| {
+        let own = piece.trim_end_matches(LINE_ENDS);
+        let line = Line { text: own, number: *number, end: *start + own.len() };
+        *start += piece.len();
+        *number += u64::from(!(piece.ends_with('\r') && text[*start..].starts_with('\n')));
+        Some(line)
+    });
+    all.filter(|line| has_content(line.text))
 }
 
-fn unquoted(field: &str) -> Cow<'_, str> {
-    match field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).map(str::trim) {
-        Some(inside) if inside.contains(['"', '\r']) => {
-            inside.replace("\"\"", "\"").replace("\r\n", "\n").replace('\r', "\n").into()
-        }
-        inside => inside.unwrap_or(field).into(),
-    }
+fn line_ends(text: &str) -> u64 {
+    (text.matches(LINE_ENDS).count() - text.matches("\r\n").count()) as u64
+}
+
+/// Bare delimiters, a rule of dashes and Excel's `sep=;` are none.
+fn has_content(line: &str) -> bool {
+    let is_hint = line.trim_matches('"').strip_prefix("sep=").is_some_and(|delimiter| delimiter.len() == 1);
+    !is_hint && line.contains(char::is_alphanumeric)
+}
+
+fn delimiter(line: &str) -> char {
+    DELIMITERS.into_iter().max_by_key(|delimiter| width(line, *delimiter)).unwrap_or(',')
+}
+
+fn width(line: &str, delimiter: char) -> usize {
+    line.split('"').step_by(2).map(|unquoted| unquoted.matches(delimiter).count()).sum::<usize>() + 1
 }
 
 /// The header with the columns of `shape.fields` renamed to what the reader expects. A column that had such a name

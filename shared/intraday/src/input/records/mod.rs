@@ -80,6 +80,8 @@ pub trait Rows {
     fn row(&mut self, row: Row<'_>);
     /// The header is at this place, and the lines above it were skipped.
     fn late_header(&mut self, _at: Position) {}
+    /// Called before the first row of CSV.
+    fn delimiter(&mut self, _delimiter: char) {}
     /// Whether a JSON list of texts is one field, with `;` between them.
     fn takes_lists(&self) -> bool {
         false
@@ -92,31 +94,37 @@ pub trait Rows {
 
 /// Returns how many rows `bytes` have. 0 is no error: perhaps nothing was traded.
 pub fn read(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
-    let text = text::decode(bytes, shape.encoding);
-    let read = if text.trim_start().starts_with(['{', '[']) {
-        json::read(&text, shape, rows)
-    } else if let Some(text) = json::uncommented(&text) {
+    read_text(&text::decode(bytes, shape.encoding)?, shape, rows)
+}
+
+pub(super) fn read_text(text: &str, shape: &Shape, rows: &mut impl Rows) -> Result<u64, String> {
+    if text.trim_start().starts_with(['{', '[']) {
+        json::read(text, shape, rows)
+    } else if let Some(text) = json::uncommented(text) {
         json::read(&text, shape, rows)
     } else if shape.rows.is_some() {
         Err(format!("is not JSON; it begins with {}", quoted(text.trim_start())))
     } else {
-        csv::read(&text, shape, rows)
-    };
-    read.map_err(|error| match text::doubt(bytes, shape.encoding) {
-        Some(doubt) => format!("{error}; the file {doubt}"),
-        None => error,
-    })
+        csv::read(text, shape, rows)
+    }
 }
 
 /// How many rows a page has, or `None` if it cannot be read. Unlike a file, it may have only a header.
 pub(super) fn count(bytes: &[u8], shape: &Shape, rows: &mut impl Rows) -> Option<u64> {
-    read(bytes, shape, rows).map_or_else(|error| error.starts_with(ONLY_HEADER).then_some(0), Some)
+    counted(read(bytes, shape, rows))
+}
+
+pub(super) fn counted(read: Result<u64, String>) -> Option<u64> {
+    read.map_or_else(|error| error.starts_with(ONLY_HEADER).then_some(0), Some)
 }
 
 /// A JSON document as a whole, for what stands beside its rows; `None` if `bytes` are none.
 pub fn document(bytes: &[u8], shape: &Shape) -> Option<Value> {
-    let text = text::decode(bytes, shape.encoding);
-    json::parse(&text).ok().or_else(|| json::parse(&json::uncommented(&text)?).ok())
+    document_of(&text::decode(bytes, shape.encoding).ok()?)
+}
+
+pub(super) fn document_of(text: &str) -> Option<Value> {
+    json::parse(text).ok().or_else(|| json::parse(&json::uncommented(text)?).ok())
 }
 
 #[cfg(test)]

@@ -207,11 +207,17 @@ fn table_gives_the_same_bars_however_it_was_saved() {
         clean.replace(',', ";").replace('.', ","),
         clean.replace("10.5", "\"10,5\""),
         clean.replace("10.5", "1.05e+01"),
+        format!("{HEADER}\n{first}\n{second}\n")
+            .replace(',', "\", \"")
+            .replace('\n', "\"\n\"")
+            .replacen("time", "\"time", 1)
+            .trim_end_matches('"')
+            .to_owned(),
         format!("sep=,\n{clean},,,,,\n"),
         format!("Prices; by minute\nExported,2018-04-05\n\n{clean}"),
         format!("{HEADER}\n{first},\n{second},\n"),
         format!("{HEADER}\n{first}\n\u{feff}{HEADER}\n{second}\n"),
-        format!("{HEADER},note\n{first}, \"a \"\"b\"\",\n\nc\" \n{second},5\" disk\n"),
+        format!("{HEADER},note\n{first},\"a \"\"b\"\",\n\nc\" \n{second},5\" disk\n"),
     ] {
         let (bars, errors) = read("", text.as_bytes());
         assert_eq!(bars, [FIRST, SECOND], "{text} {errors:?}");

@@ -255,9 +255,10 @@ impl Run<'_> {
         let bytes = unpacked(bytes, self.bytes_left.load(Ordering::Relaxed)).map_err(FetchError::Packed)?;
         self.count(bytes.len().saturating_sub(packed))?;
         let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let mut bytes = from_response(bytes, content_type.unwrap_or_default(), self.source.shape.encoding);
+        let mut bytes = from_response(bytes, content_type.unwrap_or_default(), self.source.shape.encoding)
+            .map_err(FetchError::Encoding)?;
         if has_length {
-            end_last_line(&mut bytes);
+            end_last_line(&mut bytes, self.source.shape.encoding);
         }
         Ok(bytes)
     }

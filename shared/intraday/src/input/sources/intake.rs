@@ -134,6 +134,8 @@ pub(super) enum FetchError {
     Redirect(&'static str),
     #[error("{0}")]
     Packed(String),
+    #[error("{0}")]
+    Encoding(String),
     #[error("has more than {0} pages")]
     Pages(usize),
     #[error("is rate limiting requests, so none will be sent before {}", crate::instant::text(*.0))]
@@ -243,7 +245,7 @@ impl<'s> Intake<'s> {
 
     pub(super) fn add(&mut self, mut document: Document, written_at: DateTime<Utc>) {
         if written_at < Utc::now() - SETTLED {
-            end_last_line(&mut document.bytes);
+            end_last_line(&mut document.bytes, self.source.shape.encoding);
         }
         self.fetched.documents.push(document);
     }

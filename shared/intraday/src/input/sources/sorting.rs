@@ -12,7 +12,7 @@ use crate::input::bars::ambiguous_files;
 use crate::input::detect::{self, COMPANIES};
 use crate::input::error::Origin;
 use crate::input::feeds;
-use crate::input::text::unpacked;
+use crate::input::text::{decode, unpacked};
 
 const ROWS: [&str; 6] = ["csv", "tsv", "txt", "json", "jsonl", "ndjson"];
 const FEEDS: [&str; 5] = ["xml", "rss", "atom", "rdf", "json"];
@@ -49,8 +49,9 @@ pub(super) fn retain_own(fetched: &mut Fetched, kind: FileKind, source: &InputSo
         }
         let found = detect::kind(name, &bytes, dataset);
         if !is_listing && !fits && ends_in(name, &ROWS) && found.is_none_or(|found| found == kind) {
+            let lacks = || format!("lacks the columns of {}; use `fields` to map other names", kind.name());
             let message =
-                format!("ignored; it lacks the columns of {}; use `fields` to map other names", kind.name());
+                format!("ignored; it {}", decode(&bytes, source.shape.encoding).err().unwrap_or_else(lacks));
             errors.push(origin(name).noted(None, None, message));
         }
         fits && found == Some(kind)

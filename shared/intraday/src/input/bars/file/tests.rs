@@ -122,7 +122,7 @@ fn header_without_a_needed_column_is_named() {
 
 #[test]
 fn text_for_a_price_is_named() {
-    for text in ["n/a", "1_0", "1e", "NaN", "\"10"] {
+    for text in ["n/a", "1_0", "1e", "NaN"] {
         let errors = errors_of(&format!("2018-04-04 09:31:00,AAPL,{text},11,9,10,100"));
         assert_eq!(
             errors,
@@ -247,12 +247,17 @@ fn unknown_symbol_is_kept_and_named_once() {
 }
 
 #[test]
-fn stray_quote_affects_one_row_only() {
-    assert_eq!(errors_of("2018-04-04 09:31:00,AAPL,\"10,11,9,10,100").len(), 1);
+fn stray_quote_refuses_the_file_and_swallows_no_row() {
+    let found = parse_as(
+        "a.csv",
+        &format!("{HEADER}\n{GOOD}\n2018-04-04 09:31:00,AAPL,\"10,11,9,10,100\n{ALSO_GOOD}\n"),
+    );
+    assert!(found.incomplete && found.bars.is_empty());
+    assert!(found.errors.kept[0].message.starts_with("line 3 has a quote that is not closed"));
 }
 
 #[test]
-fn bytes_that_are_no_text_affect_one_row_only() {
+fn bytes_that_are_no_text_refuse_the_file() {
     let mut bytes = format!("{HEADER}\n{GOOD}\n").into_bytes();
     bytes.extend(b"\xff\xfe\x00,AAPL,10,11,9,10,100\n");
     bytes.extend(format!("{ALSO_GOOD}\n").as_bytes());
@@ -261,8 +266,8 @@ fn bytes_that_are_no_text_affect_one_row_only() {
 
     let parsed = parse(&bytes, &origin, config.dataset("us8").unwrap(), &Shape::default(), |_| true);
 
-    assert_eq!(parsed.bars.len(), 2);
-    assert_eq!(parsed.errors.total, 1);
+    assert!(parsed.incomplete && parsed.bars.is_empty());
+    assert!(parsed.errors.kept[0].message.starts_with("is not valid UTF-8 at line 3"));
 }
 
 #[test]
@@ -350,26 +355,20 @@ fn file_whose_name_has_two_symbols_is_refused() {
 }
 
 #[test]
-fn endless_line_affects_no_other() {
-    assert_eq!(
-        errors_of(&"1,".repeat(8 * 1024 * 1024)),
-        ["bars/a.csv, line 3: the line is 16777216 bytes long; the limit is 65536"]
-    );
+fn endless_line_is_refused() {
+    let found = parse_as("a.csv", &format!("{HEADER}\n{GOOD}\n{}\n", "1,".repeat(100_000)));
+    assert_eq!(found.errors.kept[0].to_string(), "bars/a.csv: line 3 has more than 65536 fields");
 }
 
 #[test]
 fn file_in_utf_16_is_read() {
     let config = Config::load(location::BUNDLED).unwrap();
-    for mark in ["\u{feff}", ""] {
-        for bytes_of in [u16::to_le_bytes, u16::to_be_bytes] {
-            let text = format!("{mark}{HEADER}\n{GOOD}\n");
-            let bytes: Vec<u8> = text.encode_utf16().flat_map(bytes_of).collect();
-            let parsed =
-                parse(&bytes, &Origin::new("bars", "a.csv"), &config.datasets[0], &Shape::default(), |_| {
-                    true
-                });
-            assert_eq!((parsed.bars.len(), parsed.errors.total), (1, 0));
-        }
+    for bytes_of in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes: Vec<u8> =
+            format!("\u{feff}{HEADER}\n{GOOD}\n").encode_utf16().flat_map(bytes_of).collect();
+        let parsed =
+            parse(&bytes, &Origin::new("bars", "a.csv"), &config.datasets[0], &Shape::default(), |_| true);
+        assert_eq!((parsed.bars.len(), parsed.errors.total), (1, 0));
     }
 }
 

@@ -49,7 +49,8 @@ fn encoding_zone_and_time_of_the_source_hold_for_feeds_and_are_asked_for() {
         (shown(&declared.items[0]).as_str(), declared.errors.total),
         ("2018-04-03T14:01:00Z 한빛전자 실적 발표 ", 0)
     );
-    assert!(undeclared[0].contains("time = ") && undeclared[1].contains("`encoding`"), "{undeclared:?}");
+    assert!(undeclared[0].contains("`encoding`"), "{undeclared:?}");
+    assert!(messages(&read_with("encoding = 'euc-kr'", &bytes))[0].contains("time = "));
 }
 
 #[test]

@@ -27,7 +27,8 @@ pub fn parse(text: &str) -> Result<Value, String> {
     })
 }
 
-/// Python writes `NaN` and `Infinity`, which JSON lacks. As `null` they affect only their row.
+/// Python writes `NaN` and `Infinity`, which JSON lacks. As `null` they affect only their row. The `json5` crate reads them,
+/// but has no limit on nesting, so a response of brackets would overflow the stack.
 fn without_nan(text: &str) -> String {
     let (mut mended, mut rest) = (String::with_capacity(text.len()), text);
     loop {
