@@ -22,9 +22,8 @@ pub(super) fn warning(kind: &str, source: &InputSource, entry: &str) -> Option<S
 
 fn needs(kind: &str, source: &InputSource, entry: &str) -> &'static [Need] {
     match entry {
-        "decimal" | "price_unit" | "price_decimals" | "price_float32" | "time_label" | "live_row" => {
-            &[Need::Bars]
-        }
+        "decimal" | "price_unit" | "price_decimals" | "price_float32" | "time_label" | "live_row"
+        | "sparse_bars" => &[Need::Bars],
         "first_bar_lacks_volume" => &[Need::Bars, Need::Url],
         "subfolders" => &[Need::Folder],
         "headers" | "history_url" | "next_page" | "throttled" | "requests_per_minute" | "concurrency" => {

@@ -26,8 +26,9 @@ pub(super) const PATH: &str = "a JSONPath such as $.results[*]";
 
 /// By default, CSV with a header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an entry of the configuration")]
 pub struct Shape {
-    /// `None`: detected.
+    /// `None`: the declared one, or else UTF-8.
     pub encoding: Option<&'static Encoding>,
     /// Where JSON has its rows; `None`: everything in the outermost list.
     pub rows: Option<JsonPath>,
@@ -55,6 +56,8 @@ pub struct Shape {
     pub labelled_by_end: bool,
     /// A row whose time has seconds is the latest quote, which is neither a bar nor an error.
     pub live_row: bool,
+    /// The bars are of one minute, even if they are always several minutes apart.
+    pub sparse_bars: bool,
     pub symbols: Symbols,
 }
 
@@ -102,6 +105,7 @@ impl Shape {
                 .choice("time_label", [("start", false), ("end", true)])
                 .unwrap_or_default(),
             live_row: table.flag("live_row"),
+            sparse_bars: table.flag("sparse_bars"),
             symbols: Symbols::read(table),
         }
     }

@@ -45,9 +45,10 @@ pub(super) fn source(kind: &str, mut table: Section, names: &mut HashSet<String>
     if let Some(mut preset) = table.optional("preset", &expected, |value| preset(find(value)?.1, kind)) {
         // Answers that somebody stored.
         if table.has("folder") || table.has("s3") {
-            preset.retain(|key, _| !["url", "history_url", "interval_minutes"].contains(&key));
+            preset.retain(|key, _| !["url", "history_url", "interval_minutes", "sparse_bars"].contains(&key));
         } else if table.has("url") {
-            preset.remove("history_url");
+            // Only the preset's own URL is known to ask for bars of one minute.
+            preset.retain(|key, _| !["history_url", "sparse_bars"].contains(&key));
         }
         table.complete(preset);
     }

@@ -21,7 +21,8 @@ pub mod relevance;
 pub mod revise;
 pub mod rows;
 mod since_close;
-pub(crate) mod split;
+mod split;
+#[allow(dead_code, reason = "no job waits for the news any more")]
 mod subject;
 pub mod tone;
 pub mod trigger;
@@ -81,8 +82,11 @@ impl Handler for ExplainHandler {
         let (Some(model), None) = (&self.model, self.config.chooser()) else { return Ok(None) };
         // Outside of a transaction, so the locks end at once.
         let mut connection = model.db.acquire().await?;
-        let (evidence, _) = read(&mut connection, &self.config, &job.payload).await?.ok_or(Failure::Stale)?;
+        let (mut evidence, _) =
+            read(&mut connection, &self.config, &job.payload).await?.ok_or(Failure::Stale)?;
         drop(connection);
+        let reports = split::reports(&evidence.news);
+        split::weigh(&mut evidence, &reports);
         // Without news there is nothing to word, and a fall of the market would cost thousands of requests.
         if compose::verdict(&evidence) != ExplanationVerdict::News {
             return Ok(None);
@@ -98,11 +102,6 @@ impl Handler for ExplainHandler {
         job: &Job<Subject>,
         worded: Option<Worded>,
     ) -> Result<(), Failure> {
-        if *job.id() == job.payload.identity_after_news().job_id()
-            && split::has_unread_news(tx, &job.payload).await?
-        {
-            return Err(Failure::later(None, "the news may yet show that this move is not a split"));
-        }
         explain(tx, &self.config, &job.payload, worded).await
     }
 }
@@ -115,11 +114,12 @@ async fn explain(
 ) -> Result<(), Failure> {
     let dataset = config.dataset_of_job(&subject.dataset)?;
     let (mut evidence, values) = read(tx, config, subject).await?.ok_or(Failure::Stale)?;
+    let reports = split::reports(&evidence.news);
     let standing = match config.chooser() {
         Some(settings) => choice::consult(tx, settings, dataset, &mut evidence).await?,
         None => Cause::Stands,
     };
-    split::weigh(tx, config, &mut evidence, standing).await?;
+    split::weigh(&mut evidence, &reports);
     let cause = evidence.cause().filter(|_| standing == Cause::Stands);
     notify::explained(tx, &config.notifications, dataset, &evidence, cause).await?;
 

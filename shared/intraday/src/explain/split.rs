@@ -1,19 +1,15 @@
 //! Recognises an overnight move that has the size of a share split.
 //!
-//! A takeover or a crash may have the same size, so the news decide whether a split is mentioned.
+//! A takeover or a crash may have the same size, but a split would dwarf any other news. So it is always named, and only a
+//! headline that reports the move is named beside it.
 
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
 use rust_decimal::Decimal;
-use sqlx::PgConnection;
-use tailcar::{Failure, FaultPoint, enqueue};
 
-use super::Subject;
-use super::choice::Cause;
-use super::evidence::TriggerEvidence;
-use crate::config::Config;
-use crate::job_types::{EXPLAIN, NEWS};
+use super::evidence::{News, TriggerEvidence};
+use super::relevance::{Basis, Role};
 
 /// New shares to old ones. Reverse splits have the same ratios the other way round.
 const RATIOS: [(u8, u8); 17] = [
@@ -51,57 +47,26 @@ static SPLIT_OF_SHARES: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!("(?i){}", phrases.join("|"))).expect("a valid pattern")
 });
 
-pub(crate) fn is_told_by(title: &str) -> bool {
+fn is_told_by(title: &str) -> bool {
     SPLIT_OF_SHARES.is_match(title)
 }
 
-/// Takes the split out of `evidence` unless a headline tells of one, or the news are read and name no cause. If they are
-/// unread, enqueues a job that waits for them: the move itself is told at once.
-pub(super) async fn weigh(
-    tx: &mut PgConnection,
-    config: &Config,
-    evidence: &mut TriggerEvidence,
-    standing: Cause,
-) -> Result<(), Failure> {
-    if evidence.news.iter().any(|news| is_told_by(&news.title)) {
-        return Ok(());
+/// Leaves a likely split no cause but one of the `reports`, the items that the rules took for reports of the move.
+pub(super) fn weigh(evidence: &mut TriggerEvidence, reports: &[String]) {
+    let TriggerEvidence { prices, news, .. } = evidence;
+    let is_told = news.iter().any(|news| is_told_by(&news.title));
+    prices.likely_split.take_if(|ratio| !is_told && NEED_A_HEADLINE.contains(&ratio.as_str()));
+    if prices.likely_split.is_none() {
+        return;
     }
-    let Some(ratio) = evidence.prices.likely_split.take() else { return Ok(()) };
-    if evidence.cause().is_some()
-        || standing == Cause::AwaitsModel
-        || NEED_A_HEADLINE.contains(&ratio.as_str())
-    {
-        return Ok(());
+    for news in news.iter_mut().filter(|news| news.role == Role::Cause && !reports.contains(&news.item_id)) {
+        (news.role, news.basis) = (Role::Mention, None);
     }
-    if has_unread_news(tx, &evidence.subject).await? {
-        enqueue(tx, &[evidence.subject.job_after_news(&config.limits(EXPLAIN))]).await?;
-    } else {
-        evidence.prices.likely_split = Some(ratio);
-    }
-    Ok(())
+    news.sort_by_key(|news| news.role);
 }
 
-/// Only news that were collected before the trigger count, or a split would come and go with every later headline.
-pub(super) async fn has_unread_news(
-    tx: &mut PgConnection,
-    Subject { dataset, key, .. }: &Subject,
-) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar!(
-        r#"
-        -- explain::split::has_unread_news
-        select ((select min(enqueued_at) from tailcar_outbox.job where destination = $4 and finished_at is null)
-                <= (select max(created_at)
-                      from price_trigger
-                     where (dataset, symbol, rule, window_start) = ($1, $2, 'PREVIOUS_CLOSE', $3))) is true as "unread!"
-        "#,
-        dataset,
-        key.symbol,
-        key.at,
-        NEWS.destination,
-    )
-    .fetch_one(tx)
-    .fault_point("explain::split::has_unread_news")
-    .await
+pub(super) fn reports(news: &[News]) -> Vec<String> {
+    news.iter().filter(|news| news.basis == Some(Basis::Report)).map(|news| news.item_id.clone()).collect()
 }
 
 /// The ratio, such as `4:1`, of a common split that changes a price by about the fraction `change`.

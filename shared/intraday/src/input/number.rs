@@ -26,6 +26,8 @@ pub struct Numbers {
     mark: Option<DecimalMark>,
     /// Without a known mark `1.234` has decimals, unless other numbers speak against that.
     doubts_point: bool,
+    /// Something in the document suggests that `1.234` is a whole number, so other numbers must speak for decimals.
+    pub point_may_group: bool,
     /// How many numbers can only be read with a decimal point, and how many only with a comma.
     points: usize,
     commas: usize,
@@ -65,10 +67,16 @@ impl Numbers {
         }
     }
 
+    /// Whether any number was [`NumberError::Ambiguous`].
+    pub fn has_refused_any(&self) -> bool {
+        self.ambiguous_commas > 0 || self.doubts_point && self.ambiguous_points > 0
+    }
+
     /// A reader for a second pass, if the document as a whole says more about some numbers than they did alone.
     pub fn revised(&self) -> Option<Self> {
         if self.commas == 0 && self.ambiguous_commas == 0 {
-            None
+            let is_unsettled = self.point_may_group && self.points == 0 && self.ambiguous_points > 0;
+            is_unsettled.then(|| Self { doubts_point: true, ..Self::default() })
         } else if self.points > self.commas {
             Some(Self::new(Some(Point)))
         } else if self.commas > self.points + self.ambiguous_points {

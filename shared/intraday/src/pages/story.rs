@@ -13,7 +13,6 @@ use super::triggers::Trigger;
 use crate::config::ExtendedHours;
 use crate::explain::evidence::{Benchmark, OBSERVED_MIN, is_event};
 use crate::explain::relevance::Basis;
-use crate::explain::split;
 use crate::explain::trigger::{MARKET, title};
 
 const OTHER_HEADLINES_MAX: usize = 3;
@@ -129,13 +128,9 @@ impl<'s> Story<'s> {
             }
             _ => None,
         });
-        // Earlier releases stored a split beside any cause.
-        let is_told = self.evidence.iter().any(|(_, exhibit)| {
-            matches!(exhibit, Exhibit::News { headline, .. } if split::is_told_by(&headline.title))
-        });
         html! {
             @if let Some((_, Exhibit::Prices { likely_split: Some(ratio), .. })) = self.evidence.first() {
-                @if cause.is_none() || is_told { p { "Possibly a " (ratio) " split." } }
+                p { "Possibly a " (ratio) " split." }
             }
             @match cause {
                 Some(headline) => (headline.show(self.session, &html! { " · chosen by " (self.chooser()) })),

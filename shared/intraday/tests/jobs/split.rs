@@ -1,4 +1,4 @@
-//! A move with the size of a split is called one only if the news allow it.
+//! A move with the size of a split is always called one.
 
 use sqlx::PgPool;
 
@@ -17,11 +17,6 @@ async fn open_at(db: &PgPool, price: &str, headline: &str) -> Pipeline {
     }
     pipeline.deliver_all("price").await;
     sqlx::query("update price_trigger set created_at = $1").bind(at(2)).execute(db).await.unwrap();
-    sqlx::query("update tailcar_outbox.job set enqueued_at = $1 where job_type = 'news'")
-        .bind(at(0))
-        .execute(db)
-        .await
-        .unwrap();
     pipeline
 }
 
@@ -30,13 +25,14 @@ async fn explanation(pipeline: &Pipeline) -> String {
 }
 
 #[testkit::test(Shared)]
-async fn split_is_mentioned_without_another_cause_or_if_a_headline_tells_of_it(db: PgPool) {
-    for (price, headline, ratio, is_mentioned) in [
-        ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false),
-        ("50", "Apple Plunges After It Cuts Its Guidance", "2:1", false),
-        ("67", "A visit to Apple", "3:2", false),
-        ("50", "A visit to Apple", "2:1", true),
-        ("67", "Apple Falls After Its 3-for-2 Stock Split", "3:2", true),
+async fn likely_split_is_always_named_and_only_a_report_of_the_move_is_its_cause(db: PgPool) {
+    for (price, headline, ratio, is_named, verdict) in [
+        ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false, "NEWS"),
+        ("50", "Apple Plunges After It Cuts Its Guidance", "2:1", true, "NEWS"),
+        ("25", "Apple downgraded to hold", "4:1", true, "NO_CAUSE_FOUND"),
+        ("67", "A visit to Apple", "3:2", false, "NO_CAUSE_FOUND"),
+        ("50", "A visit to Apple", "2:1", true, "NO_CAUSE_FOUND"),
+        ("67", "Apple Falls After Its 3-for-2 Stock Split", "3:2", true, "NEWS"),
     ] {
         let pipeline = open_at(&db, price, headline).await;
         pipeline.deliver_all("news").await;
@@ -45,22 +41,17 @@ async fn split_is_mentioned_without_another_cause_or_if_a_headline_tells_of_it(d
         let (_, page) = get(&pipeline, "/").await;
         assert!(page.contains(headline), "{headline}");
         for text in [explanation(&pipeline).await, sent(&pipeline).await[0].to_string(), page] {
-            assert_eq!(text.contains(&format!("{ratio} split")), is_mentioned, "{text}");
+            assert_eq!(text.contains(&format!("{ratio} split")), is_named, "{text}");
         }
+        assert_eq!(pipeline.rows("select to_jsonb(verdict) from explanation").await, [verdict], "{headline}");
     }
 }
 
 #[testkit::test(Shared)]
-async fn move_is_told_at_once_but_a_split_only_when_the_news_are_read(db: PgPool) {
+async fn split_is_named_in_the_first_notice_before_the_news_are_read(db: PgPool) {
     let pipeline = open_at(&db, "25", "A headline about nobody").await;
     for _ in 0..3 {
         pipeline.deliver_all("explain").await;
     }
-    for text in [explanation(&pipeline).await, sent(&pipeline).await[0].to_string()] {
-        assert!(!text.contains("split"), "{text}");
-    }
-
-    pipeline.settle().await;
-
-    assert!(explanation(&pipeline).await.contains("4:1 split"));
+    assert!(sent(&pipeline).await[0].to_string().contains("4:1 split"));
 }

@@ -6,13 +6,14 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use rust_decimal::Decimal;
 
 use super::file_name::symbol_of_file;
 use super::header::{Header, SymbolColumn, is_ticker_row, repeats_prices};
 use super::row::{Content, RejectedRow, RowReader, Signs};
 use super::running_total::RunningTotal;
 use super::spacing::Spacing;
-use super::{Bar, FoundBars};
+use super::{Bar, FoundBars, Minute};
 use crate::config::Dataset;
 use crate::input::detect;
 use crate::input::error::Origin;
@@ -89,6 +90,8 @@ struct BarsFile<'f, W> {
     without_trade: Option<(Position, usize)>,
     without_volume: usize,
     has_live_quote: bool,
+    /// The first one. The rows without a separator must not be used either, or the file would be read in part.
+    ambiguous_number: Option<(Position, Option<&'static str>, String)>,
     /// The rows that may be of another company than an earlier one with the same guessed symbol.
     clashes: Vec<Position>,
     /// Whether any bar is in a session.
@@ -124,6 +127,11 @@ impl<W: Fn(DateTime<Utc>) -> bool> Rows for BarsFile<'_, W> {
         }
     }
 
+    fn delimiter(&mut self, delimiter: char) {
+        // Spreadsheets write semicolons where the comma is the decimal mark.
+        self.reader.numbers.point_may_group |= delimiter == ';';
+    }
+
     fn late_header(&mut self, at: Position) {
         if !self.tickers.is_empty() {
             return;
@@ -157,6 +165,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             without_trade: None,
             without_volume: 0,
             has_live_quote: false,
+            ambiguous_number: None,
             clashes: Vec::new(),
             in_session: false,
             tomorrow: Utc::now() + TimeDelta::days(1),
@@ -169,24 +178,44 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
                 self.found.incomplete = false;
                 self.found.errors.push(self.origin.noted(None, None, "has no rows: nothing was traded"));
             }
-            Ok(_) if self.reader.split_minutes.are_most() && !self.has_live_quote => {
-                // The first bar of each minute would pass for the whole.
-                self.found = FoundBars { incomplete: true, ..FoundBars::default() };
-                let message =
-                    "its bars are shorter than a minute, so none are used; expected one-minute bars";
-                self.found.errors.push(self.origin.left_out(None, None, message));
-            }
-            Ok(_) if self.has_several_companies() => {
-                self.found = FoundBars { incomplete: true, ..FoundBars::default() };
-                let message = "repeats most minutes with different prices, so the file may contain several companies and is \
-                               skipped; map their column to `symbol` in `fields`, or list the file's one symbol among the \
-                               companies";
-                self.found.errors.push(self.origin.left_out(self.clashes.first().copied(), None, message));
-            }
-            Ok(_) => self.check_all(),
+            Ok(_) => match self.refusal() {
+                Some((at, field, message)) => self.refuse(at, field, message),
+                None => self.check_all(),
+            },
             Err(message) => self.refuse(None, None, message),
         }
         (self.found, self.reader.numbers, self.reader.signs)
+    }
+
+    /// Why the bars would be misread although each row can be read, with the place and the field if it has them.
+    fn refusal(&self) -> Option<(Option<Position>, Option<&'static str>, String)> {
+        let RowReader { shape, has_milliseconds, .. } = self.reader;
+        let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
+        let message = if let Some((at, field, message)) = self.ambiguous_number.clone() {
+            return Some((Some(at), field, message));
+        } else if self.reader.split_minutes.are_most() && !self.has_live_quote {
+            // The first bar of each minute would pass for the whole.
+            "its bars are shorter than a minute, so none are used; expected one-minute bars".to_owned()
+        } else if let Some(minutes) = self.spacing.minutes().filter(|_| !shape.sparse_bars) {
+            format!(
+                "its bars are {minutes} minutes apart, so none are used; export one-minute bars. If they are one-minute bars of a \
+                 rarely traded symbol, set sparse_bars = true"
+            )
+        } else if self.has_several_companies() {
+            let message = "repeats most minutes with different prices, so the file may contain several companies and is \
+                           skipped; map their column to `symbol` in `fields`, or list the file's one symbol among the \
+                           companies";
+            return Some((self.clashes.first().copied(), None, message.to_owned()));
+        } else if has_milliseconds && shape.price_unit.is_none() && !self.found.incomplete {
+            "has LEAN timestamps, so its prices may be scaled; set price_unit = \"0.0001\" for shares, or \"1\" if they are not"
+                .to_owned()
+        } else if self.tickers.is_empty() && shape.fields.is_empty() && repeats_prices(&names) {
+            "has several columns for each price and no `Ticker` row that names their symbols; save one file for each symbol"
+                .to_owned()
+        } else {
+            return None;
+        };
+        Some((None, None, message))
     }
 
     /// Drops all that was read. The other errors would only hide this one.
@@ -237,8 +266,17 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
                 }
             }
             Ok((_, Content::LiveQuote)) => self.has_live_quote = true,
-            Ok((_, Content::NoTrade)) => self.without_trade.get_or_insert((row.at, 0)).1 += 1,
+            Ok((start, Content::NoTrade)) => {
+                self.spacing.add(start);
+                self.without_trade.get_or_insert((row.at, 0)).1 += 1;
+            }
             Err(RejectedRow { minute, field, message }) => {
+                if let Some(start) = minute {
+                    self.spacing.add(start);
+                }
+                if self.ambiguous_number.is_none() && self.reader.numbers.has_refused_any() {
+                    self.ambiguous_number = Some((row.at, field, message.clone()));
+                }
                 if minute.map_or_else(|| !self.is_remark(row), &self.wanted) {
                     self.found.rejected.insert(minute);
                 }
@@ -328,34 +366,18 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             );
             self.found.errors.push(self.origin.noted(None, Some("volume"), message));
         }
-        for doubt in self.doubts().into_iter().flatten() {
-            self.found.errors.push(self.origin.noted(None, None, doubt));
+        if self.running_total.is_likely() {
+            for bar in self.found.bars.values_mut().flat_map(Minute::values_mut) {
+                (bar.volume, bar.volume_missing) = (Decimal::ZERO, true);
+            }
+            let message = "is a running total, so it is stored as missing; if another column has each minute's, set `fields`";
+            self.found.errors.push(self.origin.noted(None, Some("volume"), message));
+        }
+        if self.reader.signs.are_directions {
+            let message = "signs on its prices are treated as direction markers and ignored";
+            self.found.errors.push(self.origin.noted(None, None, message));
         }
         self.found.incomplete &= !self.has_live_quote;
-    }
-
-    /// What may have been misread without an error.
-    fn doubts(&self) -> [Option<String>; 5] {
-        let RowReader { shape, signs, has_milliseconds, .. } = self.reader;
-        let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        let has_unread_columns = self.tickers.is_empty() && shape.fields.is_empty() && repeats_prices(&names);
-        let may_be_scaled = has_milliseconds && shape.price_unit.is_none() && !self.found.incomplete;
-        [
-            self.spacing.minutes().map(|minutes| {
-                format!("its bars are {minutes} minutes apart, but each is read as one minute")
-            }),
-            self.running_total.is_likely().then(|| {
-                "its volume looks like a running total, but is read as per-minute volume".to_owned()
-            }),
-            has_unread_columns.then(|| {
-                "has several columns for each price and no `Ticker` row; using the first of each".to_owned()
-            }),
-            signs
-                .are_directions
-                .then(|| "signs on its prices are treated as direction markers and ignored".to_owned()),
-            may_be_scaled
-                .then(|| "has LEAN timestamps; LEAN share prices need price_unit = \"0.0001\"".to_owned()),
-        ]
     }
 }
 

@@ -190,6 +190,8 @@ impl<'d> RowReader<'d> {
 
     fn price(&mut self, field: &'static str, text: &str) -> Result<Decimal, RowError> {
         let price = self.number(field, text)?;
+        // Prices that always have three decimals are never written like 998.
+        self.numbers.point_may_group |= text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_digit());
         self.signs.has_minus |= price < Decimal::ZERO;
         self.signs.suggest_directions |= text.starts_with('+');
         Ok(self.shape.price(if self.signs.are_directions { price.abs() } else { price }))

@@ -4,8 +4,9 @@ use chrono::{DateTime, Utc};
 
 use crate::config::calendar::floor;
 
-/// With fewer times, a thinly traded symbol may have only even minutes by chance.
-const STEPS_MIN: u64 = 12;
+/// A thinly traded symbol has its bars on a wider grid by chance at most once in so many files. That takes twelve
+/// steps of two minutes, six of five, three of an hour, or two of a day.
+const ODDS_MIN: u64 = 4_096;
 /// Fewer times within the minute of their neighbour are stray rows.
 const SPLITS_MIN: usize = 3;
 
@@ -34,7 +35,8 @@ impl Spacing {
     pub(super) fn minutes(&self) -> Option<u64> {
         let (first, last) = self.span?;
         let places = (last - first).num_minutes().unsigned_abs().checked_div(self.divisor)?;
-        (self.divisor > 1 && self.steps.min(places) >= STEPS_MIN).then_some(self.divisor)
+        let steps = u32::try_from(self.steps.min(places)).unwrap_or(u32::MAX);
+        (steps > 1 && self.divisor.saturating_pow(steps) >= ODDS_MIN).then_some(self.divisor)
     }
 }
 

@@ -304,12 +304,13 @@ fn bars_shorter_than_a_minute_are_refused_with_one_error() {
 }
 
 #[test]
-fn running_total_is_named_in_either_order_and_a_growing_volume_is_not() {
-    let is_named =
-        |found: FoundBars| found.errors.kept.iter().any(|one| one.message.contains("running total"));
+fn running_total_is_stored_as_missing_in_either_order_and_a_growing_volume_is_not() {
+    let is_missing = |found: FoundBars| {
+        found.bars.values().flatten().all(|(_, bar)| bar.volume_missing && bar.volume.is_zero())
+    };
     let two_days = (0..30).map(|row| (row / 15 * 86_400 + row % 15 * 60, row % 15));
-    assert!(is_named(timed(two_days.clone())) && is_named(timed(two_days.rev())));
-    assert!(!is_named(timed((0..60).map(|row| (row * 60, row + row % 4)))));
+    assert!(is_missing(timed(two_days.clone())) && is_missing(timed(two_days.rev())));
+    assert!(!is_missing(timed((0..60).map(|row| (row * 60, row + row % 4)))));
 }
 
 mod long {

@@ -170,18 +170,35 @@ fn milliseconds_since_midnight_take_their_date_from_the_file() {
         summary(&format!("{columns}\nprice_unit = '0.0001'"), "20180404_amd_minute_trade.csv", row),
         ["13:30 AMD 9.5"]
     );
-    assert!(summary(columns, "20180404_amd.csv", row)[1].contains("price_unit"));
+    assert!(matches!(&summary(columns, "20180404_amd.csv", row)[..], [only] if only.contains("price_unit")));
     assert!(summary(columns, "amd.csv", row)[0].contains("the date in the file's name"));
 }
 
 #[test]
-fn bars_of_several_minutes_are_remarked_and_a_few_thin_ones_are_not() {
-    for (step, count, is_remarked) in [(5, 20, true), (1, 20, false), (5, 4, false)] {
+fn bars_of_several_minutes_are_refused_and_a_few_thin_ones_are_not() {
+    for (step, count, is_refused) in
+        [(5, 20, true), (60, 7, true), (1_440, 3, true), (1, 20, false), (5, 4, false)]
+    {
         let rows: Vec<_> =
             (0..count).map(|number| format!("{},1,1,1,1,1\n", 1_522_848_600 + 60 * step * number)).collect();
-        let found = summary("", "AMD.csv", &format!("t,o,h,l,c,v\n{}", rows.concat()));
-        assert_eq!(found.last().unwrap().contains("minutes apart"), is_remarked, "{found:?}");
+        let text = format!("t,o,h,l,c,v\n{}", rows.concat());
+        let found = summary("", "AMD.csv", &text);
+        assert_eq!(matches!(&found[..], [only] if only.contains("minutes apart")), is_refused, "{found:?}");
+        assert_eq!(parse_with("sparse_bars = true", "AMD.csv", &text).bars.len(), rows.len());
     }
+}
+
+#[test]
+fn point_that_may_separate_thousands_needs_the_decimal_mark() {
+    let text = "t;o;h;l;c;v\n1522848600;998;998;998;998;5\n1522848660;1.002;1.002;1.002;1.002;5\n";
+    for text in [text.to_owned(), text.replace(';', "\t"), text.replace("998", "1.001")] {
+        assert!(
+            matches!(&summary("", "AMD.csv", &text)[..], [only] if only.contains("set `decimal`")),
+            "{text}"
+        );
+        assert_eq!(summary("decimal = ','", "AMD.csv", &text)[1], "13:31 AMD 1002");
+    }
+    assert_eq!(summary("", "AMD.csv", &text.replace("998", "0.998"))[1], "13:31 AMD 1.002");
 }
 
 #[test]
