@@ -32,6 +32,9 @@ CREATE TABLE news_revision (
     -- such as a company's page, and this value tells such an item from an edit of this one. It is null if the item
     -- lacks a link, a guid or a date, if the guid only repeats the link, or if an earlier release wrote the row.
     own_id text,
+    -- False if the feed gives only a date, or none. published_at then only sorts the item, which is never named as a
+    -- cause.
+    has_time boolean NOT NULL DEFAULT true,
     CONSTRAINT news_revision_pkey PRIMARY KEY (item_id, revision),
     CONSTRAINT news_revision_artifact_fkey FOREIGN KEY (artifact_key, artifact_state)
         REFERENCES tailcar_outbox.artifact(key, state),

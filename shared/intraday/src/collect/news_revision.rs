@@ -29,6 +29,7 @@ pub struct Known {
     pub title: String,
     pub published_at: DateTime<Utc>,
     pub own_id: Option<String>,
+    pub has_time: bool,
 }
 
 /// What is stored about `items`, by their ids. Items without a revision are missing.
@@ -51,6 +52,7 @@ pub async fn known(
                (array_agg(title order by sequence desc))[1] as "title!",
                (array_agg(published_at order by sequence desc))[1] as "published_at!",
                (array_agg(own_id order by sequence desc))[1] as own_id,
+               (array_agg(has_time order by sequence desc))[1] as "has_time!",
                count(*) filter (where collected_at > clock_timestamp() - interval '1 day'
                                   and sender is not distinct from $2) as "of_today!"
           from news_revision
@@ -115,18 +117,19 @@ pub async fn insert(
     let tags: Vec<Value> = documents.iter().map(|(document, _)| json!(document.symbols)).collect();
     let own_ids: Vec<Option<&str>> =
         documents.iter().map(|(document, _)| document.own_id.as_deref()).collect();
+    let have_times: Vec<bool> = documents.iter().map(|(document, _)| document.has_time).collect();
     let new = sqlx::query_scalar!(
         r#"
         -- news_revision::insert
         insert into news_revision (item_id, revision, dataset, feed, title, link, published_at,
-                                   artifact_key, artifact_offset, artifact_length, sender, tags, own_id)
+                                   artifact_key, artifact_offset, artifact_length, sender, tags, own_id, has_time)
         select item_id, revision, dataset, feed, title, link, published_at,
                artifact_key, artifact_offset, artifact_length, $11::text, array(select jsonb_array_elements_text(tags)),
-               own_id
+               own_id, has_time
           from unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[],
-                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[], $12::jsonb[], $13::text[])
+                      $7::timestamptz[], $8::text[], $9::bigint[], $10::bigint[], $12::jsonb[], $13::text[], $14::boolean[])
                as seen (item_id, revision, dataset, feed, title, link, published_at,
-                        artifact_key, artifact_offset, artifact_length, tags, own_id)
+                        artifact_key, artifact_offset, artifact_length, tags, own_id, has_time)
          order by item_id, revision
             on conflict (item_id, revision) do nothing
         returning item_id
@@ -144,6 +147,7 @@ pub async fn insert(
         sender,
         &tags,
         &own_ids as &[Option<&str>],
+        &have_times,
     )
     .fetch_all(tx)
     .fault_point("news_revision::insert")

@@ -13,6 +13,7 @@ mod missed_news;
 mod news;
 mod provider;
 mod ranges;
+mod undated;
 mod windows;
 mod wire;
 

@@ -136,7 +136,7 @@ impl Move<'_> {
 
     fn judged(&self, news: News, weight: Decimal, basis: Option<Basis>) -> News {
         let weight = weight.round_dp(2).normalize();
-        let basis = basis.filter(|_| weight >= WEIGHT_MIN);
+        let basis = basis.filter(|_| weight >= WEIGHT_MIN && !news.time_unknown);
         let role = match basis {
             None => Role::Mention,
             Some(_) if news.tone.opposes(self.key.direction) => Role::Contrary,

@@ -163,6 +163,9 @@ fn judgement(evidence: &TriggerEvidence) -> String {
     let news = match role {
         Some(Role::Cause) => format!("news about {symbol} may have added to it"),
         Some(Role::Contrary) => format!("the move runs against the news about {symbol}"),
+        Some(Role::Mention) if evidence.news[0].time_unknown => {
+            format!("the time of the news about {symbol} is unknown")
+        }
         Some(Role::Mention) => format!("no reason was recognised in the news about {symbol}"),
         None if !evidence.has_name => {
             format!("no news has the ticker {symbol}, and the configuration has no name to look for")
@@ -192,7 +195,11 @@ fn citation(news: &News, number: usize, zone: Tz) -> String {
     };
     let link = news.link.as_ref().filter(|link| link.len() <= LINK_BYTES_MAX);
     let link = link.map(|link| format!(", {link}")).unwrap_or_default();
-    let at = news.published_at.with_timezone(&zone).format("%Y-%m-%d %H:%M %Z");
+    let at = news.published_at.with_timezone(&zone).format(if news.time_unknown {
+        "time unknown"
+    } else {
+        "%Y-%m-%d %H:%M %Z"
+    });
     format!(
         "[{number}] {kind}{role}: \"{}\" ({}, {at}{link})",
         shortened(&news.title, TITLE_CHARS_MAX),

@@ -86,6 +86,9 @@ pub struct News {
     pub title: String,
     pub link: Option<String>,
     pub published_at: DateTime<Utc>,
+    /// Its feed gave only a date, or none, so it may have come long before the move or after it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub time_unknown: bool,
     /// As in the `event_kind` column.
     pub event_kind: String,
     /// How sure the extractor was, from 0 to 1.
@@ -192,7 +195,7 @@ impl TriggerEvidence {
 
     /// The company's newest headline that tells of an event, whether or not that explains the move.
     pub fn newest_event(&self) -> Option<&News> {
-        let events = self.news.iter().filter(|news| is_event(&news.event_kind));
+        let events = self.news.iter().filter(|news| is_event(&news.event_kind) && !news.time_unknown);
         events.max_by_key(|news| news.published_at).filter(|_| !self.subject.key.is_market())
     }
 

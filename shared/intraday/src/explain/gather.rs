@@ -138,7 +138,7 @@ async fn findings(
     let findings = sqlx::query!(
         r#"
         -- explanation::gather::news
-        select text.item_id, text.revision, text.feed, text.title, text.link, text.published_at, text.tags,
+        select text.item_id, text.revision, text.feed, text.title, text.link, text.published_at, text.has_time, text.tags,
                finding.event_kind, finding.confidence, finding.matched, segment.body as passage,
                segment_index = 0 or coalesce(finding.read_by, 'rules') <> 'rules' as "is_main!"
           from news_finding as finding
@@ -173,6 +173,7 @@ async fn findings(
             title: row.title,
             link: row.link,
             published_at: row.published_at,
+            time_unknown: !row.has_time,
             event_kind: row.event_kind,
             confidence: row.confidence,
             matched: row.matched,

@@ -1,5 +1,7 @@
 //! What the tickers that a provider sends with a news item say about its subject.
 
+use super::listing::usual_names;
+
 /// Exchanges, as written before a colon and a ticker.
 pub const EXCHANGES: [&str; 10] =
     ["nasdaq", "nasdaqgs", "nasdaqgm", "nyse", "nysearca", "amex", "lse", "tsx", "xetra", "krx"];
@@ -18,7 +20,10 @@ pub fn without_exchange(tag: &str) -> Option<&str> {
 pub fn are_of_others(tags: &[String], symbol: &str, names: &[String]) -> bool {
     let own = root(without_exchange(symbol).unwrap_or(symbol));
     let may_be_own = |tag: &String| {
-        names.iter().map(String::as_str).chain([symbol]).any(|name| name.eq_ignore_ascii_case(tag))
+        let short = |name: &str| usual_names(name).into_iter().next().unwrap_or_default().to_lowercase();
+        let company = short(tag);
+        names.iter().any(|name| short(name) == company)
+            || symbol.eq_ignore_ascii_case(tag)
             || tag.split([':', ' ']).any(|part| root(part).eq_ignore_ascii_case(own))
     };
     !tags.is_empty() && !tags.iter().any(may_be_own)
@@ -26,6 +31,8 @@ pub fn are_of_others(tags: &[String], symbol: &str, names: &[String]) -> bool {
 
 fn root(ticker: &str) -> &str {
     let root = ticker.split(['.', '-', '/']).next().unwrap_or(ticker);
+    // A spreadsheet drops the zeros of 005930.
+    let root = root.trim_start_matches('0');
     let has_class = root.len() == ROOT_LETTERS + 1 && root.bytes().all(|byte| byte.is_ascii_alphabetic());
     if has_class { &root[..ROOT_LETTERS] } else { root }
 }
@@ -44,10 +51,19 @@ mod tests {
             ("GOOG", "GOOGL"),
             ("005930.KS", "005930"),
             ("LORNE", "L"),
+            ("Lorne Inc.", "L"),
+            ("40", "000040.KS"),
         ] {
             assert!(!is_other(own), "{own:?}");
         }
-        for other in [("MSFT", "MS"), ("^DJI", "DOW"), ("NASDAQ:ACME", "NDAQ"), ("BRK.B", "B")] {
+        for other in [
+            ("MSFT", "MS"),
+            ("^DJI", "DOW"),
+            ("NASDAQ:ACME", "NDAQ"),
+            ("BRK.B", "B"),
+            ("400", "000040"),
+            ("Lorne Hotels", "L"),
+        ] {
             assert!(is_other(other), "{other:?}");
         }
     }

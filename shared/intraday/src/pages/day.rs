@@ -181,7 +181,8 @@ impl<'s> Day<'s> {
     }
 
     fn chart(&self) -> Chart<'_> {
-        let until_close = self.news.iter().filter(|item| item.published_at < self.session.whole.end);
+        let until_close =
+            self.news.iter().filter(|item| !item.time_unknown && item.published_at < self.session.whole.end);
         let headlines = until_close.map(|item| Mark {
             kind: MarkKind::Headline,
             at: item.published_at,

@@ -15,11 +15,13 @@ pub(super) struct Headline {
     link: Option<String>,
     feed: String,
     pub published_at: DateTime<Utc>,
+    #[serde(default)]
+    pub time_unknown: bool,
 }
 
 impl From<NewsItem> for Headline {
-    fn from(NewsItem { title, link, feed, published_at, .. }: NewsItem) -> Self {
-        Self { title, link, feed, published_at }
+    fn from(NewsItem { title, link, feed, published_at, time_unknown, .. }: NewsItem) -> Self {
+        Self { title, link, feed, published_at, time_unknown }
     }
 }
 
@@ -43,7 +45,9 @@ impl Headline {
                     @if let Some(link) = link { a href=(link) rel="noreferrer" { (self.title) } } @else { (self.title) }
                 }
                 small {
-                    time datetime=(at.format("%FT%R%:z")) { (at.format(if at.date_naive() == session.date { "%R" } else { "%-d %b %R" })) }
+                    @if self.time_unknown { "time unknown" } @else {
+                        time datetime=(at.format("%FT%R%:z")) { (at.format(if at.date_naive() == session.date { "%R" } else { "%-d %b %R" })) }
+                    }
                     @if let Some(publisher) = self.publisher() { " · " (publisher) }
                     " · " (source) (note)
                 }

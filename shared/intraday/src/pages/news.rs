@@ -31,6 +31,8 @@ impl Filter for NewsFilter {
 pub struct NewsItem {
     pub item_id: String,
     pub published_at: DateTime<Utc>,
+    /// The feed gave only a date, or none. `published_at` is then a midnight, or the time of collection.
+    pub time_unknown: bool,
     pub title: String,
     pub link: Option<String>,
     /// The source that had it first.
@@ -69,7 +71,8 @@ pub async fn read(db: &PgPool, wanted: &Wanted<NewsFilter>) -> Result<Vec<NewsIt
         NewsItem,
         r#"
         -- pages::news::read
-        select item_id, text.published_at, text.title, text.link, feed, mentions as "mentions!: Json<Vec<Mention>>"
+        select item_id, text.published_at, not has_time as "time_unknown!", text.title, text.link, feed,
+               mentions as "mentions!: Json<Vec<Mention>>"
           from news_revision as text
           join news_item using (item_id, revision)
          cross join lateral (select coalesce(jsonb_agg(jsonb_build_object('symbol', symbol, 'event_kind', event_kind,

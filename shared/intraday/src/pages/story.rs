@@ -151,7 +151,11 @@ impl<'s> Story<'s> {
         let news = exhibits().filter_map(|exhibit| {
             let Exhibit::News { headline, role, event_kind, .. } = exhibit else { return None };
             let note = html! { @if let Some(role @ "CONTRARY") = role.as_deref() { " " (role_badge(role)) } };
-            Some((headline, note, is_event(event_kind) && self.trigger.symbol != MARKET))
+            Some((
+                headline,
+                note,
+                is_event(event_kind) && !headline.time_unknown && self.trigger.symbol != MARKET,
+            ))
         });
         let mut news: Vec<_> = news.collect();
         let events = news.iter().enumerate().filter(|(_, (.., is_event))| *is_event);

@@ -275,3 +275,20 @@ async fn filing_in_a_companys_own_feed_is_a_cause(db: PgPool) {
 
     assert_eq!(crate::choice::causes(&pipeline).await, [title]);
 }
+
+#[testkit::test(Shared)]
+async fn headline_of_unknown_time_is_no_cause_and_is_shown_without_a_time(db: PgPool) {
+    let pipeline = Pipeline::new(db.clone());
+    pipeline.publish("1", "Apple falls after it cuts its guidance", at(20)).await;
+    sqlx::query("update news_revision set has_time = false").execute(&db).await.unwrap();
+    for (minute, close) in [(0, "100"), (30, "98")] {
+        pipeline.collect(minute, &[("AAPL", close)]).await;
+    }
+
+    pipeline.settle().await;
+
+    assert_eq!(pipeline.rows("select to_jsonb(verdict) from explanation").await, ["NO_CAUSE_FOUND"]);
+    let body = pipeline.rows("select to_jsonb(body) from explanation").await[0].to_string();
+    assert!(body.contains("(wire, time unknown, "), "{body}");
+    assert!(crate::pages::get(&pipeline, "/").await.1.contains("time unknown"));
+}

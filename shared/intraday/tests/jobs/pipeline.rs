@@ -155,6 +155,7 @@ impl Pipeline {
         let key = format!("news/{item_id}/{revision}");
         let document = ItemDocument {
             own_id: None,
+            has_time: true,
             version: VERSION,
             item_id: item_id.clone(),
             revision: revision.clone(),

@@ -183,17 +183,15 @@ const NEWS: &[(&str, &str, &str)] = &[
     ),
     (
         "finanzen_net_declared_latin1_is_utf8.rss.xml",
-        "",
-        "15; s/finanzen_net_declared_latin1_is_utf8.rss.xml, date: 15 item(s) have no readable date and are treated as published \
-         when first seen",
+        "encoding = 'utf-8'",
+        "15; s/finanzen_net_declared_latin1_is_utf8.rss.xml, date: 15 item(s) have no date, so they are causes only if they are new \
+         in a live feed",
     ),
     ("fp_big5.xml", "", "0; s/fp_big5.xml: the feed has no items"),
     (
         "fp_bozo_encoding_mismatch_crash.xml",
-        "",
-        "1; s/fp_bozo_encoding_mismatch_crash.xml, date: 1 item(s) have no readable date and are treated as published when first \
-         seen; s/fp_bozo_encoding_mismatch_crash.xml: is not UTF-8 and was read as windows-1252; if that garbles it, set \
-         `encoding`",
+        "encoding = 'windows-1252'",
+        "1; s/fp_bozo_encoding_mismatch_crash.xml, date: 1 item(s) have no date, so they are causes only if they are new in a live feed",
     ),
     ("fp_utf-8-bom.xml", "", "0; s/fp_utf-8-bom.xml: the feed has no items"),
     ("golem_iso8859-1.rss.xml", "", "40"),
@@ -203,7 +201,7 @@ const NEWS: &[(&str, &str, &str)] = &[
     (
         "heise_rdf0.9.xml",
         "",
-        "60; s/heise_rdf0.9.xml, date: 60 item(s) have no readable date and are treated as published when first seen",
+        "60; s/heise_rdf0.9.xml, date: 60 item(s) have no date, so they are causes only if they are new in a live feed",
     ),
     ("ilmessaggero_no_decl.rss.xml", "", "1"),
     ("jornal_noticias_iso8859-1.rss.xml", "", "40"),

@@ -1,11 +1,12 @@
 //! What to do with a text, given what is stored of its item.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, Utc};
 use tailcar::sha256_hex;
 
 use crate::collect::news_revision::Known;
+use crate::config::Dataset;
 use crate::input::error::Origin;
 use crate::input::feeds::FeedItem;
 
@@ -21,6 +22,8 @@ pub(super) fn is_sent(feed: &str) -> bool {
 pub(in crate::collect) struct FoundItem {
     pub origin: Origin,
     pub item: FeedItem,
+    /// The document is a live feed that was also fetched whole at its last turn.
+    pub is_followed: bool,
 }
 
 impl FoundItem {
@@ -33,6 +36,33 @@ impl FoundItem {
     pub(super) fn is_from_first_source(&self, known: &Known, dataset: &str) -> bool {
         let file = known.feed.strip_prefix(&self.origin.source);
         known.dataset == dataset && file.is_some_and(|file| file.starts_with('/'))
+    }
+}
+
+/// Times the undated items that have appeared in a followed feed since its previous fetch: they were published just now.
+/// An edit changes no item's time.
+pub(super) fn time_undated(
+    items: &mut [FoundItem],
+    known: &HashMap<String, Known>,
+    dataset: &Dataset,
+    now: DateTime<Utc>,
+) {
+    // A stored item shows that the previous fetch was of this feed, and not of another URL or other symbols.
+    let (mut sizes, mut with_stored) = (HashMap::<_, usize>::new(), HashSet::new());
+    for found in &*items {
+        *sizes.entry(found.feed()).or_default() += 1;
+        with_stored.extend(known.contains_key(&found.item.item_id).then(|| found.feed()));
+    }
+    for found in items.iter_mut().filter(|found| found.item.published_at.is_none()) {
+        let is_one_feed = dataset
+            .news
+            .iter()
+            .any(|source| source.name == found.origin.source && source.batch_size().is_none());
+        let was_fetched = with_stored.contains(&found.feed()) || is_one_feed && sizes[&found.feed()] == 1;
+        (found.item.published_at, found.item.has_time) = match known.get(&found.item.item_id) {
+            Some(stored) => (Some(stored.published_at.min(now)), stored.has_time),
+            None => (None, found.is_followed && was_fetched),
+        };
     }
 }
 
@@ -92,8 +122,9 @@ pub(super) fn decide(
     let text = &found.item.text_digest;
     let Some(known) = known else {
         return match copies {
-            ..REVISIONS_A_DAY_MAX => TextDecision::New(revision(text, None)),
-            _ => TextDecision::TooManyCopies,
+            // An item without an address has none that could change.
+            REVISIONS_A_DAY_MAX.. if found.item.id_of_day.is_none() => TextDecision::TooManyCopies,
+            _ => TextDecision::New(revision(text, None)),
         };
     };
     // Anybody may revise what an earlier release received, since it recorded no sender.

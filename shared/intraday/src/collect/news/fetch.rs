@@ -17,6 +17,8 @@ use crate::instant;
 
 /// An item may be dated this long after the start of a run, since the run takes time and clocks differ.
 const CLOCK_TOLERANCE: TimeDelta = TimeDelta::minutes(10);
+/// A run or two may be missed, and a new item is still timed well enough.
+const FOLLOWED_DELAY_MAX: TimeDelta = TimeDelta::minutes(3);
 
 impl<A: ObjectWriter> Run<'_, A> {
     /// Every item of every document in the order of the sources, and the status of each source that was asked.
@@ -27,27 +29,45 @@ impl<A: ObjectWriter> Run<'_, A> {
         let fetched = join_all(fetches).await;
         let (mut items, mut statuses) = (Vec::new(), Vec::new());
         for (source, (fetched, next_batch)) in due.into_iter().zip(fetched) {
+            let is_followed = fetched.limit.is_none() && self.is_followed(source);
             let (found, status) = self.read_news(source, fetched);
-            items.extend(found);
+            items.extend(found.into_iter().map(|found| FoundItem { is_followed, ..found }));
             statuses.push(Status { next_batch, ..status });
         }
         (items, statuses)
+    }
+
+    /// Whether `source` is a live feed whose last turn was on time, and brought all that it had.
+    fn is_followed(&self, source: &InputSource) -> bool {
+        let is_recent =
+            |last: &Status| self.plan.now - last.asked_at <= source.pace.interval + FOLLOWED_DELAY_MAX;
+        let is_whole =
+            |last: &Status| last.failure.is_none() && last.warning.is_none() && last.next_batch == 0;
+        !source.has_files() && self.statuses.get(source).is_some_and(|last| is_recent(last) && is_whole(last))
     }
 
     /// Returns the items that were `fetched` and the status of their source. Their errors go into the report.
     pub(super) fn read_news(&mut self, source: &InputSource, fetched: Fetched) -> (Vec<FoundItem>, Status) {
         let (dataset, now, mut items) = (self.dataset, self.plan.now, Vec::new());
         let (mut errors, mut of_feeds) = (InputErrors::default(), InputErrors::default());
-        let (mut is_unreadable, mut newest) = (false, None);
+        let (mut is_unreadable, mut newest, mut refusal) = (false, None, None);
         let unread_pages = unread_pages(source, &fetched);
         let is_read =
             read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
                 let feed = feeds::read(&document.bytes, origin, source, dataset.zone);
                 is_unreadable |= feed.unreadable;
+                if feed.is_refused && refusal.is_none() {
+                    refusal =
+                        feed.errors.kept.first().map(|error| printable(&format!("lacks headlines: {error}")));
+                }
                 newest =
                     newest.max(feed.items.iter().map(|item| item.published_at.unwrap_or(now).min(now)).max());
                 of_feeds.append(feed.errors);
-                items.extend(feed.items.into_iter().map(|item| FoundItem { origin: origin.clone(), item }));
+                items.extend(feed.items.into_iter().map(|item| FoundItem {
+                    origin: origin.clone(),
+                    item,
+                    is_followed: false,
+                }));
             });
         errors.append(of_feeds);
         // One broken file among good ones is reported, but is no failure of its source.
@@ -55,7 +75,8 @@ impl<A: ObjectWriter> Run<'_, A> {
         self.report.news_incomplete |= failure.is_some();
         self.report.errors.append(errors);
         let newest_at = self.statuses.newest(source, newest).unwrap_or(now);
-        let warning = future_dates(&items, self.clock).or(unread_pages);
+        let warning =
+            future_dates(&items, self.clock).or(unread_pages).or(refusal.filter(|_| failure.is_none()));
         (
             items,
             Status { source: source.name.clone(), asked_at: now, newest_at, failure, warning, next_batch: 0 },

@@ -22,6 +22,7 @@ pub(in crate::collect) fn tell_apart(
     dataset: &Dataset,
     sender: Option<&str>,
 ) -> InputErrors {
+    tell_days_apart(items, known, dataset);
     // An item that is stored under its own id keeps that id.
     use_own_ids(items, |own_id| known.contains_key(own_id));
     let mut by_link = HashMap::<&str, Vec<&FoundItem>>::new();
@@ -41,6 +42,20 @@ pub(in crate::collect) fn tell_apart(
     }
     use_own_ids(items, |own_id| others.contains(own_id));
     collisions(items)
+}
+
+/// A title identifies the first item that had nothing else. On another day it is another item.
+fn tell_days_apart(items: &mut [FoundItem], known: &HashMap<String, Known>, dataset: &Dataset) {
+    let day = |at: DateTime<Utc>| at.with_timezone(&dataset.zone).date_naive();
+    let mut first_days = HashMap::new();
+    for FoundItem { item, .. } in items {
+        let Some((id, at)) = item.id_of_day.clone().zip(item.published_at) else { continue };
+        let first = known.get(&item.item_id).map_or(at, |stored| stored.published_at);
+        if known.contains_key(&id) || *first_days.entry(item.item_id.clone()).or_insert(day(first)) != day(at)
+        {
+            item.item_id = id;
+        }
+    }
 }
 
 fn use_own_ids(items: &mut [FoundItem], is_apart: impl Fn(&String) -> bool) {
@@ -79,7 +94,7 @@ impl<'a> Owner<'a> {
         }
     }
 
-    fn first(FoundItem { origin, item }: &'a FoundItem) -> Self {
+    fn first(FoundItem { origin, item, .. }: &'a FoundItem) -> Self {
         Self {
             own_id: item.own_id.as_deref(),
             title: &item.title,
@@ -136,7 +151,7 @@ fn is_repeated(one: &FeedItem, other: &FeedItem) -> bool {
 /// Reports each item that still has the id of another in its document, since only the first is stored.
 fn collisions(items: &[FoundItem]) -> InputErrors {
     let (mut first_with_id, mut errors) = (HashMap::new(), InputErrors::default());
-    for found @ FoundItem { origin, item } in items {
+    for found @ FoundItem { origin, item, .. } in items {
         let first = first_with_id.entry(&item.item_id).or_insert(found);
         if first.item.own_id != item.own_id
             && first.item.text_digest != item.text_digest

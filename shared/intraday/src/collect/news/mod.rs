@@ -11,7 +11,7 @@ mod span;
 use std::collections::HashMap;
 
 use chrono::{DateTime, Utc};
-use decide::{FoundItem, INBOX, REVISIONS_A_DAY_MAX, TextDecision, decide, with_stored_ids};
+use decide::{FoundItem, INBOX, REVISIONS_A_DAY_MAX, TextDecision, decide, time_undated, with_stored_ids};
 use tailcar::artifact::objects::ObjectWriter;
 use tailcar::lambda::time_left::TimeLeft;
 
@@ -48,7 +48,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let found = |mut item: FeedItem| {
             // Its sender's clock may be ahead, and no later run will see it.
             item.published_at = item.published_at.map(|at| at.min(self.clock));
-            FoundItem { origin: origin.clone(), item }
+            FoundItem { origin: origin.clone(), item, is_followed: false }
         };
         let items = feed.items.into_iter().map(found).collect();
         // What is sent is never older than what is stored.
@@ -64,14 +64,15 @@ impl<A: ObjectWriter> Run<'_, A> {
         time: TimeLeft,
     ) -> Result<(), CollectError> {
         let ids = items.iter().flat_map(|FoundItem { item, .. }| {
-            item.id_without_link.iter().chain(&item.own_id).chain([&item.item_id])
+            item.id_without_link.iter().chain(&item.own_id).chain(&item.id_of_day).chain([&item.item_id])
         });
         let ids: Vec<&str> = ids.map(String::as_str).collect();
         let known = news_revision::known(&self.collector.db, &ids, self.sender).await?;
         let texts: Vec<&str> = items.iter().map(|found| found.item.text_digest.as_str()).collect();
         let copies = news_revision::copies(&self.collector.db, &texts, self.sender).await?;
         self.report.errors.append(links::tell_apart(&mut items, &known, self.dataset, self.sender));
-        let items = with_stored_ids(items, &known, &self.dataset.name);
+        let mut items = with_stored_ids(items, &known, &self.dataset.name);
+        time_undated(&mut items, &known, self.dataset, until);
         let items = one_each(items, &known, &self.dataset.name);
         let mut new = self.new_texts(items, &known, copies, until, fetched_after);
         self.report.items.left = new.len();

@@ -21,7 +21,11 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
         &mut trial.errors,
         |source, document, origin| {
             let feed = feeds::read(&document.bytes, origin, source, trial.dataset.zone);
-            items.extend(feed.items.into_iter().map(|item| FoundItem { origin: origin.clone(), item }));
+            items.extend(feed.items.into_iter().map(|item| FoundItem {
+                origin: origin.clone(),
+                item,
+                is_followed: false,
+            }));
             errors.append(feed.errors);
         },
     );
@@ -42,7 +46,10 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
 }
 
 fn shown(item: &FeedItem) -> String {
-    let published = item.published_at.map_or_else(|| "without a date".to_owned(), instant::text);
+    let published = item
+        .published_at
+        .filter(|_| item.has_time)
+        .map_or_else(|| "without a time".to_owned(), instant::text);
     let tags =
         if item.symbols.is_empty() { String::new() } else { format!(" tagged {}", item.symbols.join(", ")) };
     format!("{published} {} {}{tags}", item.title, item.link.as_ref().map_or("without a link", Url::as_str))

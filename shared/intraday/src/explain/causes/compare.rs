@@ -26,7 +26,7 @@ pub(super) fn find_coverage(of: &Move<'_>, items: &mut [Item]) {
         .filter(|item| {
             item.is_about_company && item.headline.names_the_company() && !item.headline.looks_back()
         })
-        .filter(|item| freshness(item) >= tenths(5))
+        .filter(|item| !item.news.time_unknown && freshness(item) >= tenths(5))
         .filter(|item| !of.is_recap(&item.headline, item.news.published_at))
         .collect();
     fresh.sort_by_key(|item| Reverse(freshness(item)));

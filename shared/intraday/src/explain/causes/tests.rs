@@ -55,6 +55,7 @@ fn causes_on(day: Day, symbol: &str, direction: Direction, headlines: &[(i64, &s
                 title: segments[0].clone(),
                 link: None,
                 published_at: at(minute),
+                time_unknown: false,
                 event_kind: one.kind.as_str().to_owned(),
                 confidence: one.confidence,
                 matched: one.matched,

@@ -261,6 +261,7 @@ fn as_cause(Item { id, revision, feed, title, link, published_at, .. }: Item) ->
         title,
         link,
         published_at,
+        time_unknown: false,
         event_kind: "OTHER".to_owned(),
         confidence: Decimal::ZERO,
         matched: String::new(),

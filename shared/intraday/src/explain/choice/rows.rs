@@ -110,6 +110,7 @@ pub(super) async fn items(
                               where (item_id, revision) = (text.item_id, text.revision)) as found
          where text.published_at >= $3
            and text.published_at < $4
+           and text.has_time
            and (dataset = $1 or $2 = any (symbols))
          order by text.published_at desc, item_id
         "#,

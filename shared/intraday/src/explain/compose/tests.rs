@@ -62,6 +62,7 @@ fn item(role: Role) -> News {
         title: "Apple cuts its full-year guidance".to_owned(),
         link: Some("https://wire.example/1".to_owned()),
         published_at: at(30),
+        time_unknown: false,
         event_kind: "GUIDANCE".to_owned(),
         confidence: decimal("0.8"),
         matched: "Apple, guidance".to_owned(),

@@ -26,6 +26,9 @@ pub struct ItemDocument {
     pub link: Option<String>,
     /// If the feed has no date, the time when the item was first seen.
     pub published_at: DateTime<Utc>,
+    /// Whether that is the time of its publication. It is stored only in the database.
+    #[serde(skip)]
+    pub has_time: bool,
     /// The provider's tickers. Earlier releases neither write nor read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symbols: Vec<String>,
@@ -46,6 +49,7 @@ impl ItemDocument {
             text: item.text.clone(),
             link: item.link.as_ref().map(ToString::to_string),
             published_at: item.published_at.unwrap_or(seen_at),
+            has_time: item.has_time,
             symbols: item.symbols.clone(),
             own_id: item.own_id.clone(),
         }

@@ -1,6 +1,6 @@
 //! An item as written in its feed.
 
-/// At most this many items of one document are read.
+/// A document with more items is refused.
 pub(super) const ITEMS_MAX: usize = 10_000;
 /// The longest part of an item, in bytes; the rest is not read.
 pub(super) const FIELD_BYTES_MAX: usize = 1024 * 1024;
@@ -22,6 +22,8 @@ pub(super) struct FeedEntry {
     pub summary: Option<String>,
     pub published: Option<String>,
     pub updated: Option<String>,
+    /// The name and the value of a second column that may as well have the time of publication.
+    pub other_date: Option<(String, String)>,
     /// The tickers that the provider has tagged it with, each once.
     pub symbols: Vec<String>,
 }

@@ -3,7 +3,7 @@
 //! It is the link without tracking parameters; without a link, or with one to a front page, the guid; without
 //! a guid, the title. Nothing else of the feed goes into it, so an item has the same identity in every feed.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, NaiveDate, Utc};
 use tailcar::sha256_hex;
 use url::Url;
 
@@ -47,6 +47,11 @@ pub(super) fn own_id(link_id: &str, guid: &str) -> Option<String> {
     let is_link = Url::parse(guid)
         .is_ok_and(|url| url.fragment().is_none() && item_id(Some(&url), None, "") == link_id);
     (!is_link).then(|| sha256_hex(format!("own:{link_id} {guid}").as_bytes()))
+}
+
+/// The identity of an item whose title, `title_id`, belongs to an item of another day.
+pub(super) fn id_of_day(title_id: &str, day: NaiveDate) -> String {
+    sha256_hex(format!("day:{day} {title_id}").as_bytes())
 }
 
 /// For a source whose titles come back, and whose items have neither link nor guid.

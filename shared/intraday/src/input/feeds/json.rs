@@ -55,6 +55,7 @@ fn entry(item: &RawValue) -> Result<FeedEntry, String> {
         guid: part(item.id),
         guid_is_link: true,
         bases: Vec::new(),
+        other_date: None,
         link: part(item.url).or_else(|| part(item.external_url)),
         title: plain(item.title),
         content: part(item.content_html).or_else(|| plain(item.content_text)),

@@ -16,7 +16,7 @@ mod xml;
 
 use std::collections::HashMap;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, NaiveTime, Utc};
 use chrono_tz::Tz;
 use entry::{FeedEntries, FeedEntry, ITEMS_MAX};
 pub(super) use rows::check_names;
@@ -29,7 +29,7 @@ use crate::input::error::{InputErrors, Origin, quoted};
 use crate::input::records::{self, ONLY_HEADER};
 use crate::input::sources::FileKind;
 use crate::input::text::{decode, decode_lossy};
-use crate::input::time::TimeReader;
+use crate::input::time::{TimeError, TimeReader};
 
 pub(crate) const SHARED_LINK: &str = "links to the same page as an earlier item; if each item has its own guid, set guid_is_identity for this source";
 
@@ -42,21 +42,25 @@ pub struct FeedItem {
     pub id_without_link: Option<String>,
     /// The identity that it gets if its link belongs to another item. It needs a guid and a date for that.
     pub own_id: Option<String>,
+    /// The identity that it gets if its title, which is all that identifies it, belongs to an item of another day.
+    pub id_of_day: Option<String>,
     pub text_digest: String,
     /// The headline, one line; never empty.
     pub title: String,
     /// The text without markup; may be empty.
     pub text: String,
     pub link: Option<Url>,
-    /// `None` if the feed gives no readable date.
+    /// `None` if the feed gives no date.
     pub published_at: Option<DateTime<Utc>>,
+    /// Whether the time of day is known. Otherwise `published_at` is a midnight.
+    pub has_time: bool,
     /// The provider's tickers, as the dataset spells them. Other tickers alone make no new revision.
     pub symbols: Vec<String>,
 }
 
 #[derive(Debug, Default)]
 pub struct ParsedFeed {
-    /// Each item once, in the feed's order. Those with an `own_id` may share their `item_id`.
+    /// Each item once, in the feed's order. Those with an `own_id` or an `id_of_day` may share their `item_id`.
     pub items: Vec<FeedItem>,
     pub errors: InputErrors,
     /// The document is no feed at all, but a login page, for example.
@@ -163,16 +167,17 @@ struct FeedReader<'f> {
     base: Option<Url>,
     /// The items so far, by identity, as places in the feed.
     seen: HashMap<String, usize>,
-    /// The first date that cannot be read, and why.
-    bad_date: Option<String>,
+    /// The dataset's zone.
+    zone: Tz,
+    /// What is wrong with the first date that cannot be read, and how many items have such a date.
+    bad_dates: Option<(String, usize)>,
     /// The zone in which times without an offset were read, unless the source names it.
     assumed_zone: Option<Tz>,
     /// The first link that is no address.
     bad_link: Option<String>,
-    /// How many items have a date without a time, and how many rows a text but no title.
-    without_time: usize,
+    /// How many rows have a text but no title.
     without_title: usize,
-    /// How many items repeat an earlier one's title under another date, as when a page was scraped twice.
+    /// How many items repeat an earlier one's title at another time of its day, as when a page was scraped twice.
     repeated: usize,
     feed: ParsedFeed,
 }
@@ -188,10 +193,10 @@ impl<'f> FeedReader<'f> {
             subject: None,
             base: None,
             seen: HashMap::new(),
-            bad_date: None,
+            zone,
+            bad_dates: None,
             assumed_zone: None,
             bad_link: None,
-            without_time: 0,
             without_title: 0,
             repeated: 0,
             feed: ParsedFeed::default(),
@@ -207,9 +212,14 @@ impl<'f> FeedReader<'f> {
         } else if is_empty {
             self.note(None, "the feed has no items");
         }
-        if entries.total > ITEMS_MAX {
-            self.leave_out(None, format!("has {} items; only the first {ITEMS_MAX} are read", entries.total));
+        if let Some(message) = self.refusal(&entries) {
+            self.leave_out(None, message);
+            return ParsedFeed { unreadable: true, is_refused: true, ..self.feed };
         }
+        // A spreadsheet or pandas gives plain dates this time.
+        let is_midnight =
+            |entry: &FeedEntry| entry.published.as_ref().is_none_or(|text| text.contains("00:00:00"));
+        let has_only_dates = self.has_rows && entries.kept.iter().flatten().all(is_midnight);
         self.base = link::base(self.base.take(), entries.site.iter().chain(&entries.bases));
         for (entry, number) in entries.kept.into_iter().zip(1..) {
             let entry = entry.map_err(|error| format!("cannot be read: {}", quoted(&error)));
@@ -217,18 +227,59 @@ impl<'f> FeedReader<'f> {
                 self.leave_out(Some(&format!("item {number}")), message);
             }
         }
+        if let Some((first, count)) = self.bad_dates.take() {
+            self.feed.is_refused = true;
+            self.leave_out(Some("date"), format!("{count} item(s) are skipped, since {first}"));
+        }
+        for item in &mut self.feed.items {
+            item.has_time &= !has_only_dates
+                || item
+                    .published_at
+                    .is_some_and(|at| !is_midnight_in(at, self.shape.zone.unwrap_or(self.zone)));
+        }
         self.feed.unreadable = self.feed.items.is_empty() && !is_empty;
         self.note_doubts();
         self.feed
     }
 
+    /// Why none of `entries` may be used.
+    fn refusal(&self, entries: &FeedEntries) -> Option<String> {
+        if entries.total > ITEMS_MAX {
+            return Some(format!(
+                "has {} items, so none are used; split it into files of at most {ITEMS_MAX}",
+                entries.total
+            ));
+        }
+        entries.kept.iter().flatten().find_map(|entry| {
+            let (published, (name, other)) = (entry.published.as_ref()?, entry.other_date.as_ref()?);
+            (!self.times.agree(published, other)).then(|| {
+                format!(
+                    "has two date columns that disagree, as in {} and {}, so no items are used; name the one with the time of \
+                     publication, as in fields = {{ published = {} }}",
+                    quoted(published),
+                    quoted(other),
+                    quoted(name)
+                )
+            })
+        })
+    }
+
     /// Adds the item of `entry`, unless it repeats an earlier one.
     fn add(&mut self, entry: &FeedEntry) -> Result<(), String> {
-        let mut item = self.item(entry).ok_or("has no title or text")?;
-        let has_only_title = item.item_id == identity::item_id(None, None, &item.title);
+        let date = match self.date(entry) {
+            Ok(date) => date,
+            Err(error) => {
+                self.bad_dates.get_or_insert((error, 0)).1 += 1;
+                return Ok(());
+            }
+        };
+        let mut item = self.item(entry, date).ok_or("has no title or text")?;
+        let has_only_title =
+            item.id_of_day.is_some() || item.item_id == identity::item_id(None, None, &item.title);
         if let Some(date) = item.published_at.filter(|_| has_only_title && self.guid_is_identity) {
             let dated = identity::dated_id(&item.title, date);
             item.id_without_link = Some(std::mem::replace(&mut item.item_id, dated));
+            item.id_of_day = None;
         }
         // Some publishers give all their items one link and one guid. Another title and date is another item.
         let is_another = |earlier: &FeedItem| {
@@ -243,8 +294,9 @@ impl<'f> FeedReader<'f> {
         }
         // Which of a link's items keeps it depends on what is stored, so the collector gets them all.
         let shares_link = self.earlier(&item).is_some_and(|earlier| earlier.own_id != item.own_id);
-        let id = item.own_id.as_ref().filter(|_| shares_link).unwrap_or(&item.item_id);
-        match self.seen.get(id).map(|place| &self.feed.items[*place]) {
+        let own_id = item.own_id.as_ref().filter(|_| shares_link);
+        let id = own_id.or(item.id_of_day.as_ref()).unwrap_or(&item.item_id);
+        match self.seen.get(id).map(|place| &mut self.feed.items[*place]) {
             None => {
                 self.seen.insert(id.clone(), self.feed.items.len());
                 self.feed.items.push(item);
@@ -252,6 +304,9 @@ impl<'f> FeedReader<'f> {
             }
             Some(earlier) if has_only_title && earlier.published_at != item.published_at => {
                 self.repeated += 1;
+                if (!item.has_time, item.published_at) < (!earlier.has_time, earlier.published_at) {
+                    *earlier = item;
+                }
                 Ok(())
             }
             Some(earlier) if earlier.text_digest == item.text_digest => Ok(()),
@@ -267,11 +322,12 @@ impl<'f> FeedReader<'f> {
     }
 
     /// `None` for an entry without title and text.
-    fn item(&mut self, entry: &FeedEntry) -> Option<FeedItem> {
+    fn item(&mut self, entry: &FeedEntry, date: Option<(DateTime<Utc>, bool)>) -> Option<FeedItem> {
         let secrets = self.origin.secrets.clone();
         let headline = entry.title.as_deref().unwrap_or_default();
         let body = entry.content.as_deref().or(entry.summary.as_deref()).unwrap_or_default();
-        let (title, _) = title_and_text(&secrets.mask_for_id(headline), &secrets.mask_for_id(body))?;
+        let (title, _) = title_and_text(&secrets.mask_for_id(headline), &secrets.mask_for_id(body))
+            .or_else(|| title_and_text(&text::with_brackets_as_text(headline), ""))?;
 
         self.without_title += usize::from(entry.title.is_none() && self.has_rows);
 
@@ -283,7 +339,13 @@ impl<'f> FeedReader<'f> {
         let item_id = identity::item_id(page, guid, &title);
         let id_without_link = Some(identity::item_id(None, guid, &title)).filter(|id| *id != item_id);
 
-        let (title, text) = title_and_text(&secrets.mask_document(headline), &secrets.mask_document(body))?;
+        let published_at = date.map(|(at, _)| at);
+        let id_of_day = published_at
+            .filter(|_| item_id == identity::item_id(None, None, &title))
+            .map(|at| identity::id_of_day(&item_id, at.with_timezone(&self.zone).date_naive()));
+
+        let headline = text::with_brackets_as_text(&secrets.mask_document(headline));
+        let (title, text) = title_and_text(&headline, &secrets.mask_document(body))?;
         let summary = entry.summary.as_deref().filter(|_| self.subject.is_some());
         let title = summary
             .and_then(|summary| filing::headline(&title, &secrets.mask_document(summary)))
@@ -294,12 +356,13 @@ impl<'f> FeedReader<'f> {
         }
         let link = link.and_then(|link| Url::parse(&secrets.mask_document(link.as_str())).ok());
         let text_digest = sha256_hex(format!("{title}\n{text}").as_bytes());
-        let published_at = self.date(entry);
         let guid = guid.filter(|_| id_without_link.is_some() && published_at.is_some());
         Some(FeedItem {
             own_id: guid.and_then(|guid| identity::own_id(&item_id, guid)),
             item_id,
             id_without_link,
+            id_of_day,
+            has_time: date.is_some_and(|(_, has_time)| has_time),
             text_digest,
             title,
             text,
@@ -315,40 +378,37 @@ impl<'f> FeedReader<'f> {
         self.subject.into_iter().chain(others).map(str::to_owned).collect()
     }
 
-    fn date(&mut self, entry: &FeedEntry) -> Option<DateTime<Utc>> {
-        for text in entry.published.iter().chain(&entry.updated) {
-            match self.times.publication(text) {
-                Ok(instant) => {
-                    self.without_time += usize::from(self.times.lacks_time(text));
-                    self.assumed_zone = self.assumed_zone.or_else(|| self.times.assumed_zone(text));
-                    return Some(instant);
-                }
-                Err(error) => self.bad_date.get_or_insert_with(|| format!("{} {error}", quoted(text))),
-            };
-        }
-        None
+    /// The date, if the entry has one, and whether it has a time of day.
+    fn date(&mut self, entry: &FeedEntry) -> Result<Option<(DateTime<Utc>, bool)>, String> {
+        let mut texts = entry.published.iter().chain(&entry.updated);
+        let Some(text) = texts.find(|text| !self.shape.is_missing(text.trim())) else { return Ok(None) };
+        let instant = self.times.publication(text).map_err(|error| match error {
+            TimeError::Unknown => format!("{} {error}, or list it in `missing`", quoted(text)),
+            _ => format!("{} {error}", quoted(text)),
+        })?;
+        self.assumed_zone = self.assumed_zone.or_else(|| self.times.assumed_zone(text));
+        Ok(Some((instant, !self.times.lacks_time(text))))
     }
 
     fn note_doubts(&mut self) {
         let undated = self.feed.items.iter().filter(|item| item.published_at.is_none()).count();
         if undated > 0 {
-            let advice = self
-                .has_rows
-                .then(|| "if the field has a different name, map it to `published` in `fields`".to_owned());
-            let cause = self.bad_date.take().or(advice).map(|cause| format!("; {cause}")).unwrap_or_default();
-            self.note(
-                Some("date"),
-                format!(
-                    "{undated} item(s) have no readable date and are treated as published when first seen{cause}"
-                ),
-            );
-        }
-        if self.without_time > 0 {
-            let (count, zone) = (self.without_time, self.shape.zone.unwrap_or(Tz::UTC));
+            let advice = if self.has_rows {
+                "; if the field has a different name, map it to `published` in `fields`"
+            } else {
+                ""
+            };
             let message = format!(
-                "{count} item(s) are dated without a time and default to midnight ({zone}), so they may explain earlier moves"
+                "{undated} item(s) have no date, so they are causes only if they are new in a live feed{advice}"
             );
             self.note(Some("date"), message);
+        }
+        let without_time = self.feed.items.iter().filter(|item| !item.has_time).count() - undated;
+        if without_time > 0 {
+            self.note(
+                Some("date"),
+                format!("{without_time} item(s) have no time of day, so they are never causes"),
+            );
         }
         if let Some(zone) = self.assumed_zone {
             self.note(
@@ -366,8 +426,8 @@ impl<'f> FeedReader<'f> {
         if self.repeated > 0 {
             let count = self.repeated;
             let message = format!(
-                "{count} item(s) without link or guid repeat an earlier title, which is kept once; \
-                 to tell them apart by their dates, set guid_is_identity for this source"
+                "{count} item(s) without link or guid repeat a title of their day, and only the earliest is kept; \
+                 to tell them apart by their times, set guid_is_identity for this source"
             );
             self.note(Some("title"), message);
         }
@@ -386,6 +446,10 @@ impl<'f> FeedReader<'f> {
     fn note(&mut self, field: Option<&str>, message: impl Into<String>) {
         self.feed.errors.push(self.origin.noted(None, field, message));
     }
+}
+
+fn is_midnight_in(at: DateTime<Utc>, zone: Tz) -> bool {
+    [zone, Tz::UTC].iter().any(|zone| at.with_timezone(zone).time() == NaiveTime::MIN)
 }
 
 /// Both without markup. `None` if both are empty.

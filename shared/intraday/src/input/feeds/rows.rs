@@ -4,7 +4,7 @@ use super::entry::{FeedEntries, FeedEntry};
 use crate::input::error::quoted;
 use crate::input::records::{self, Names, Row, Rows, Shape};
 
-/// The most telling first. An item whose column is not found would count as published now.
+/// The most telling first. The last two may also be the time of a download.
 const PUBLISHED: [&str; 7] =
     ["published", "publishedat", "publisheddate", "datepublished", "pubdate", "datetime", "timestamp"];
 /// These count only in rows that no source has declared. Declared rows may be stored already, and an item's id can depend on its date.
@@ -43,27 +43,34 @@ struct Items {
     names: Vec<String>,
     /// The column of the publication time, or those of its date and its time of day.
     published: Vec<usize>,
+    /// The same for another date, if the names do not say which is that of the publication, with the name of its column.
+    other_date: Option<(String, Vec<usize>)>,
     entries: FeedEntries,
 }
 
-impl Items {
-    fn published(&self, fields: &[&str]) -> Option<String> {
-        let parts: Vec<&str> = self.published.iter().filter_map(|at| fields.get(*at).copied()).collect();
-        Some(parts.join(" ")).filter(|text| !text.trim().is_empty())
-    }
+fn joined(columns: &[usize], fields: &[&str]) -> Option<String> {
+    let parts: Vec<&str> = columns.iter().filter_map(|at| fields.get(*at).copied()).collect();
+    Some(parts.join(" ")).filter(|text| !text.trim().is_empty())
 }
 
 impl Rows for Items {
     fn names(&mut self, names: &[&str]) -> Result<(), String> {
         self.names = names.iter().map(|name| name.trim().to_lowercase()).collect();
         let plain = Names::new(names);
-        self.published = match PUBLISHED.iter().find_map(|name| plain.find(&[name])) {
-            Some(whole) => vec![whole],
-            None => plain.find(&["date"]).into_iter().chain(plain.find(&["time"])).collect(),
+        let whole = |known: &[&str]| {
+            known.iter().filter_map(|name| Some(vec![plain.find(&[name])?])).collect::<Vec<_>>()
         };
-        if self.is_guess && self.published.is_empty() {
-            self.published.extend(PUBLISHED_RARELY.iter().find_map(|name| plain.find(&[name])));
+        let in_parts: Vec<_> = plain.find(&["date"]).into_iter().chain(plain.find(&["time"])).collect();
+        let mut dates = whole(&PUBLISHED);
+        dates.extend(Some(in_parts).filter(|columns| !columns.is_empty()));
+        if self.is_guess || !dates.is_empty() {
+            dates.extend(whole(&PUBLISHED_RARELY));
         }
+        let is_settled = plain.find(&PUBLISHED[..PUBLISHED.len() - 2]).is_some();
+        let mut dates = dates.into_iter();
+        self.published = dates.next().unwrap_or_default();
+        self.other_date =
+            dates.next().filter(|_| !is_settled).map(|columns| (names[columns[0]].to_owned(), columns));
         let has = |known: &[&str]| self.names.iter().any(|name| known.contains(&name.as_str()));
         let lacking = if !(has(&["title", "headline"])
             || !self.is_guess && has(&["content", "summary", "description"]))
@@ -93,7 +100,11 @@ impl Rows for Items {
                 title: field("title").or_else(|| field("headline")),
                 content: field("content"),
                 summary: field("summary").or_else(|| field("description")),
-                published: self.published(fields),
+                published: joined(&self.published, fields),
+                other_date: self
+                    .other_date
+                    .as_ref()
+                    .and_then(|(name, columns)| Some((name.clone(), joined(columns, fields)?))),
                 updated: field("updated"),
                 ..FeedEntry::default()
             };
@@ -130,7 +141,10 @@ mod tests {
         ] {
             let mut items = Items::default();
             items.names(&names.split(',').chain(["title"]).collect::<Vec<_>>()).unwrap();
-            assert_eq!(items.published(&values.split(',').collect::<Vec<_>>()).unwrap(), "2025-11-28 09:40");
+            assert_eq!(
+                joined(&items.published, &values.split(',').collect::<Vec<_>>()).unwrap(),
+                "2025-11-28 09:40"
+            );
         }
     }
 }

@@ -105,7 +105,9 @@ fn item_without_guid_or_date_is_used_and_noted() {
     assert_eq!(parsed.items[0].published_at, None);
     assert_eq!(
         messages(&parsed),
-        ["news/feed.xml, date: 1 item(s) have no readable date and are treated as published when first seen"]
+        [
+            "news/feed.xml, date: 1 item(s) have no date, so they are causes only if they are new in a live feed"
+        ]
     );
 }
 
@@ -150,10 +152,30 @@ fn xhtml_and_cdata_and_entities_become_text() {
 }
 
 #[test]
-fn date_that_no_calendar_reaches_is_no_date() {
-    let parsed = rss(&format!("<item>{}</item>", DATED.replace("04 Apr 2018", "04 Apr 9999")));
-    assert_eq!(parsed.items[0].published_at, None);
-    assert!(messages(&parsed)[0].contains("have no readable date"));
+fn item_with_an_unreadable_date_is_refused_and_gets_no_other_time() {
+    for date in ["Wed, 04 Apr 9999 10:01:30 -0400", "1/2/2025 8:05"] {
+        let parsed = rss(&format!(
+            "<item><title>A</title><pubDate>{date}</pubDate><updated>2025-04-03T08:00Z</updated></item>"
+        ));
+        assert!(parsed.items.is_empty() && parsed.unreadable && parsed.is_refused);
+        assert!(messages(&parsed)[0].contains(date), "{parsed:?}");
+    }
+}
+
+#[test]
+fn date_without_a_time_of_day_has_no_time() {
+    for (date, has_time) in
+        [("2025-04-03", false), ("2025-04-03 00:00:00", false), ("2025-04-03 00:01:00", true)]
+    {
+        assert_eq!(parse_text(&format!("date,title\n{date},A\n")).items[0].has_time, has_time, "{date}");
+    }
+}
+
+#[test]
+fn name_in_angle_brackets_stays_in_a_title_under_the_stored_id() {
+    let item = parse_text("date,title\n2025-04-03 08:05,<DR바이오> <b>목표가</b> 하향\n").items.remove(0);
+    assert_eq!(item.title, "<DR바이오> 목표가 하향");
+    assert_eq!(item.item_id, sha256_hex("title:목표가 하향".as_bytes()));
 }
 
 mod long {
@@ -171,9 +193,10 @@ mod long {
 }
 
 #[test]
-fn of_too_many_items_the_first_are_read() {
-    let parsed = rss(&"<item><title>x</title></item>".repeat(ITEMS_MAX + 5));
-    assert_eq!(messages(&parsed)[0], "news/feed.xml: has 10005 items; only the first 10000 are read");
+fn document_with_too_many_items_is_refused() {
+    let parsed = rss(&"<item><title>x</title></item>".repeat(ITEMS_MAX + 1));
+    assert!(parsed.is_refused && parsed.items.is_empty());
+    assert!(messages(&parsed)[0].ends_with("split it into files of at most 10000"));
 }
 
 #[test]

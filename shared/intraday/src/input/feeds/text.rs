@@ -44,6 +44,31 @@ const CELLS: [&[u8]; 2] = [b"td", b"th"];
 /// Elements whose content is not shown.
 const HIDDEN: [&[u8]; 4] = [b"script", b"style", b"iframe", b"noscript"];
 
+/// The other elements that occur in titles.
+const INLINE: [&str; 24] = [
+    "a", "abbr", "b", "big", "br", "cite", "code", "del", "em", "font", "i", "img", "ins", "mark", "nobr",
+    "q", "s", "small", "span", "strong", "sub", "sup", "u", "wbr",
+];
+
+/// Escapes each `<` that begins no element of HTML: headlines put names in such brackets, as in `<DR바이오>` or `<AAPL.O>`.
+pub(super) fn with_brackets_as_text(markup: &str) -> String {
+    let mut parts = markup.split('<');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| {
+        let name = part
+            .trim_start_matches('/')
+            .split(['>', '/', ' ', '\n'])
+            .next()
+            .unwrap_or_default()
+            .to_lowercase();
+        let mut blocks = PARAGRAPHS.iter().chain(&LINES).chain(&CELLS).chain(&HIDDEN);
+        let is_element = name.starts_with('!')
+            || INLINE.contains(&name.as_str())
+            || blocks.any(|known| *known == name.as_bytes());
+        text + if is_element { "<" } else { "&lt;" } + part
+    })
+}
+
 /// The text of `markup` as paragraphs, separated by blank lines.
 pub(super) fn plain(markup: &str) -> String {
     let mut text = String::new();

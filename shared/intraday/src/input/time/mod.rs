@@ -8,7 +8,7 @@ mod zone;
 
 use std::sync::LazyLock;
 
-use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, Utc};
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
 use chrono_tz::Tz;
 use regex_lite::Regex;
 
@@ -48,7 +48,7 @@ pub enum TimeError {
     )]
     OnlyDate,
     #[error(
-        "could be day-first or month-first; specify the format, as in time = \"%d/%m/%Y %H:%M\" or \"%m/%d/%Y %I:%M %p\""
+        "could be day-first or month-first; specify the format, as in time = \"%d/%m/%Y %H:%M\" or \"%m/%d/%Y %H:%M\" (with AM and PM, %I:%M %p)"
     )]
     DayOrMonth,
     #[error(
@@ -102,6 +102,22 @@ impl<'s> TimeReader<'s> {
     /// Whether [`publication`](Self::publication) has to assume a time of day.
     pub fn lacks_time(&self, text: &str) -> bool {
         self.instant(text).is_err() && self.date(text.trim()).is_some()
+    }
+
+    /// Whether two columns of a news item may name the same time. One may have only the date, or only the time of day.
+    pub fn agree(&self, one: &str, other: &str) -> bool {
+        let is_rough = self.lacks_time(one) || self.lacks_time(other);
+        match (self.publication(one), self.publication(other)) {
+            // A date is read as midnight in UTC, and its day may end 36 hours later.
+            (Ok(one), Ok(other)) => {
+                (one - other).abs() <= if is_rough { TimeDelta::hours(36) } else { TimeDelta::minutes(1) }
+            }
+            // The item is refused for its own date.
+            (Err(_), _) => true,
+            (Ok(_), Err(_)) => {
+                other.len() <= "09:30:00 AM".len() && other.contains(':') && !other.contains(['/', '-'])
+            }
+        }
     }
 
     /// The dataset's zone, if `text` is read in it because neither it nor its source names one.

@@ -90,7 +90,12 @@ impl RulesExtractor {
     fn configured(&self, tags: &[String]) -> BTreeSet<&str> {
         tags.iter()
             .filter_map(|tag| {
-                self.directory.symbol(tag).or_else(|| self.directory.symbol(without_exchange(tag)?))
+                // A spreadsheet drops the zeros of a Korean code.
+                let padded = || self.directory.symbol(&format!("{:06}", tag.parse::<u32>().ok()?));
+                self.directory
+                    .symbol(tag)
+                    .or_else(|| self.directory.symbol(without_exchange(tag)?))
+                    .or_else(padded)
             })
             .collect()
     }

@@ -137,13 +137,13 @@ fn items_with_one_link_and_one_guid_are_told_apart_by_title_and_date() {
 
 #[test]
 fn items_with_only_a_title_are_told_apart_by_their_dates_if_the_source_says_so() {
-    let item = |day| format!("<item><title>AAPL</title><pubDate>2018-04-0{day}T04:00:00Z</pubDate></item>");
+    let item = |hour| format!("<item><title>AAPL</title><pubDate>2018-04-04T1{hour}:00:00Z</pubDate></item>");
     let feed = format!("<rss>{}</rss>", [4, 3, 3].map(item).concat());
 
     let [plain, dated] = ["", "guid_is_identity = true"].map(|entry| read_with(entry, feed.as_bytes()));
 
-    assert!(messages(&plain)[0].contains("by their dates, set guid_is_identity"));
-    assert!(messages(&plain)[0].contains("2 item(s)") && plain.errors.total == 1);
+    assert!(messages(&plain)[0].contains("by their times, set guid_is_identity"));
+    assert_eq!(shown(&plain.items[0]), "2018-04-04T13:00:00Z AAPL ");
     assert_eq!((plain.items.len(), dated.items.len(), dated.errors.total), (1, 2, 0));
     assert_eq!(
         dated.items[0].id_without_link.as_ref(),
@@ -219,4 +219,25 @@ fn ticker_is_found_in_a_nested_element_and_a_title_is_not() {
         <s:stock><s:symbol>KELD</s:symbol></s:stock><title>Yes</title></item></channel></rss>";
     let item = read_with("", feed).items.remove(0);
     assert_eq!((item.title.as_str(), item.symbols.join(" ").as_str()), ("Yes", "ACME KELD"));
+}
+
+#[test]
+fn two_date_columns_must_agree_unless_one_is_named() {
+    let read = |entries: &str, dates: &str| {
+        read_with(entries, format!("title,date,timestamp\nA,{dates}\n").as_bytes())
+    };
+    for dates in ["2025-04-03,2025-04-03 23:00", "2025-04-03 09:00,1743685200", ",2025-04-03 09:00"] {
+        assert_eq!(read("", dates).items.len(), 1, "{dates}");
+    }
+    for dates in
+        ["2025-01-09 08:05,2025-04-03 09:00", "2025-01-09,2025-04-03 09:00", "1/9/2025,2025-04-03 09:00"]
+    {
+        let refused = read("", dates);
+        assert!(
+            refused.items.is_empty() && messages(&refused)[0].ends_with("fields = { published = \"date\" }"),
+            "{dates}"
+        );
+    }
+    let named = read("fields = { published = \"date\" }", "2025-01-09 08:05,2025-04-03 09:00");
+    assert_eq!(shown(&named.items[0]), "2025-01-09T13:05:00Z A ");
 }
