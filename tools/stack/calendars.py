@@ -15,7 +15,10 @@ FIRST = date(2017, 1, 1)
 YEARS_AHEAD = {"XKRX": 1, "XNYS": 2}
 """The package extrapolates its rules for decades, but Korea often adds holidays at short notice."""
 
-EXAM_HOURS = ('first_window = "10:00"', 'last_window = "16:29"')
+LAST_BAR_LEAD = {"XKRX": timedelta(0), "XNYS": timedelta(minutes=1)}
+"""How long before the close the last bar starts. Seoul's closing auction is a bar of its own."""
+
+EXAM_HOURS = ('first_window = "10:00"', 'last_window = "16:30"')
 CORRECTIONS = {
     "XKRX": {
         # Constitution Day is a holiday again since 2026. In 2027 it is a Saturday, so Monday replaces it.
@@ -37,7 +40,7 @@ def calendar(name: str, last: date) -> str:
     if exchange.break_starts.notna().any():
         raise SystemExit(f"{name} has breaks, which this script does not write")
     firsts = exchange.opens.dt.tz_convert(exchange.tz)
-    lasts = exchange.closes.dt.tz_convert(exchange.tz) - timedelta(minutes=1)
+    lasts = exchange.closes.dt.tz_convert(exchange.tz) - LAST_BAR_LEAD[name]
     hours = {
         day.date(): (f'first_window = "{firsts[day]:%H:%M}"', f'last_window = "{lasts[day]:%H:%M}"') for day in exchange.sessions
     }

@@ -40,6 +40,18 @@ impl Dataset {
         self.session.date_at(start.with_timezone(&self.zone).naive_local())
     }
 
+    /// Whether a symbol's last bar of a session, at `start`, has its closing price. Providers put the closing auction into
+    /// either of the last two minutes.
+    pub fn is_close(&self, start: DateTime<Utc>) -> bool {
+        let last = self.session_date(start).and_then(|date| self.session_windows(date).last());
+        !self.session.ends_early() && last.is_some_and(|last| last - start <= WINDOW)
+    }
+
+    /// What the last prices of the session before are called.
+    pub(crate) fn previous_close_name(&self) -> &'static str {
+        if self.session.ends_early() { "previous last price" } else { "previous close" }
+    }
+
     /// The windows of the trading day `date`, oldest first.
     pub fn session_windows(&self, date: NaiveDate) -> impl Iterator<Item = DateTime<Utc>> {
         // Reaches from the local evening before to the end of the local day, in any time zone.

@@ -40,6 +40,8 @@ pub struct Session {
     extended: Option<Range<NaiveTime>>,
     /// The span in which the calendar's exchange trades, whether or not it is collected.
     extended_by_exchange: Option<Range<NaiveTime>>,
+    /// It ends before the calendar's exchange closes, so its last prices are not the closes.
+    ends_early: bool,
 }
 
 impl Session {
@@ -53,6 +55,7 @@ impl Session {
             known_until: None,
             extended: None,
             extended_by_exchange: None,
+            ends_early: false,
         }
     }
 
@@ -70,6 +73,10 @@ impl Session {
     pub fn date_at(&self, at: NaiveDateTime) -> Option<NaiveDate> {
         let mut dates = at.date().iter_days().take(2);
         dates.find(|date| self.hours(*date).is_some_and(|hours| hours.trade_at(*date, at)))
+    }
+
+    pub fn ends_early(&self) -> bool {
+        self.ends_early
     }
 
     pub fn has_extended_hours(&self) -> bool {
@@ -128,7 +135,8 @@ impl Session {
         let calendar = Self::calendar(&mut table, zone);
         let regular = Hours::read(&mut table, calendar.as_ref().map(|calendar| &calendar.regular));
         let inherits_weekdays = calendar.is_some() && !table.has("weekdays");
-        let mut session = calendar.unwrap_or_else(Self::always).with_hours(regular);
+        let ends_early = calendar.as_ref().is_some_and(|calendar| regular.last < calendar.regular.last);
+        let mut session = Self { ends_early, ..calendar.unwrap_or_else(Self::always).with_hours(regular) };
         let weekdays = table.list("weekdays", "a day of the week such as Mon", parsed);
         if !inherits_weekdays {
             session.days.retain(|date, _| weekdays.contains(&date.weekday()));

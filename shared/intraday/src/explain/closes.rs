@@ -8,6 +8,14 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use tailcar::FaultPoint;
 
+use super::relevance::CLOSED_MAX;
+use crate::config::Dataset;
+
+/// A symbol without bars costs a look-up for each window. So many are a few seconds' work.
+const LOOKUPS_MAX: usize = 1_000_000;
+/// A session in New York or Seoul.
+const WINDOWS_MIN: usize = 391;
+
 /// The close of one symbol in one window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Close {
@@ -64,4 +72,61 @@ pub async fn read(
         closes.sort_by_key(|close| close.at);
     }
     Ok(closes)
+}
+
+/// How many windows are searched for a symbol's last close: two weeks' for 250 symbols, and one session's for thousands.
+pub fn windows_searched(dataset: &Dataset) -> i64 {
+    i64::try_from((LOOKUPS_MAX / dataset.instruments.len().max(1)).max(WINDOWS_MIN)).unwrap_or(i64::MAX)
+}
+
+/// The last close of each of `symbols` before the minute `end`, leaving out what a backfill stored.
+pub async fn last_before(
+    tx: &mut PgConnection,
+    dataset: &Dataset,
+    symbols: &[String],
+    end: DateTime<Utc>,
+) -> Result<BTreeMap<String, Close>, sqlx::Error> {
+    if symbols.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let rows = sqlx::query!(
+        r#"
+        -- explain::closes::last_before
+        with recent as (
+            select array(select window_start
+                           from tailcar_outbox.collection_window
+                          where dataset = $1 and window_start >= $3 and window_start < $4 and not backfilled
+                          order by window_start desc
+                          limit $5) as starts
+        )
+        select asked.symbol as "symbol!", newest.window_start as "at!", newest.close as "price!",
+               (select session_date
+                  from tailcar_outbox.collection_window
+                 where dataset = $1 and window_start = newest.window_start) as "session!"
+          from recent
+         cross join unnest($2::text[]) as asked (symbol)
+         cross join lateral (select win.window_start, bar.close
+                               from unnest(starts) with ordinality as win (window_start, place)
+                              -- "offset 0" makes the planner look up each bar, and stop at the first.
+                              cross join lateral (select close
+                                                    from price_bar
+                                                   where dataset = $1 and window_start = win.window_start
+                                                     and symbol = asked.symbol and not from_backfill
+                                                  offset 0) as bar
+                              order by place
+                              limit 1) as newest
+        "#,
+        dataset.name,
+        symbols,
+        end - CLOSED_MAX,
+        end,
+        windows_searched(dataset),
+    )
+    .fetch_all(tx)
+    .fault_point("explain::closes::last_before")
+    .await?;
+    Ok(rows
+        .into_iter()
+        .map(|row| (row.symbol, Close { at: row.at, session: row.session, price: row.price }))
+        .collect())
 }

@@ -111,14 +111,15 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
 pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone: Tz) -> String {
     let (key, from, to) = (&subject.key, &prices.reference, &prices.crossing);
     let date = from.at.with_timezone(&zone).date_naive();
+    let close = if prices.misses_close { "last price" } else { "close" };
     let against = match key.rule {
         Rule::ThirtyMinutes => match (to.at - from.at).num_minutes() {
             1 => "within a minute".to_owned(),
             minutes => format!("within {minutes} minutes"),
         },
         Rule::SessionOpen => "since the session's first bar".to_owned(),
-        Rule::PreviousClose if prices.split_adjusted => format!("since the split-adjusted close of {date}"),
-        Rule::PreviousClose => format!("since the close of {date}"),
+        Rule::PreviousClose if prices.split_adjusted => format!("since the split-adjusted {close} of {date}"),
+        Rule::PreviousClose => format!("since the {close} of {date}"),
     };
     let against = match prices.extended_hours {
         Some(hours) if prices.split_adjusted => format!("{}, {against}", hours.words()),

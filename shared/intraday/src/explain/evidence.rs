@@ -55,6 +55,9 @@ pub struct Prices {
     pub own_move: Option<Decimal>,
     /// The reference was adjusted for a declared split.
     pub split_adjusted: bool,
+    /// The reference is the last price of an earlier session, but not its close.
+    #[serde(skip)]
+    pub misses_close: bool,
     /// The ratio of an undeclared split that would look like this move.
     pub likely_split: Option<String>,
     /// The closes shortly before the crossing, oldest first.

@@ -50,6 +50,7 @@ pub async fn evidence(
         change: values.r#move(),
         threshold,
         own_move: market.part().map(|part| values.r#move() - part),
+        misses_close: key.rule == Rule::PreviousClose && !dataset.is_close(values.reference_at),
         split_adjusted: declared_split.is_some(),
         likely_split: split::likely(values.r#move()).filter(|_| is_overnight && !key.is_market()),
         before: before(tx, bars_of, key).await?,

@@ -69,7 +69,11 @@ impl<'s> Day<'s> {
         let to = if session.is_newest() { session.whole.end + CLOSED_MAX } else { session.whole.end };
         let about = Wanted { after, to, ..session.wanted(NewsFilter { symbol: Some(symbol.to_owned()) }) };
         let (bars, news) = (session.bars(db, symbol).await?, news::read(db, &about).await?);
-        let previous_close = previous_closes(db, session, &[symbol]).await?.remove(symbol);
+        let previous_close = if bars.is_empty() {
+            None
+        } else {
+            previous_closes(db, session, &[symbol]).await?.remove(symbol)
+        };
         Ok(Self {
             symbol: symbol.to_owned(),
             bars,
@@ -164,13 +168,20 @@ impl<'s> Day<'s> {
         let last_at = format!("Last, at {}", clock(bars.last()?.last, self.session.dataset.zone));
         let prices = [
             (last_at.as_str(), Some(last)),
-            ("Previous close", self.previous_close),
+            (
+                if self.session.dataset.session.ends_early() {
+                    "Previous last price"
+                } else {
+                    "Previous close"
+                },
+                self.previous_close,
+            ),
             ("Open", Some(open)),
             ("High", Some(high)),
             ("Low", Some(low)),
         ];
         Some(html! {
-            @for (name, from) in [("Since the previous close", self.previous_close), ("Since the open", Some(open))] {
+            @for (name, from) in [(format!("Since the {}", self.session.dataset.previous_close_name()), self.previous_close), ("Since the open".to_owned(), Some(open))] {
                 @if let Some(from) = from { div { dt { (name) } dd { (coloured_percent(change(from, last))) } } }
             }
             @for (name, value) in prices {

@@ -198,7 +198,9 @@ async fn chart(
     for symbol in &symbols {
         bars.push(session.bars(db, symbol).await?);
     }
-    let previous = previous_closes(db, session, &symbols).await?;
+    let traded: Vec<_> =
+        symbols.iter().zip(&bars).filter(|(_, bars)| !bars.is_empty()).map(|(symbol, _)| *symbol).collect();
+    let previous = previous_closes(db, session, &traded).await?;
     let lines = symbols.iter().zip(&bars).filter(|(_, bars)| !bars.is_empty()).map(|(symbol, bars)| Line {
         symbol,
         bars,

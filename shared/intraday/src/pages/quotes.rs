@@ -13,6 +13,7 @@ use tailcar::api::table;
 
 use super::session::Session;
 use super::text::{coloured_percent, price};
+use crate::explain::closes::windows_searched;
 use crate::explain::relevance::CLOSED_MAX;
 use crate::explain::trigger::change;
 use crate::price::triggers::scan::LEAD_IN;
@@ -25,7 +26,7 @@ pub(super) struct Quotes {
 
 impl Quotes {
     pub async fn read(db: &PgPool, session: &Session<'_>, symbols: &[&str]) -> Result<Self, sqlx::Error> {
-        let previous = previous_closes(db, session, symbols).await?;
+        let mut previous = previous_closes_within(db, session, symbols, LEAD_IN.into()).await?;
         if !session.has_opened() {
             let (name, morning) = (session.dataset.extended_name(), session.whole.start..session.span.start);
             return Ok(Self { last: last_closes(db, &name, symbols, morning, None).await?, previous });
@@ -36,6 +37,10 @@ impl Quotes {
             symbols.iter().partition(|&&symbol| previous.contains_key(symbol));
         let mut last = last_closes(db, name, &traded, session.span.clone(), None).await?;
         last.extend(last_closes(db, name, &others, session.span.clone(), Some(LEAD_IN.into())).await?);
+        let resumed: Vec<_> = others.into_iter().filter(|symbol| last.contains_key(*symbol)).collect();
+        if !resumed.is_empty() {
+            previous.extend(previous_closes(db, session, &resumed).await?);
+        }
         Ok(Self { last, previous })
     }
 
@@ -76,7 +81,10 @@ impl Quotes {
                 },
             ]
         });
-        table(["Symbol", "Since the previous close", "Last", "Company"], rows)
+        table(
+            ["Symbol", &format!("Since the {}", session.dataset.previous_close_name()), "Last", "Company"],
+            rows,
+        )
     }
 
     /// Orders those that rose most first, and those without a change last.
@@ -85,14 +93,23 @@ impl Quotes {
     }
 }
 
-/// The closes of the session before, adjusted for a declared split.
+/// The closes of the session before, adjusted for a declared split. A symbol without any bars makes it slow.
 pub(super) async fn previous_closes(
     db: &PgPool,
     session: &Session<'_>,
     symbols: &[&str],
 ) -> Result<HashMap<String, Decimal>, sqlx::Error> {
+    previous_closes_within(db, session, symbols, windows_searched(session.dataset)).await
+}
+
+async fn previous_closes_within(
+    db: &PgPool,
+    session: &Session<'_>,
+    symbols: &[&str],
+    windows: i64,
+) -> Result<HashMap<String, Decimal>, sqlx::Error> {
     let (name, open) = (&session.dataset.name, session.span.start);
-    let mut closes = last_closes(db, name, symbols, open - CLOSED_MAX..open, Some(LEAD_IN.into())).await?;
+    let mut closes = last_closes(db, name, symbols, open - CLOSED_MAX..open, Some(windows)).await?;
     for (symbol, close) in &mut closes {
         let adjusted =
             session.dataset.triggers.split(symbol, session.date).and_then(|ratio| close.checked_div(ratio));

@@ -283,7 +283,10 @@ impl<'s> Story<'s> {
         let Trigger { rule, window_start, reference_window, extended_hours, .. } = self.trigger;
         let span = match rule.as_str() {
             "PREVIOUS_CLOSE" => {
-                extended_hours.map_or("since the previous close", ExtendedHours::words).to_owned()
+                let is_close = self.session.dataset.is_close(self.trigger.reference_window);
+                let since =
+                    if is_close { "since the previous close" } else { "since the previous last price" };
+                extended_hours.map_or(since, ExtendedHours::words).to_owned()
             }
             "SESSION_OPEN" => "since the open".to_owned(),
             _ => format!("in {}", counted((*window_start - *reference_window).num_minutes(), "minute")),

@@ -111,15 +111,27 @@ struct Update<'a> {
 impl Update<'_> {
     async fn run(self, tx: &mut PgConnection, cause: &WindowRef) -> Result<Written, Failure> {
         let name = &self.dataset.name;
-        let changes = self.checkpoint.record(tx, &self.windows).await?;
-        if changes.is_empty() && !self.checkpoint.scanned.is_empty() {
+        let mut changes = self.checkpoint.record(tx, &self.windows).await?;
+        let is_before_lead_in = self.windows.first().is_some_and(|first| cause.start < first.start);
+        let is_scanned = !self.checkpoint.scanned.is_empty();
+        if changes.is_empty() && is_scanned && !is_before_lead_in {
             return Ok(Written::default());
         }
         let mut state = self.checkpoint.load(tx).await?;
+        if is_before_lead_in {
+            changes.extend(state.reached_from(cause.start));
+            if changes.is_empty() && is_scanned {
+                return Ok(Written::default());
+            }
+        }
         let minutes: Vec<_> = self.windows.iter().map(|window| window.start).collect();
         let mut scan = Scan::new(self.dataset, self.session, &minutes, &mut state);
         for batch in scan.plan(changes) {
-            let closes = closes::read(tx, name, &batch.symbols, &batch.minutes).await?;
+            let mut closes = closes::read(tx, name, &batch.symbols, &batch.minutes).await?;
+            let halted = scan.without_lead_in(&batch, &closes);
+            for (symbol, last) in closes::last_before(tx, self.dataset, &halted, minutes[0]).await? {
+                closes.entry(symbol).or_default().insert(0, last);
+            }
             scan.feed(batch, &closes);
         }
         let market = scan.market();

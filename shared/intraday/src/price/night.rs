@@ -81,7 +81,7 @@ impl<'d> Night<'d> {
         writes::write(tx, name, cause, &found, &standing).await
     }
 
-    /// Leaves out the symbols without a bar in the night, or without one in the session's last minutes.
+    /// Leaves out the symbols without a bar in the night, or without one in the session before it.
     async fn extremes(&self, tx: &mut PgConnection) -> Result<Vec<Extremes>, sqlx::Error> {
         sqlx::query_as!(
             Extremes,
@@ -110,7 +110,7 @@ impl<'d> Night<'d> {
             "#,
             self.dataset.name,
             self.dataset.extended_name(),
-            self.close - WINDOW * LEAD_IN.into(),
+            self.dataset.session_windows(self.sessions[0]).next().unwrap_or(self.close) - WINDOW,
             self.close,
             self.open,
         )

@@ -17,12 +17,17 @@ pub(super) struct Window {
     pub bar_count: i32,
 }
 
-/// Locks the session of the window at `start`, and those that it leads in to, until the transaction ends.
+/// Locks the session of the window at `start`, and those that it leads in to, until the transaction ends. With a rule for the
+/// previous close that includes the next session, since any window may have the last close of a halted symbol.
 pub(super) async fn lock(
     tx: &mut PgConnection,
     dataset: &Dataset,
     start: DateTime<Utc>,
 ) -> Result<Vec<NaiveDate>, sqlx::Error> {
+    let close = dataset
+        .triggers
+        .previous_close
+        .and_then(|_| dataset.session_windows(dataset.session_date(start)?).last());
     sqlx::query_scalar!(
         r#"
         -- price::session::lock
@@ -34,7 +39,13 @@ pub(super) async fn lock(
                    from scanned_window
                   where dataset = $1 and window_start > $2 and window_start <= $3
                   order by window_start
-                  limit $4)) as reached
+                  limit $4)
+                union all
+                (select dataset, session_date
+                   from scanned_window
+                  where dataset = $1 and window_start > $5 and window_start <= $3
+                  order by window_start
+                  limit 1)) as reached
          order by session_date
             on conflict (dataset, session_date) do update set session_date = excluded.session_date
         returning session_date
@@ -43,6 +54,7 @@ pub(super) async fn lock(
         start,
         start + lead_in_age(dataset),
         i64::from(LEAD_IN),
+        close,
     )
     .fetch_all(tx)
     .fault_point("price::session::lock")

@@ -337,3 +337,25 @@ async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attem
         [0]
     );
 }
+
+#[testkit::test(Shared)]
+async fn gap_after_a_halt_is_measured_from_the_last_price_even_if_that_comes_late(db: PgPool) {
+    let pipeline = Pipeline::shipped(db);
+    for minute in -1_165..-1_050 {
+        pipeline.collect(minute, &[("AMD", "10")]).await;
+    }
+    for minute in [0, 1] {
+        pipeline.collect(minute, &[("AAPL", "60"), ("AMD", "10")]).await;
+    }
+    pipeline.settle().await;
+
+    for (price, expected) in [("100", "fell 40 %"), ("75", "fell 20 %")] {
+        pipeline.collect(-1_200, &[("AAPL", price)]).await;
+        pipeline.settle().await;
+
+        let texts = pipeline.rows("select to_jsonb(body) from explanation").await;
+        let expected = format!("AAPL {expected} since the last price of 2018-04-03");
+        assert!(texts.iter().any(|text| text.to_string().contains(&expected)), "{texts:?}");
+    }
+    assert!(crate::pages::get(&pipeline, "/day/us8/2018-04-04/AAPL").await.1.contains("Previous close"));
+}

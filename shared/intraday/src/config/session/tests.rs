@@ -38,10 +38,10 @@ fn exchange_calendar_knows_holidays_half_days_and_late_days() {
         (NEW_YORK, "XNYS", "2024-11-29", "Fri 09:30-12:59"),
         (NEW_YORK, "XNYS", "2024-11-30", ""),
         (NEW_YORK, "XNYS", "2025-01-09", ""),
-        ("Asia/Seoul", "XKRX", "2024-01-02", "Tue 10:00-15:29"),
+        ("Asia/Seoul", "XKRX", "2024-01-02", "Tue 10:00-15:30"),
         ("Asia/Seoul", "XKRX", "2024-09-17", ""),
-        ("Asia/Seoul", "XKRX", "2024-11-13", "Wed 09:00-15:29"),
-        ("Asia/Seoul", "XKRX", "2024-11-14", "Thu 10:00-16:29"),
+        ("Asia/Seoul", "XKRX", "2024-11-13", "Wed 09:00-15:30"),
+        ("Asia/Seoul", "XKRX", "2024-11-14", "Thu 10:00-16:30"),
     ] {
         assert_eq!(spans(zone, &format!("calendar = '{calendar}'"), date), expected, "{date}");
     }
@@ -121,7 +121,7 @@ fn extended_hours_follow_half_days_weekends_and_the_clocks() {
     }
     let own = "calendar = 'XKRX'\nbreaks = ['12:00-13:00']\nextended_hours = '08:00-20:00'";
     let seoul = dataset("Asia/Seoul", own).unwrap().extended().unwrap();
-    assert_eq!(spans_of(&seoul, "2025-03-10"), "Mon 08:00-08:59, Mon 15:30-19:59");
+    assert_eq!(spans_of(&seoul, "2025-03-10"), "Mon 08:00-08:59, Mon 15:31-19:59");
 }
 
 #[test]

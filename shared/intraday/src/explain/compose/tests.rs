@@ -36,6 +36,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
             own_move: Some(decimal("-0.04") - decimal(median)),
             split_adjusted: false,
             likely_split: None,
+            misses_close: false,
             before: vec![price(34, "199.6")],
             after: vec![price(36, "191.8")],
         },

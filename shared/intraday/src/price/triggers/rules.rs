@@ -116,14 +116,23 @@ impl Track {
         self.last.map(|close| close.at)
     }
 
+    /// The minute of the close that its gap is measured from.
+    pub(super) fn previous_close_at(&self) -> Option<DateTime<Utc>> {
+        self.previous_close.map(|close| close.at)
+    }
+
     pub(super) fn advance(&mut self, scope: Scope<'_>, closes: &[Close]) {
         let seen = self.seen();
         for &close in closes.iter().filter(|close| Some(close.at) > seen) {
             if let Some(held) = self.held.take() {
                 if self.is_bad_tick(held, close) {
                     self.bad_ticks.push(held.at);
-                } else {
+                } else if held.session == close.session {
                     self.accept(scope, held, Some(close), closes);
+                } else {
+                    // It is the previous close. A signal would belong to a session that is over, and silence this one's.
+                    self.open.get_or_insert(held);
+                    self.last = Some(held);
                 }
             }
             if self.open.is_some_and(|open| open.session != close.session) {
@@ -144,7 +153,8 @@ impl Track {
         })
     }
 
-    /// A jump in a session's last bar is never confirmed. If it was real, it is part of the next session's gap.
+    /// A jump in a session's last bar is a bad tick only if the next open is back near the price before it. A gap the other way
+    /// says nothing against it.
     fn is_bad_tick(&self, held: Close, next: Close) -> bool {
         let is_same_session = held.session == next.session;
         let Some(last) = self.last else {
@@ -152,7 +162,7 @@ impl Track {
         };
         let direction = if held.price > last.price { Direction::Up } else { Direction::Down };
         let [jumped, kept] = [held, next].map(|close| direction.along(close.price - last.price));
-        !is_same_session || kept < jumped / Decimal::TWO
+        (if is_same_session { kept } else { kept.abs() }) < jumped / Decimal::TWO
     }
 
     fn begin_session(&mut self, scope: Scope<'_>, first: Close) {

@@ -59,7 +59,13 @@ pub struct State {
 
 impl State {
     /// Raise it when the fields or the rules change.
-    pub const VERSION: u32 = 2;
+    pub const VERSION: u32 = 3;
+
+    /// The symbols whose previous close a window at `start`, before the lead-in, may have or have had.
+    pub fn reached_from(&self, start: DateTime<Utc>) -> Changes {
+        let tracks = self.tracks.iter().filter(|(_, track)| track.previous_close_at() <= Some(start));
+        tracks.map(|(symbol, _)| (symbol.clone(), start)).collect()
+    }
 
     fn sample<'d>(&self, dataset: &'d Dataset) -> Sample<'d> {
         // The number of instruments is the same all day, but a source may send many symbols that are none.
@@ -116,6 +122,16 @@ impl<'a> Scan<'a> {
         batches
     }
 
+    /// The symbols of `batch` that did not trade in the lead-in, as after a halt. The last close that each has before the
+    /// lead-in must be put in front of its `closes`.
+    pub fn without_lead_in(&self, batch: &Batch, closes: &Closes) -> Vec<String> {
+        let is_needed = batch.restarts && self.dataset.triggers.previous_close.is_some();
+        let lacking = closes
+            .iter()
+            .filter(|(_, own)| is_needed && own.first().is_some_and(|first| first.session == self.session));
+        lacking.map(|(symbol, _)| symbol.clone()).collect()
+    }
+
     pub fn feed(&mut self, batch: Batch, closes: &Closes) {
         for symbol in batch.symbols {
             let former = self.state.tracks.remove(&symbol).unwrap_or_default();
@@ -150,7 +166,10 @@ impl<'a> Scan<'a> {
         let needed: BTreeSet<_> = ends.into_iter().flat_map(Moves::minutes).collect();
         Batch {
             symbols: self.state.tracks.keys().filter(|symbol| sample.contains(symbol)).cloned().collect(),
-            minutes: self.minutes.iter().copied().filter(|at| needed.contains(at)).collect(),
+            minutes: needed
+                .into_iter()
+                .filter(|at| Some(at) < self.minutes.first() || self.minutes.binary_search(at).is_ok())
+                .collect(),
             restarts: false,
         }
     }
@@ -268,7 +287,13 @@ impl<'a> Scan<'a> {
     /// Does all steps with closes that are in memory.
     pub(super) fn run(mut self, changes: Changes, closes: &Closes) -> (Option<DateTime<Utc>>, Triggers) {
         for batch in self.plan(changes) {
-            let selected = batch.select(closes);
+            let mut selected = batch.select(closes);
+            for symbol in self.without_lead_in(&batch, &selected) {
+                let first = self.minutes[0];
+                let last =
+                    closes[&symbol].iter().rfind(|close| close.at < first && first - close.at <= CLOSED_MAX);
+                selected.entry(symbol).or_default().splice(..0, last.copied());
+            }
             self.feed(batch, &selected);
         }
         let market = self.market().select(closes);

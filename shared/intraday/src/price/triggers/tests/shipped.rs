@@ -118,6 +118,23 @@ fn lone_bad_tick_is_neither_a_move_nor_a_reference_wherever_it_is() {
 }
 
 #[test]
+fn jump_in_the_last_bar_is_the_previous_close() {
+    let last = YESTERDAY.end - 1;
+    assert_eq!(of_steps(&[(last, "92")]), [""; 0]);
+    assert_eq!(of_steps(&[(last, "102"), (0, "91.8")]), ["0 A PREVIOUS_CLOSE -10"]);
+}
+
+#[test]
+fn gap_after_a_halt_is_measured_from_the_last_price() {
+    let whole_day = |day: i64| (0..390).map(move |minute| close(day * 1_440 + minute, "100"));
+    for day in [-1, -2] {
+        let halted = whole_day(day).take(30).chain((0..3).map(|minute| close(minute, "60"))).collect();
+        let other = [-2, -1, 0].into_iter().flat_map(whole_day).collect();
+        assert_eq!(found(&shipped(), vec![halted, other]), ["0 A PREVIOUS_CLOSE -40"]);
+    }
+}
+
+#[test]
 fn bad_tick_hides_no_move_beside_it() {
     assert_eq!(of_steps(&[(60, "10"), (61, "100"), (70, "98")]), ["70 A THIRTY_MINUTES -2"]);
     assert_eq!(of_steps(&[(60, "90"), (61, "900"), (62, "90")]), ["62 A THIRTY_MINUTES -10"]);
