@@ -24,9 +24,9 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE", requires = "data")]
     pub names: Option<PathBuf>,
 
-    /// Time zone of timestamps without an offset.
-    #[arg(long, value_name = "TZ", default_value = "America/New_York")]
-    pub zone: Tz,
+    /// Time zone of the market, and of timestamps without an offset. It is required unless the bars have New York's offset or hours.
+    #[arg(long, value_name = "TZ")]
+    pub zone: Option<Tz>,
 
     /// Seed of the generated session.
     #[arg(long, default_value_t = 1, conflicts_with = "data")]
@@ -60,12 +60,6 @@ pub struct Arguments {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_without_a_zone_are_new_york_unless_told_otherwise() {
-        assert_eq!(Arguments::parse_from(["demo"]).zone, chrono_tz::America::New_York);
-        assert_eq!(Arguments::parse_from(["demo", "--zone", "Asia/Seoul"]).zone, chrono_tz::Asia::Seoul);
-    }
 
     #[test]
     fn zone_that_does_not_exist_is_refused() {

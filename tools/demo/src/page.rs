@@ -102,7 +102,6 @@ fn opening(
 ) -> Markup {
     html! {
         div.banner.good[verdict.holds()].bad[!verdict.holds()] { h1 { (verdict.outcome()) } p { (replayed) } }
-        @if let Some(warning) = &rehearsal.warning { div.banner.warn { p { (warning) } } }
         @if !aftermaths.is_empty() { h2 { "Interrupted jobs" } div.cards { @for card in aftermaths { (card) } } }
         (checks(verdict))
         (chart)
@@ -200,27 +199,25 @@ mod tests {
     use crate::arguments::Arguments;
     use crate::verdict::Evidence;
 
-    fn opening_of(minutes: &str, warning: Option<&str>) -> String {
+    fn opening_of(minutes: &str) -> String {
         let folder = std::env::temp_dir().join(format!("demo-page-{minutes}-{}", std::process::id()));
-        let mut rehearsal =
+        let rehearsal =
             Rehearsal::generated(&folder, &Arguments::parse_from(["demo", "--minutes", minutes])).unwrap();
         std::fs::remove_dir_all(folder).unwrap();
-        rehearsal.warning = warning.map(str::to_owned);
         opening(&rehearsal, &Evidence::default().judge(), "", &[html! { "a kill" }], &html! { "the chart" })
             .into_string()
     }
 
     #[test]
-    fn page_opens_with_its_warning_the_kills_and_the_audit_and_then_labels_the_bad_tick() {
-        let page = opening_of("60", Some("another zone"));
+    fn page_opens_with_the_kills_and_the_audit_and_then_labels_the_bad_tick() {
+        let page = opening_of("60");
 
-        let parts =
-            ["another zone", "a kill", "Audit", "the chart", "ZALQ's plunge at 10:10 is a planted bad tick"];
+        let parts = ["a kill", "Audit", "the chart", "ZALQ's plunge at 10:10 is a planted bad tick"];
         assert!(parts.map(|part| page.find(part).expect(part)).is_sorted(), "{page}");
     }
 
     #[test]
     fn bad_tick_is_not_mentioned_if_the_replay_ends_before_it() {
-        assert!(!opening_of("40", None).contains("bad tick"));
+        assert!(!opening_of("40").contains("bad tick"));
     }
 }

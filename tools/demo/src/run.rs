@@ -22,7 +22,7 @@ type Error = Box<dyn std::error::Error>;
 pub async fn demo(arguments: &Arguments) -> Result<bool, Error> {
     let rehearsal = Rehearsal::prepare(arguments)?;
     println!("\n{}", screen::introduction(!arguments.no_chaos));
-    rehearsal.choices.iter().chain(&rehearsal.warning).for_each(|choice| println!("{choice}"));
+    rehearsal.choices.iter().for_each(|choice| println!("{choice}"));
 
     let stack = Stack::from_environment().await?;
     let wanted = if arguments.data.is_some() { Wanted::Kept } else { Wanted::Empty };
@@ -39,10 +39,6 @@ pub async fn demo(arguments: &Arguments) -> Result<bool, Error> {
 
     played.replayed.problems().for_each(|problem| println!("{problem}"));
     print!("{}", Summary { explanations: &explanations, injected: &played.injected, verdict: &verdict });
-    // The first time has scrolled away by now, and the audit cannot tell that the zone is wrong.
-    if let Some(warning) = &rehearsal.warning {
-        println!("{warning}");
-    }
     if found == Found::Earlier || arguments.expect_no_change {
         print!("{change}");
     }

@@ -6,6 +6,10 @@ use crate::input::error::quoted;
 /// Yahoo has only the English names of Korean companies. This needs no key, and is not documented.
 const KOREAN_NAMES: &str = "https://m.stock.naver.com/api/stock/{symbol}/basic";
 
+/// The symbol of an index does not tell its country: `^FTSE` and `^HSI` look like these.
+const AMERICAN_INDICES: [&str; 10] =
+    ["^DJI", "^DJT", "^GSPC", "^IXIC", "^NDX", "^NYA", "^RUT", "^SOX", "^SPX", "^VIX"];
+
 /// They are ordered like the names of their datasets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exchange {
@@ -20,7 +24,8 @@ impl Exchange {
         let symbol = symbol.to_uppercase();
         let (ticker, exchange) = symbol.rsplit_once('.').unwrap_or((&symbol, ""));
         let (root, class) = ticker.split_once('-').unwrap_or((ticker, ""));
-        let is_letters = root.trim_start_matches('^').bytes().all(|byte| byte.is_ascii_alphabetic());
+        let is_letters =
+            root.bytes().all(|byte| byte.is_ascii_alphabetic()) || AMERICAN_INDICES.contains(&root);
         match (ticker, exchange) {
             (_, "KS") | ("^KS11", "") => Some(Self::Kospi),
             (_, "KQ") | ("^KQ11", "") => Some(Self::Kosdaq),
@@ -55,12 +60,12 @@ fn korean_names(dataset: &Dataset) -> InputSource {
     source
 }
 
-/// The warning about a symbol that [`Exchange::of`] does not know.
+/// The error about a symbol that [`Exchange::of`] does not know.
 pub(super) fn unknown(symbol: &str) -> String {
     format!(
-        "the exchange for {} is unknown, so it is collected during New York trading hours and may get no prices. Yahoo writes \
-         American shares like BRK-B, and Korean ones like 005930.KS or 247540.KQ. For another exchange, set its zone and session \
-         in a copy of shared/intraday/src/local/watchlist.toml, and start with CONFIG",
+        "the exchange for {} is unknown. Yahoo writes \
+         American shares like BRK-B, and Korean ones like 005930.KS or 247540.KQ. For another exchange, set its zone, session and \
+         benchmark in a copy of shared/intraday/src/local/watchlist.toml, and add CONFIG=that-file",
         quoted(symbol)
     )
 }
@@ -74,7 +79,7 @@ mod tests {
         for symbol in ["AAPL", "brk-b", "BAC-PL", "^GSPC"] {
             assert_eq!(Exchange::of(symbol), Some(Exchange::NewYork), "{symbol}");
         }
-        for symbol in ["7203.T", "SAP.DE", "BRK.B", "005930", "BTC-USD", "EURUSD=X", "^N225"] {
+        for symbol in ["7203.T", "SAP.DE", "BRK.B", "005930", "BTC-USD", "EURUSD=X", "^N225", "^FTSE"] {
             assert_eq!(Exchange::of(symbol), None, "{symbol}");
         }
     }

@@ -28,10 +28,7 @@ pub fn configuration(config: Option<Config>, symbols: &[String]) -> Result<Confi
 fn by_exchange(symbols: &[String]) -> Result<Config, Failed> {
     let mut listed = BTreeMap::<_, Vec<String>>::new();
     for symbol in symbols {
-        let exchange = Exchange::of(symbol).unwrap_or_else(|| {
-            warn!("{}", exchanges::unknown(symbol));
-            Exchange::NewYork
-        });
+        let exchange = Exchange::of(symbol).ok_or_else(|| exchanges::unknown(symbol))?;
         listed.entry(exchange).or_default().push(symbol.clone());
     }
     let mut configs =
@@ -142,7 +139,7 @@ mod tests {
 
     #[test]
     fn each_share_has_the_session_and_the_market_of_its_exchange() {
-        let mut config = configuration(None, &symbols("005930.ks,AAPL,247540.KQ,7203.T")).unwrap();
+        let mut config = configuration(None, &symbols("005930.ks,AAPL,247540.KQ")).unwrap();
         set_extended_hours(&mut config, "1").unwrap();
 
         let described = config.datasets.iter().map(|dataset| {
@@ -155,7 +152,7 @@ mod tests {
         let expected = [
             "kosdaq Asia/Seoul 247540.KQ,^KQ11 against ^KQ11 false",
             "kospi Asia/Seoul 005930.KS,^KS11 against ^KS11 false",
-            "watchlist America/New_York 7203.T,AAPL,SPY against SPY true",
+            "watchlist America/New_York AAPL,SPY against SPY true",
         ];
         assert_eq!(described.collect::<Vec<_>>(), expected);
         assert_eq!(config.datasets[0].instruments[1].names, ["코스닥"]);
@@ -190,7 +187,13 @@ mod tests {
     fn missing_or_wrong_symbol_is_refused() {
         assert!(configuration(None, &[]).unwrap_err().to_string().contains("SYMBOLS"));
         assert!(
-            configuration(None, &symbols("A\u{1b}")).unwrap_err().to_string().contains("is not a symbol")
+            configuration(None, &symbols("AAPL,SAP.DE"))
+                .unwrap_err()
+                .to_string()
+                .contains("\"SAP.DE\" is unknown")
         );
+        let own = Config::load(include_str!("watchlist.toml")).ok();
+        assert!(configuration(own.clone(), &symbols("SAP.DE")).is_ok());
+        assert!(configuration(own, &symbols("A\u{1b}")).unwrap_err().to_string().contains("is not a symbol"));
     }
 }

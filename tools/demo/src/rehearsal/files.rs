@@ -19,6 +19,7 @@ use super::inventory::Inventory;
 use super::settings::Settings;
 use super::{Rehearsal, configuration, hours};
 use crate::arguments::Arguments;
+use crate::generate::ZONE;
 use crate::state::PREFIX;
 
 #[derive(Debug, thiserror::Error)]
@@ -32,11 +33,21 @@ pub enum Error {
     NoBars(PathBuf, Vec<String>),
     #[error("{} cannot be used: {}", .0.display(), .1)]
     Settings(PathBuf, String),
+    #[error("some headlines in {} were refused, so the causes would be incomplete\n{}", .0.display(), .1.join("\n"))]
+    RefusedNews(PathBuf, Vec<String>),
+    /// The text is the command without its zone.
+    #[error(
+        "the bars have neither New York's offset nor its exact hours, so their time zone is unknown. Repeat the command with the \
+         market's zone, such as America/New_York, Europe/Berlin or Asia/Seoul, or with UTC if the times are in UTC without an \
+         offset:\n  {0} TZ_DATA=ZONE"
+    )]
+    UnknownZone(String),
 }
 
 /// The latest trading days in `data`, limited by `arguments`. The collector reads the files below `copies`.
 pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Rehearsal, Error> {
-    let Arguments { zone, sessions, minutes, .. } = *arguments;
+    let Arguments { sessions, minutes, .. } = *arguments;
+    let zone = arguments.zone.unwrap_or(ZONE);
     let (unread, uncopied) =
         (|err| Error::Read(data.to_owned(), err), |err| Error::Copy(copies.to_owned(), err));
     let data = std::fs::canonicalize(data).map_err(unread)?;
@@ -46,6 +57,22 @@ pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Re
     let mut inventory = Inventory::read(&data, &settings).map_err(unread)?;
     let bars = inventory.merge_bars(&settings.sources);
     let instruments = instruments(&bars, &settings.dataset.instruments);
+
+    if arguments.zone.is_none()
+        && !bars.is_empty()
+        && !inventory.states_zone()
+        && !hours::are_of_new_york(&bars, zone)
+    {
+        let config = arguments.names.iter().map(|file| format!(" CONFIG=\"{}\"", file.display()));
+        return Err(Error::UnknownZone(format!(
+            "make demo DATA=\"{}\"{}",
+            data.display(),
+            config.collect::<String>()
+        )));
+    }
+    if inventory.has_refused_news() {
+        return Err(Error::RefusedNews(data, inventory.lines()));
+    }
 
     let regular = hours::regular_session(&bars, zone);
     let is_regular = |at: &DateTime<Utc>| {
@@ -69,34 +96,28 @@ pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Re
 
     let mut choices = vec![format!("Your data in {}", data.display())];
     choices.extend(inventory.lines().into_iter().chain(plan(zone, &days, &chosen, &windows, &instruments)));
+    choices.extend(settings.warnings.clone());
     choices.extend(regular.is_some().then(|| left_out(&bars, is_regular, zone)));
-    let warning = hours::doubt(&traded, regular.as_ref(), zone).map(|doubt| {
-        format!(
-            "WARNING: the moves may be wrong: {doubt}. If the bars are of another market or in UTC, name their zone, \
-             as in TZ_DATA=Asia/Seoul or TZ_DATA=UTC."
-        )
-    });
-    let lead_in = hours::lead_in(&traded, windows[0], zone);
+    let closes = hours::closes(&bars, &traded, windows[0], zone);
+    let lead_in = hours::lead_in(&closes, windows[0], zone);
     choices.push(lead_in.last().map_or_else(
         || "The files have no day before, so moves since the previous close cannot be found".to_owned(),
         |close| format!("The previous close is that of {}", close.with_timezone(&zone).format("%F %R")),
     ));
-    let caught_up = lead_in.len().saturating_sub(1);
-    let mut windows = [lead_in, windows].concat();
+    let caught_up = lead_in.len() - closes.len();
+    let collected = [lead_in.as_slice(), &windows].concat();
     let sources: Vec<_> = settings.sources.iter().filter(|source| inventory.uses(source)).cloned().collect();
-    sources.iter().try_for_each(|source| inventory.copy(source, windows[0])).map_err(uncopied)?;
-    let config = configuration::render(&dataset, zone, &windows, &sources, &instruments);
-    let expected = Expected::of(&bars, &windows, zone);
-    windows.drain(..caught_up);
+    sources.iter().try_for_each(|source| inventory.copy(source, collected[0])).map_err(uncopied)?;
+    let config = configuration::render(&dataset, zone, &collected, &sources, &instruments);
+    let expected = Expected::of(&bars, &collected, zone);
     Ok(Rehearsal {
         dataset,
         expected,
         caught_up,
         choices,
-        warning,
         listed_problems: inventory.problems(),
         afterwards: outside_sessions(&config, Utc::now()),
-        windows,
+        windows: [closes, windows].concat(),
         config,
         publishers: None,
     })
@@ -167,6 +188,7 @@ fn dataset_name(data: &Path, arguments: &Arguments) -> String {
     let plain: String =
         stem.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(40).collect();
     let Arguments { zone, sessions, minutes, names, .. } = arguments;
+    let zone = zone.unwrap_or(ZONE);
     // News are read once, so other names need another dataset.
     let names = names
         .iter()

@@ -7,14 +7,14 @@ use chrono::{DateTime, NaiveDate, NaiveTime, TimeDelta, Timelike, Utc};
 use chrono_tz::Tz;
 use intraday::collect::LOOK_BACK;
 use intraday::config::Session;
+use intraday::explain::relevance::CLOSED_MAX;
 use intraday::input::bars::Bars;
 
 /// The exchanges with a calendar trade only in these hours of the day, extended hours included.
 const TRADING_HOURS: RangeInclusive<u32> = 4..=20;
-/// A session that is in the right zone has a bar this close to its open, and one this close to its close.
-const NEAR: TimeDelta = TimeDelta::minutes(15);
-/// A shorter gap between two bars is a lunch break at most, and no night.
-const NIGHT_MIN: TimeDelta = TimeDelta::hours(4);
+/// New York's first and last minutes of a day, with and without the extended hours. Some providers label a bar with its end.
+const FIRST_MINUTES: [(u32, u32); 4] = [(9, 30), (9, 31), (4, 0), (4, 1)];
+const LAST_MINUTES: [(u32, u32); 4] = [(15, 59), (16, 0), (19, 59), (20, 0)];
 
 /// Returns the regular session of the exchange in `zone`, if `bars` are of that exchange and include its extended hours. Those must
 /// be left out, or the evening's last price would pass for the close.
@@ -31,26 +31,18 @@ pub fn regular_session(bars: &Bars, zone: Tz) -> Option<Session> {
     (fits && is_extended).then_some(session)
 }
 
-/// Says why the bars seem to be of a market in another zone, if they do. Here and below, `traded` are the sorted minutes that
-/// have a bar. `regular` is the session to which they were cut.
-pub fn doubt(traded: &[DateTime<Utc>], regular: Option<&Session>, zone: Tz) -> Option<String> {
-    let times: Vec<_> = traded.iter().map(|at| at.with_timezone(&zone).naive_local()).collect();
-    if let Some(session) = regular {
-        let reaches = |step| times.iter().any(|at| session.date_at(*at + step).is_none());
-        let (end, _) = [("open", -NEAR), ("close", NEAR)].into_iter().find(|(_, step)| !reaches(*step))?;
-        return Some(format!(
-            "no bar is near the {end} of the exchange in {zone}, so only a part of each day is replayed"
-        ));
-    }
-    // A market that trades around the clock is split at midnight in every zone.
-    let has_night = times.iter().map(Timelike::hour).collect::<BTreeSet<_>>().len() < 23;
-    let is_split =
-        times.windows(2).any(|pair| pair[0].date() != pair[1].date() && pair[1] - pair[0] < NIGHT_MIN);
-    (has_night && is_split)
-        .then(|| format!("the bars run through midnight in {zone}, so each session is split into two days"))
+/// Whether `bars`, on the clock of `zone`, have exactly the hours of New York's exchange.
+pub fn are_of_new_york(bars: &Bars, zone: Tz) -> bool {
+    let times: BTreeSet<_> =
+        bars.keys().map(|at| at.with_timezone(&zone)).map(|at| (at.hour(), at.minute())).collect();
+    // Hong Kong has the same open and close.
+    let has_lunch_break = times.contains(&(11, 59)) && times.range((12, 5)..(12, 55)).next().is_none();
+    times.first().is_some_and(|first| FIRST_MINUTES.contains(first))
+        && times.last().is_some_and(|last| LAST_MINUTES.contains(last))
+        && !has_lunch_break
 }
 
-/// Returns the local dates of `traded`.
+/// Returns the local dates of `traded`. Here and below, those are the sorted minutes that have a bar.
 pub fn days(traded: &[DateTime<Utc>], zone: Tz) -> BTreeSet<NaiveDate> {
     traded.iter().map(|start| start.with_timezone(&zone).date_naive()).collect()
 }
@@ -74,15 +66,33 @@ pub fn windows(
     days.iter().flat_map(session).collect()
 }
 
-/// The end of the day before `open`: the minutes that one run of the collector takes after its last bar.
-pub fn lead_in(traded: &[DateTime<Utc>], open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
+/// The minutes at which the collector must run before `open`, oldest first, to get each symbol's last bar of the earlier days.
+pub fn closes(bars: &Bars, traded: &[DateTime<Utc>], open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
+    let date = |at: &DateTime<Utc>| at.with_timezone(&zone).date_naive();
+    let mut waiting: BTreeSet<_> = bars.range(open..).flat_map(|(_, minute)| minute.keys()).collect();
+    let mut runs = Vec::<DateTime<Utc>>::new();
+    for at in traded.iter().rev().filter(|at| date(at) < date(&open) && open - **at <= CLOSED_MAX) {
+        let last_bars = bars[at].keys().filter(|symbol| waiting.remove(symbol)).count();
+        let is_needed =
+            |later: &DateTime<Utc>| last_bars > 0 && (*later - *at >= LOOK_BACK || date(later) != date(at));
+        if runs.last().is_none_or(is_needed) {
+            runs.push(*at);
+        }
+    }
+    runs.reverse();
+    runs
+}
+
+/// The minutes that the collector takes when it runs at each of `closes`.
+pub fn lead_in(closes: &[DateTime<Utc>], open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
     let local = |at: &DateTime<Utc>| at.with_timezone(&zone).naive_local();
-    let Some(close) = traded.iter().rfind(|at| local(at).date() < local(&open).date()) else {
-        return Vec::new();
-    };
-    let minutes = (0..LOOK_BACK.num_minutes()).rev().map(|back| *close - TimeDelta::minutes(back));
     // A session has the same hours on every day.
-    minutes
-        .filter(|at| local(at).date() == local(close).date() && local(at).time() >= local(&open).time())
-        .collect()
+    let first = closes.iter().chain([&open]).map(|at| local(at).time()).min();
+    let hour = |close: &DateTime<Utc>| {
+        let minutes = (0..LOOK_BACK.num_minutes()).rev().map(|back| *close - TimeDelta::minutes(back));
+        minutes
+            .filter(|at| local(at).date() == local(close).date() && Some(local(at).time()) >= first)
+            .collect::<Vec<_>>()
+    };
+    closes.iter().flat_map(hour).collect()
 }

@@ -13,9 +13,8 @@ use intraday::input::error::{InputError, Origin, Severity};
 use intraday::input::feeds::{self, FeedItem};
 use intraday::input::printable::printable;
 use intraday::input::sources::{FileKind, files_below, may_have_data};
-use intraday::input::text::{end_last_line, unpacked};
+use intraday::input::text::{decode, end_last_line, unpacked};
 use intraday::pages::text::counted;
-use serde_json::{Value, json};
 
 use super::settings::{BYTES_MAX, Settings, Source};
 
@@ -45,6 +44,9 @@ struct Content {
     bars: Bars,
     items: Vec<FeedItem>,
     problems: Vec<String>,
+    states_zone: bool,
+    /// It has headlines that were refused.
+    is_refused: bool,
 }
 
 impl<'s> Inventory<'s> {
@@ -106,6 +108,15 @@ impl<'s> Inventory<'s> {
         Ok(())
     }
 
+    /// Whether the times of all files of bars have the offset of the zone.
+    pub fn states_zone(&self) -> bool {
+        self.files.iter().all(|file| file.content.bars.is_empty() || file.content.states_zone)
+    }
+
+    pub fn has_refused_news(&self) -> bool {
+        self.files.iter().any(|file| file.content.is_refused)
+    }
+
     pub fn uses(&self, source: &Source) -> bool {
         self.files.iter().any(|file| file.belongs_to(source))
     }
@@ -153,26 +164,29 @@ impl<'s> File<'s> {
             Ok(bytes) => bytes,
             Err(message) => return Self { name, content: Content::unusable(message), ..Self::default() },
         };
-        end_last_line(&mut bytes);
+        end_last_line(&mut bytes, None);
         let read_as = |kind| {
             let sources = settings.sources_for(kind, path).into_iter();
             let tried = sources.map(|(source, checked)| {
                 (source, Content::read(kind, &name, &bytes, checked, &settings.dataset))
             });
             tried
-                .min_by_key(|(_, content)| (content.span().is_none(), content.is_empty()))
+                .min_by_key(|(_, content)| (content.span().is_none(), content.is_empty(), content.is_refused))
                 .expect("each kind has a plain source")
         };
         let Some(kind) = detect::kind(&name, &bytes, &settings.dataset) else {
             let why_not =
                 |kind: FileKind| Some(format!("as {}: {}", kind.name(), read_as(kind).1.problems.first()?));
             let problems = [FileKind::Bars, FileKind::News].into_iter().filter_map(why_not).collect();
-            return Self { name, content: Content { problems, ..Content::default() }, ..Self::default() };
+            // Malformed text may be anything.
+            let is_refused = read_as(FileKind::News).1.is_refused && decode(&bytes, None).is_err();
+            return Self {
+                name,
+                content: Content { problems, is_refused, ..Content::default() },
+                ..Self::default()
+            };
         };
-        let (mut source, mut content) = read_as(kind);
-        if content.leave_out_undated() {
-            (source, bytes) = (settings.plain_source(FileKind::News), as_rows(&content.items));
-        }
+        let (source, content) = read_as(kind);
         Self { name, bytes, source: (!content.is_empty()).then_some(source), content }
     }
 
@@ -215,28 +229,25 @@ impl Content {
             let feed = feeds::read(bytes, &origin, source, dataset.zone);
             return Self {
                 items: feed.items,
+                is_refused: feed.is_refused,
                 problems: feed.errors.kept.into_iter().map(problem).collect(),
                 ..Self::default()
             };
         }
         // The collector closes no window before it has ended.
         let newest = Utc::now() - TimeDelta::minutes(1);
-        let FoundBars { bars, mut errors, .. } =
+        let FoundBars { bars, mut errors, states_zone, .. } =
             bars::parse(bytes, &origin, dataset, &source.shape, |start| start < newest);
         // A symbol that nobody has listed is no problem here, since the instruments are derived from the bars.
         errors.kept.retain(|error| {
             error.severity != Severity::Noted || !error.field.iter().any(|field| field.ends_with("symbol"))
         });
-        Self { bars, problems: errors.kept.into_iter().map(problem).collect(), ..Self::default() }
-    }
-
-    /// Removes the items without a date, and returns whether there were any. The collector dates an item by when it first sees it,
-    /// which in a replay would make every old headline the night's news.
-    fn leave_out_undated(&mut self) -> bool {
-        for problem in &mut self.problems {
-            *problem = problem.replace("are treated as published when first seen", "are left out");
+        Self {
+            bars,
+            states_zone,
+            problems: errors.kept.into_iter().map(problem).collect(),
+            ..Self::default()
         }
-        self.items.extract_if(.., |item| item.published_at.is_none()).count() > 0
     }
 
     fn unusable(why: String) -> Self {
@@ -252,20 +263,6 @@ impl Content {
         let times = self.bars.keys().copied().chain(self.items.iter().filter_map(|item| item.published_at));
         Some([times.clone().min()?, times.max()?])
     }
-}
-
-/// Writes `items` as JSON rows with the usual names.
-fn as_rows(items: &[FeedItem]) -> Vec<u8> {
-    // The reader takes a title and a content for HTML.
-    let html = |text: &str| text.replace('&', "&amp;").replace('<', "&lt;").replace('\n', "<br>");
-    let row = |item: &FeedItem| {
-        json!({
-            "guid": item.own_id.as_ref().unwrap_or(&item.item_id), "link": item.link.as_ref().map(ToString::to_string),
-            "title": html(&item.title), "content": html(&item.text), "symbols": item.symbols.join(","),
-            "published": item.published_at.map(|at| at.to_rfc3339()),
-        })
-    };
-    items.iter().map(row).collect::<Value>().to_string().into_bytes()
 }
 
 /// Words an error without its source and file, below whose name it is printed.

@@ -9,6 +9,7 @@ use intraday::config::{Config, Dataset, InputSource, Instrument};
 use intraday::input::detect::COMPANIES;
 use intraday::input::listing;
 use intraday::input::sources::FileKind;
+use intraday::input::text::{decode, unpacked};
 use toml::{Table, Value};
 
 use super::configuration;
@@ -55,6 +56,8 @@ impl Source {
 
 pub struct Settings {
     pub sources: Vec<Source>,
+    /// The rows that were skipped in lists of companies.
+    pub warnings: Vec<String>,
     /// It trades at any time, and has all known companies and the checked `sources`.
     pub dataset: Dataset,
 }
@@ -63,19 +66,32 @@ impl Settings {
     /// Reads `given`, and the list of companies in `data`. The sources will read the folders below `copies`.
     pub fn read(data: &Path, given: Option<&Path>, copies: &Path, zone: Tz) -> Result<Self, Error> {
         let (mut sources, mut instruments) = (Source::plain(copies).to_vec(), Vec::new());
+        let mut warnings = Vec::new();
         let listed = Some(data.join(COMPANIES)).filter(|file| file.is_file());
         for file in given.into_iter().chain(listed.as_deref()) {
             let invalid = |why: String| Error::Settings(file.to_owned(), why);
             let bytes = std::fs::read(file).map_err(|error| invalid(error.to_string()))?;
             if file.extension().is_some_and(|extension| extension == "toml") {
-                let text = String::from_utf8_lossy(&bytes);
+                let text =
+                    String::from_utf8(bytes).map_err(|_| invalid("it is not valid UTF-8".to_owned()))?;
                 instruments.extend(configured_companies(&text).map_err(invalid)?);
                 for ((kind, entries), number) in formats(&text, data).into_iter().zip(2..) {
                     sources.push(Source::new(kind, &format!("{}-{number}", kind.name()), copies, entries));
                 }
             } else {
                 let mut dataset = any_dataset(zone);
+                let bytes = unpacked(bytes, BYTES_MAX.into()).map_err(invalid)?;
+                // The demo has no place for the `encoding` of this file.
+                decode(&bytes, None)
+                    .map_err(|_| invalid("it is not valid UTF-8; save it as UTF-8".to_owned()))?;
                 listing::add(&mut dataset, bytes).map_err(invalid)?;
+                warnings.extend(
+                    dataset
+                        .listing
+                        .into_iter()
+                        .flat_map(|listing| listing.warnings)
+                        .map(|warning| format!("{}: {warning}", file.display())),
+                );
                 instruments.extend(dataset.instruments);
             }
         }
@@ -89,12 +105,7 @@ impl Settings {
         }
         let Dataset { bars, news, .. } =
             checked(&sources, zone).map_err(|why| Error::Settings(given.unwrap_or(data).to_owned(), why))?;
-        Ok(Self { sources, dataset: Dataset { instruments, bars, news, ..any_dataset(zone) } })
-    }
-
-    /// Returns the source that reads the usual formats of `kind`.
-    pub fn plain_source(&self, kind: FileKind) -> &Source {
-        self.sources.iter().find(|source| source.kind == kind).expect("the plain sources come first")
+        Ok(Self { sources, warnings, dataset: Dataset { instruments, bars, news, ..any_dataset(zone) } })
     }
 
     /// Returns the sources that may read `file`, in the order in which to try them.

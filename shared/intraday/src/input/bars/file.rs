@@ -184,6 +184,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             },
             Err(message) => self.refuse(None, None, message),
         }
+        self.found.states_zone = self.reader.states_zone;
         (self.found, self.reader.numbers, self.reader.signs)
     }
 

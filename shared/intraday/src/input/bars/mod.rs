@@ -56,6 +56,8 @@ pub struct FoundBars {
     pub incomplete: bool,
     /// The minutes of the rows that were left out; `None` for a row whose minute is unknown.
     pub rejected: BTreeSet<Option<DateTime<Utc>>>,
+    /// A single file's first time is written with the offset of the dataset's zone, so the file is on that clock.
+    pub states_zone: bool,
     /// In the order of the input.
     pub errors: InputErrors,
 }

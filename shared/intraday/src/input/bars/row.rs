@@ -66,6 +66,7 @@ pub(super) struct RowReader<'d> {
     /// The date in the file's name, for times that are milliseconds since midnight, and whether there was such a time.
     date: Option<NaiveDate>,
     pub has_milliseconds: bool,
+    pub states_zone: bool,
     pub split_minutes: SplitMinutes,
     /// Neighbouring rows often have the same time, which is then parsed once.
     last_time: Option<(String, DateTime<Utc>)>,
@@ -88,6 +89,7 @@ impl<'d> RowReader<'d> {
             signs,
             date,
             has_milliseconds: false,
+            states_zone: false,
             split_minutes: SplitMinutes::default(),
             last_time: None,
         }
@@ -157,6 +159,11 @@ impl<'d> RowReader<'d> {
         // Some sources name the last second or millisecond of the minute as its end.
         let is_last_second = self.shape.labelled_by_end && label.second() == 59;
         let start = if is_last_second { calendar::floor(label) } else { label - self.shape.label_offset() };
+        if self.last_time.is_none() {
+            let local = label.with_timezone(&self.dataset.zone);
+            self.states_zone =
+                ["%:z", "%z", " %Z"].iter().any(|offset| text.ends_with(&local.format(offset).to_string()));
+        }
         self.split_minutes.add(start);
         self.last_time = Some((text.to_owned(), start));
         Ok(start)

@@ -1,8 +1,8 @@
 //! How files of a user are read.
 
+mod doubtful;
+
 use clap::Parser;
-use intraday::input::error::Origin;
-use intraday::input::feeds;
 
 use super::*;
 use crate::rehearsal::empty;
@@ -51,7 +51,13 @@ fn arguments(more: &[&str]) -> Arguments {
     Arguments::parse_from(["demo"].iter().chain(more))
 }
 
+/// In New York's zone, unless `more` names another.
 fn replay(folder: &Folder, more: &[&str]) -> Result<Rehearsal, Error> {
+    let zone: &[&str] = if more.contains(&"--zone") { &[] } else { &["--zone", "America/New_York"] };
+    replay_as_given(folder, &[more, zone].concat())
+}
+
+fn replay_as_given(folder: &Folder, more: &[&str]) -> Result<Rehearsal, Error> {
     rehearsal(&folder.0, &folder.0.join(".copies"), &arguments(more))
 }
 
@@ -275,27 +281,43 @@ fn two_days(spans: &[(&str, i64)], offset: &str) -> String {
 }
 
 #[test]
-fn bars_on_another_clock_get_a_warning_and_are_replayed_whole_in_their_zone() {
+fn bars_on_another_clock_are_refused_and_then_replayed_whole_in_their_zone() {
     let folder = Folder::new("clocks");
-    for (zone, spans, offset, doubt, minutes) in [
-        ("UTC", &[("13:30", 390)][..], "", "near the open", 390),
-        ("Asia/Kolkata", &[("09:15", 375)], "", "near the close", 375),
-        ("Asia/Seoul", &[("09:00", 360)], "+09:00", "through midnight", 360),
-        ("Asia/Shanghai", &[("09:30", 120), ("13:00", 120)], "+08:00", "through midnight", 330),
+    for (zone, spans, offset, minutes) in [
+        ("UTC", &[("13:30", 390)][..], "", 390),
+        ("Europe/Berlin", &[("09:00", 510)], "", 510),
+        ("Asia/Kolkata", &[("09:15", 375)], "", 375),
+        ("Asia/Seoul", &[("09:00", 360)], "+09:00", 360),
+        ("Asia/Seoul", &[("00:00", 360)], "+00:00", 360),
+        ("Asia/Hong_Kong", &[("09:30", 150), ("13:00", 180)], "", 390),
     ] {
         folder.write("ACME.csv", &two_days(spans, offset));
 
-        let warning = replay(&folder, &[]).unwrap().warning.expect(zone);
+        let refusal = replay_as_given(&folder, &[]).unwrap_err().to_string();
         let in_zone = replay(&folder, &["--zone", zone]).unwrap();
 
-        assert!(warning.contains(doubt) && warning.contains("TZ_DATA="), "{zone}: {warning}");
+        assert!(refusal.ends_with("\" TZ_DATA=ZONE"), "{zone}: {refusal}");
         // The first window is the previous close.
-        assert_eq!((in_zone.warning, in_zone.windows.len() - 1), (None, minutes), "{zone}");
+        assert_eq!(in_zone.windows.len() - 1, minutes, "{zone}");
     }
 }
 
 #[test]
-fn extended_hours_are_counted_and_neither_they_nor_coins_get_a_warning() {
+fn offset_or_exact_hours_of_new_york_settle_the_zone() {
+    let folder = Folder::new("new-york");
+    for (span, offset, minutes) in [
+        (("09:30", 390), "", 390),
+        (("13:30", 390), "Z", 390),
+        (("04:00", 960), "", 390),
+        (("11:00", 20), "-04:00", 20),
+    ] {
+        folder.write("ACME.csv", &two_days(&[span], offset));
+        assert_eq!(replay_as_given(&folder, &[]).unwrap().windows.len() - 1, minutes, "{span:?}");
+    }
+}
+
+#[test]
+fn extended_hours_are_left_out_and_counted_but_no_hour_of_a_coin() {
     let folder = Folder::new("no-warning");
     for (span, left_out) in [(("04:00", 960), Some("Left out: 1140 of 1920 bars")), (("00:00", 1440), None)] {
         folder.write("ACME.csv", &two_days(&[span], ""));
@@ -303,34 +325,8 @@ fn extended_hours_are_counted_and_neither_they_nor_coins_get_a_warning() {
         let rehearsal = replay(&folder, &[]).unwrap();
 
         let line = rehearsal.choices.iter().find(|line| line.starts_with("Left out"));
-        assert_eq!((line.and_then(|line| line.split(',').next()), &rehearsal.warning), (left_out, &None));
+        assert_eq!(line.and_then(|line| line.split(',').next()), left_out);
     }
-}
-
-#[test]
-fn collector_gets_only_the_dated_headlines_and_gets_them_unchanged() {
-    let folder = Folder::new("undated");
-    folder.write("ACME.csv", FALL);
-    folder
-        .write("old.csv", "date,title,url\n1/2/2025 8:05,Acme raises its guidance,https://wire.example/1\n");
-    let mixed = "date,title,url,ticker,summary\n,Acme is sued,https://wire.example/2,,\n\
-                 2025-04-03 08:00,R&amp;D &lt;b&gt; cut,https://wire.example/3,ACME,One<br>two\n2025-04-03 08:01,No link,,,\n";
-    folder.write("mixed.csv", mixed);
-
-    let rehearsal = replay(&folder, &[]).unwrap();
-
-    let listed = listed_files(&rehearsal).join("\n");
-    assert!(listed.contains("old.csv: NOT USED") && listed.contains("mixed.csv: 2 headlines"), "{listed}");
-    assert_eq!(listed.matches("1 item(s) have no readable date and are left out").count(), 2, "{listed}");
-    let copies = folder.0.join(".copies").join(&rehearsal.dataset).join("news");
-    assert!(!copies.join("old.csv").exists());
-    let read = |bytes: &[u8]| {
-        let items = feeds::parse(bytes, &Origin::new("", ""), Tz::America__New_York).items.into_iter();
-        items
-            .map(|item| (item.title, item.text, item.link, item.published_at, item.symbols))
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(read(&std::fs::read(copies.join("mixed.csv")).unwrap()), read(mixed.as_bytes())[1..]);
 }
 
 #[test]
