@@ -55,7 +55,7 @@ impl Secrets {
             self.add_value("", user);
             let login = unescaped(&format!("{user}:{password}"));
             self.add_credential(
-                &BASE64_STANDARD_NO_PAD.encode(Vec::from_iter(login.iter().map(|one| one.0))),
+                &BASE64_STANDARD_NO_PAD.encode(login.iter().map(|one| one.0).collect::<Vec<_>>()),
             );
         }
         for part in url.path().split(['/', '.', ';', '=']).flat_map(|part| part.split(PLACEHOLDER)) {

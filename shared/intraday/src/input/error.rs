@@ -134,12 +134,12 @@ impl Origin {
         field: Option<&str>,
         message: impl Into<String>,
     ) -> InputError {
-        self.error(Severity::LeftOut, at, field, message.into())
+        self.error(Severity::LeftOut, at, field, &message.into())
     }
 
     /// For something that is used nevertheless.
     pub fn noted(&self, at: Option<Position>, field: Option<&str>, message: impl Into<String>) -> InputError {
-        self.error(Severity::Noted, at, field, message.into())
+        self.error(Severity::Noted, at, field, &message.into())
     }
 
     fn error(
@@ -147,7 +147,7 @@ impl Origin {
         severity: Severity,
         at: Option<Position>,
         field: Option<&str>,
-        message: String,
+        message: &str,
     ) -> InputError {
         let (line, row) = match at {
             Some(Position::Line(line)) => (Some(line), None),
@@ -157,7 +157,7 @@ impl Origin {
         let field: Vec<String> = row.into_iter().chain(field.map(str::to_owned)).collect();
         let field = (!field.is_empty()).then(|| field.join(", "));
         let (source, file) = (self.source.clone(), Some(self.file.clone()));
-        let message = self.secrets.mask_quotes(&message);
+        let message = self.secrets.mask_quotes(message);
         InputError { severity, source, file, line, field, message }
     }
 }
