@@ -91,11 +91,11 @@ async fn work_through_silence(db: &PgPool, network: &Network) {
             .await;
     };
 
-    work().await;
+    Box::pin(work()).await;
 
     if network.has_swallowed() {
         until(async || network.silent_connections() == 0).await;
-        work().await;
+        Box::pin(work()).await;
         until_next_heartbeat(db).await;
     }
     worker.stop().await;
