@@ -603,7 +603,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e09388140b80a0a8
+      SchemaHash: 7fdeeb64406bda66
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

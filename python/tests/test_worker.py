@@ -385,7 +385,9 @@ def test_limits_hold_over_two_workers(site, outbox):
 
 
 def test_two_workers_keep_the_order_of_a_group_and_give_each_tick_one_job(site, outbox):
-    outbox.db.execute("insert into tailcar_outbox.tailcar_schedule values ('calls', now() - interval '5 min')")
+    outbox.db.execute(
+        "insert into tailcar_outbox.tailcar_schedule values ('calls', now() - interval '5 min', array['CRON_TZ=UTC * * * * *'])"
+    )
     start_two(site, "pipeline.limit('work', in_order=True); pipeline.every('* * * * *', CALLS, Code())")
 
     jobs = [site.add(source, group="acme") for source in ("", "1 / 0", "", "", "")]

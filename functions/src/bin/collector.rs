@@ -38,12 +38,13 @@ pub async fn main() -> Result<(), Failed> {
         artifacts: Artifacts::new(s3.clone(), &bucket),
         fetcher: Fetcher::new(s3).map_err(failed)?,
     };
+    let rates = rates::holds(&collector.config)?;
     let collect = async |event: LambdaEvent<Value>| {
         let request = CollectRequest::parse(event.payload).map_err(failed)?;
         let time = TimeLeft::of(&event.context, timeout);
         let trace = event.context.xray_trace_id.as_deref();
-        if let Err(error) = rates::keep(&collector.db, &collector.config).await {
-            tracing::warn!(error = %Chain(&*error), "failed to update destination rates");
+        if let Err(error) = rates.renew(&collector.db).await {
+            tracing::warn!(error = %Chain(&error), "failed to update destination rates");
         }
         let report = collector.run(&request, time, trace).await.map_err(failed)?;
         metrics::heartbeat("collector");

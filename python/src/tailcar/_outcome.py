@@ -14,13 +14,13 @@ UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null
 # Registers the pipeline's job types in the database, as the `tailcar` command does in production. The database reads these rows to
 # find out which `on_failure` job to enqueue when a job dies.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
-                                                         failure_job_type, digest, failure_digest, held_until)
-             select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', 'test', now()
+                                                         failure_job_type, digest, held_until)
+             select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', now()
                from json_to_recordset(%s::text::json) as (name text, destination text, max_attempts integer,
                                                           backoff_base interval, backoff_cap interval, failure_type text)
                  on conflict (job_type) do update
-                set (destination, max_attempts, failure_job_type, digest, failure_digest)
-                        = (excluded.destination, excluded.max_attempts, excluded.failure_job_type, 'test', 'test')
+                set (destination, max_attempts, failure_job_type, digest)
+                        = (excluded.destination, excluded.max_attempts, excluded.failure_job_type, 'test')
              returning job_type"""
 # Selects the fields of `PublishedEvent` for each event of a queue, as one JSON array.
 PUBLISHED = """select coalesce(json_agg(json_build_array(body, coalesce(attributes, '{}'), ordering_key, external_id)

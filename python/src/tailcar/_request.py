@@ -16,7 +16,7 @@ ONE = """select array[job_id], array[outcome] from tailcar_outbox.tailcar_try_en
     :job_type, cast(cast(:payload as text) as jsonb), :key, :destination, cast(:max_attempts as integer),
     cast(:max_age as interval), cast(:run_at as timestamptz))"""
 MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce(array_agg(outcome order by ordinality), '{}')
-    from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups(cast(cast(:jobs as text) as json))) with ordinality"""
+    from tailcar_outbox.tailcar_write_jobs(cast(cast(:jobs as text) as json)) with ordinality"""
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
 
 PART_JOBS_MAX = 2_000

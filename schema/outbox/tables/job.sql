@@ -72,14 +72,8 @@ CREATE TABLE job (
     -- A job can start a workflow in another service, such as Temporal, and the workflow's id ends in this number. A
     -- redrive normally leaves the number unchanged, so that the job cannot start a second workflow under a new id. The
     -- number is set to the new redrive_generation only if the job certainly started none: it died of WORKFLOW_CONFLICT,
-    -- or of WORKFLOW_REFUSED at its only try with that id. A redrive also updates the number if an older release has
-    -- used another id (see keeps_workflow and tailcar_carry_workflow).
+    -- or of WORKFLOW_REFUSED at its only try with that id. See tailcar_carry_workflow.
     workflow_generation integer NOT NULL DEFAULT 0,
-    -- This says which number ends the id of the workflow that a redriven job starts in another service:
-    -- workflow_generation if true, and redrive_generation if false. Each redrive resets it to false, and the first
-    -- claim after that sets it to true. Older releases do not set it, and always use redrive_generation. If one of them
-    -- claims the job first, later consumers must use the same id, or the workflow could start twice.
-    keeps_workflow boolean NOT NULL DEFAULT false,
     -- The first 256 characters of the key from which the job's id was computed, so that people can search by key. A
     -- failure job has a random id, and its key is "failure:" followed by the id of the job that died.
     job_key text COLLATE "C",
@@ -101,7 +95,7 @@ CREATE TABLE job (
     -- is the cause: lock, connection, shutdown, deadline (it ran out of time) or other. The value process means that a
     -- worker's child process died or stalled. Two values isolate the next attempt from other jobs: after deadline it
     -- gets a Lambda invocation to itself, and after process a child process. Read this column through
-    -- tailcar_last_ending, which also understands rows of older releases.
+    -- tailcar_last_ending.
     last_ending text,
     -- The size of the payload as the text that a consumer receives, if that is above 128 KiB, and otherwise null. A job
     -- with such a large payload is never claimed in a batch, since it needs much memory.

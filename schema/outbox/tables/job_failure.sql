@@ -9,8 +9,8 @@ CREATE TABLE job_failure (
     error text NOT NULL,
     failed_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
     -- False if the consumer vanished during the attempt, and a later claim took the job over or found it past its
-    -- max_age. Null in rows from before 0.1.4.
-    has_ended boolean,
+    -- max_age.
+    has_ended boolean NOT NULL DEFAULT true,
     -- The worker or the Lambda request that ran the attempt, as it has named itself in the setting tailcar.ran_on. Null
     -- if the attempt never ended, and for consumers before 0.1.5.
     ran_on text,

@@ -16,18 +16,7 @@ CREATE TABLE tailcar_job_type (
     -- Until this time, code with this declaration of the type is assumed to be running. It is moved forward for as long
     -- as such code runs.
     held_until timestamp with time zone NOT NULL,
-    -- The digests of up to eight earlier declarations of this type. A release before 0.1.5 that declares one of them
-    -- may not overwrite this row until held_until has passed. Otherwise two versions that run at once would keep
-    -- overwriting each other.
-    replaced text[] NOT NULL DEFAULT '{}'::text[],
-    -- The type of the job that is enqueued when a job of this type dies. It is ignored unless failure_digest equals
-    -- digest.
+    -- The type of the job that is enqueued when a job of this type dies.
     failure_job_type text COLLATE "C",
-    -- The value that digest had when failure_job_type was written. Releases before 0.1.4 know no failure jobs, and
-    -- change only digest. So after a rollback to one of them the two differ, and no more failure jobs are enqueued.
-    failure_digest text,
-    -- The digest that tailcar_apply_holds last wrote to this row. If digest differs from it, the migrator or a release
-    -- before 0.1.5 has written the row instead.
-    held_digest text,
     CONSTRAINT tailcar_job_type_pkey PRIMARY KEY (job_type)
 );

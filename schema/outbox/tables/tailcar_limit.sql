@@ -1,8 +1,8 @@
 -- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row has the concurrency and rate limits that currently apply to one destination. A destination without limits
--- has a row too, in which they are null. The rows are written like those of tailcar_job_type, which explains digest,
--- held_until, replaced and held_digest.
+-- has a row too, in which they are null. The rows are written like those of tailcar_job_type, which explains digest
+-- and held_until.
 CREATE TABLE tailcar_limit (
     destination text COLLATE "C" NOT NULL,
     -- How many jobs of each group may run at once. It is 1 if in_order is true or quiet is set.
@@ -21,14 +21,15 @@ CREATE TABLE tailcar_limit (
     period interval,
     digest text NOT NULL,
     held_until timestamp with time zone NOT NULL,
-    replaced text[] NOT NULL DEFAULT '{}'::text[],
     -- After the limit has changed, tailcar_apply_limit applies it to the existing jobs in batches. This column and
     -- applied_id are the enqueued_at and job_id of the last job that it has reached. The value is -infinity before the
     -- first batch, and infinity after the last.
     applied_until timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
     applied_id text COLLATE "C" NOT NULL DEFAULT ''::text,
     is_limited boolean NOT NULL GENERATED ALWAYS AS (COALESCE(concurrency, group_rate, rate) IS NOT NULL) STORED,
-    held_digest text,
+    -- True if a migrator has written the row ahead of a deploy, and no host has declared it since. See
+    -- tailcar_apply_holds.
+    is_provisional boolean NOT NULL DEFAULT false,
     CONSTRAINT tailcar_limit_pkey PRIMARY KEY (destination),
     CONSTRAINT tailcar_limit_concurrency_check CHECK (concurrency > 0),
     CONSTRAINT tailcar_limit_group_rate_check CHECK (group_rate > 0),

@@ -6,9 +6,8 @@ CREATE TABLE tailcar_schedule (
     job_type text COLLATE "C" NOT NULL,
     enqueued_until timestamp with time zone NOT NULL,
     -- The type's schedules at the time when enqueued_until last advanced. After an outage, only these get jobs for the
-    -- ticks that they missed, and a newly added schedule does not. It is null if an older release wrote the row, and
-    -- then all schedules do.
-    expressions text[],
+    -- ticks that they missed, and a newly added schedule does not.
+    expressions text[] NOT NULL DEFAULT '{}'::text[],
     -- The last tick that got no job, because no worker or reconciler ran soon enough to enqueue one. skipped_at is when
     -- that was noticed.
     skipped_tick timestamp with time zone,

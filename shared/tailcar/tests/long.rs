@@ -25,6 +25,7 @@ mod database {
         mod guest;
         mod index_builds;
         mod moving;
+        mod old_rows;
         mod owners;
         mod restore;
         mod upgrades;

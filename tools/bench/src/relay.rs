@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use futures::future::join3;
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::database::limits::{Declaration, keep};
+use tailcar::database::Declarations;
+use tailcar::database::limits::Declaration;
 use tailcar::job::limit::Limits;
 use tailcar::{JobType, Limit, NewJob, Payload, enqueue_all};
 
@@ -65,7 +66,7 @@ pub async fn path(entrant: &Entrant<Tailcar>, batch: usize, transaction: Option<
 pub async fn path_in_groups(entrant: &Entrant<Tailcar>, batch: usize) {
     let mut limits = Limits::default();
     limits.add(Limit::in_order()).unwrap();
-    keep(&entrant.db, &[Declaration::new(Small::TYPE.destination, limits)], LONG).await.unwrap();
+    Declarations::of_limits([Declaration::new(Small::TYPE.destination, limits)]).apply_once(&entrant.db).await.unwrap();
     let send = async |numbers: Range<usize>, groups: usize| {
         let jobs = numbers.map(|number| keyed(Small::new()).group((number % groups).to_string()));
         enqueue_all(&mut entrant.db.acquire().await.unwrap(), jobs).await.unwrap();

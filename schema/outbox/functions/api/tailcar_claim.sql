@@ -55,7 +55,8 @@ begin
     elsif answered.answer <> 'won' then
         action := 'DELETE';
     elsif won.job_type = 'tailcar-smoke' then
-        perform tailcar_complete(array[won.job_id], array[won.claimed_by], array[won.attempt_count], array[won.redrive_generation]);
+        perform tailcar_complete(array[won.job_id], array[won.claimed_by], array[won.attempt_count], array[won.redrive_generation],
+                                 null);
         action := 'DELETE';
     elsif won.job_type <> all(job_types) then
         action := (tailcar_fail(won.job_id, won.claimed_by, 'unrunnable',

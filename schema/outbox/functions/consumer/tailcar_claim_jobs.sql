@@ -126,8 +126,7 @@ begin
                                     then 'the last attempt never ended: its function was killed, ran out of time or of memory'
                                     when answer = 'stale' and death is not null then 'skipped, since the dead job was redriven'
                                     else last_error
-                               end,
-               keeps_workflow = keeps_workflow or redrive_generation > 0 and attempt_count + blocked_count + deferred_count = 0
+                               end
           from verdict
          where job.job_id = verdict.job_id
         returning job.job_id, job.lease_until, job

@@ -1,5 +1,5 @@
 -- Marks as SUCCEEDED the jobs that the given claims still hold, and returns the tokens of those claims. `holders` has
--- each claim's token.
+-- each claim's token, and runs_ms how many milliseconds each job ran. Where that is null, the time since the claim is used.
 --
 -- It also resets lane.pause_count. That count doubles a destination's pause each time its handlers answer busy (see
 -- tailcar_pause), and a success shows that the next pause can be a short one again.
@@ -54,9 +54,3 @@ begin
     return done;
 end
 $function$;
-
--- This overload serves callers that do not report how long each job ran.
-CREATE OR REPLACE FUNCTION tailcar_complete(job_ids text[], holders uuid[], attempts integer[], generations integer[])
- RETURNS uuid[]
- LANGUAGE sql
-    return tailcar_complete(job_ids, holders, attempts, generations, null);

@@ -1,18 +1,8 @@
 -- Marks one job as SUCCEEDED. It raises an error if the claim no longer holds the job, or after waiting 50 ms for a lock
 -- (tailcar_complete_unless_locked says why). An error aborts the transaction, so the handler's rows cannot commit without the
 -- completion. The caller can therefore send its commit in the same round trip, without reading the result first.
-CREATE OR REPLACE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer)
- RETURNS void
- LANGUAGE plpgsql
- SET lock_timeout TO '50ms'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
-AS $function$
-begin
-    perform tailcar_complete_or_fail(job_id, holder, attempt, generation, null);
-end
-$function$;
-
--- This overload also records how many milliseconds the job ran. If run_ms is null, the time since the claim is used.
+--
+-- run_ms is how many milliseconds the job ran. If it is null, the time since the claim is used.
 CREATE OR REPLACE FUNCTION tailcar_complete_or_fail(job_id text, holder uuid, attempt integer, generation integer, run_ms bigint)
  RETURNS void
  LANGUAGE plpgsql

@@ -34,7 +34,7 @@ begin
     select unrunnable_count, unrunnable_since into earlier
       from job
      where job_id = id collate "C"
-       and tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count) in ('no_handler', 'bad_payload')
+       and tailcar_last_ending(last_ending, last_error, blocked_count) in ('no_handler', 'bad_payload')
        and not exists (select from job_failure where job_id = job.job_id and failed_at > unrunnable_since)
        and case when lacks_handler then not tailcar_has_succeeded(destination, job_type, unrunnable_since) else true end;
     times := coalesce(earlier.unrunnable_count, 0) + 1;

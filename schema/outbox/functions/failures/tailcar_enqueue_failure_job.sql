@@ -19,7 +19,7 @@ begin
                                   'reason', new.dead_reason, 'error', new.last_error)
           from tailcar_job_type as dead
           join tailcar_job_type as failure on failure.job_type = dead.failure_job_type
-         where dead.job_type = new.job_type collate "C" and dead.failure_digest = dead.digest
+         where dead.job_type = new.job_type collate "C"
         returning job_id, job_type, destination
     )
     insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, trace_header)

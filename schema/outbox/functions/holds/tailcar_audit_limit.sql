@@ -1,5 +1,5 @@
 -- Writes a change of a destination's limits into the audit log, in the name of the host whose declaration now applies. It is a
--- trigger, so that it also sees the releases before 0.1.5, which have no holds and write to tailcar_limit directly.
+-- trigger, because both tailcar_apply_holds and the migrator change limits.
 CREATE OR REPLACE FUNCTION tailcar_audit_limit()
  RETURNS trigger
  LANGUAGE plpgsql

@@ -76,7 +76,7 @@ begin
                               and (host_id = host or not is_worker or by_worker and has_contact
                                    or held_until < now() - interval '1 day')
                               for update skip locked);
-        changed_limits := tailcar_apply_holds(has_contact, lasting / 3);
+        changed_limits := tailcar_apply_holds(lasting / 3);
 
         -- Each worker removes old jobs, so the shortest retention is in force. Beside a stack, only its janitor removes any.
         perform tailcar_record_retention(retention, name)
@@ -102,8 +102,8 @@ begin
                                                          where host_id = host and (hold.runs or not held.runs)));
     -- tailcar_schedule records up to what time each type's periodic jobs have been enqueued. Delete the rows of removed
     -- schedules, so that one which is added again gets no jobs for the time in between. A schedule counts as removed
-    -- once hosts run its destination and none of them declares it. A row whose time is in the future stays, because a
-    -- release before 0.1.5 may be advancing it.
+    -- once hosts run its destination and none of them declares it. A row whose time is in the future stays: if its
+    -- schedule comes back before that time, it goes on from there and loses no tick.
     delete from tailcar_schedule
      where has_lock and enqueued_until < now()
        and job_type in (select job_type from tailcar_job_type join tailcar_hold using (destination) where host_id = host and runs)

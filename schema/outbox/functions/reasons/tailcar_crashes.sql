@@ -11,8 +11,6 @@ AS $function$
 begin
     return attempts - (select coalesce(max(attempt), 0)
                          from job_failure
-                        where job_id = id collate "C" and redrive_generation = generation
-                          -- In a row from before 0.1.4, only the error tells whether the attempt has ended.
-                          and coalesce(has_ended, not starts_with(error, 'the attempt never ended:')));
+                        where job_id = id collate "C" and redrive_generation = generation and has_ended);
 end
 $function$;

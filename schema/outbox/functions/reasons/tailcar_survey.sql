@@ -62,7 +62,7 @@ begin
                          limit 1) as holds_group
               from (select job_id, job_type, group_name, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
                            enqueued_at, ready_at, unrunnable_since, coalesce(ready_at, next_attempt_at) as next_at,
-                           tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count) as ending
+                           tailcar_last_ending(last_ending, last_error, blocked_count) as ending
                       from job
                      where finished_at is null and destination = queue collate "C" and enqueued_at <= now()
                      order by enqueued_at

@@ -36,15 +36,3 @@ begin
                           limit 1) as first on true;
 end
 $function$;
-
--- Workers of 0.1.4 call this form.
-CREATE OR REPLACE FUNCTION tailcar_first_due(queues text[], starts timestamp with time zone[], reach interval)
- RETURNS TABLE(queue text, due_at timestamp with time zone, place bigint, next_start timestamp with time zone)
- LANGUAGE plpgsql
- STABLE
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
-AS $function$
-begin
-    return query select * from tailcar_first_due(queues, starts, reach, false);
-end
-$function$;

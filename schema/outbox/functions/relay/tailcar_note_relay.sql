@@ -1,4 +1,4 @@
--- Records in relayed_at that a relay serves the lane. It is a trigger so that it also covers the relays of earlier releases.
+-- Records in relayed_at that a relay serves the lane. It is a trigger because several statements take, renew or watch a lane.
 -- A worker that sends integration events takes the same lease, but must not count as a stack.
 CREATE OR REPLACE FUNCTION tailcar_note_relay()
  RETURNS trigger

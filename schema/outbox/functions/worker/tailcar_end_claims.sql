@@ -41,7 +41,7 @@ begin
              where job_id = held.id collate "C" and attempt_count = held.attempt and redrive_generation = held.generation;
         elsif held.ending = 'complete' then
             select 'done' into outcome
-              from unnest(tailcar_complete(array[held.id], array[held.holder], array[held.attempt], array[held.generation]));
+              from unnest(tailcar_complete(array[held.id], array[held.holder], array[held.attempt], array[held.generation], null));
         elsif held.ending = 'pause_group' then
             select * into outcome, due
               from tailcar_pause_group(held.id, held.holder, held.attempt, held.generation, held.delay, held.error);

@@ -41,25 +41,3 @@ exception when lock_not_available then
     return 'locked';
 end
 $function$;
-
--- This overload serves workers of 0.1.3, which do not report their state.
-CREATE OR REPLACE FUNCTION tailcar_heartbeat(
-    id uuid,
-    host text,
-    pid bigint,
-    version text,
-    service_version text,
-    destinations jsonb,
-    is_beside_stack boolean,
-    lease interval,
-    running integer,
-    job_ids text[],
-    suspect_id text,
-    suspect_wait interval,
-    uptime interval,
-    has_stopped boolean
-)
- RETURNS text
- LANGUAGE sql
-    return tailcar_heartbeat(id, host, pid, version, service_version, destinations, is_beside_stack, lease, running, job_ids,
-                         suspect_id, suspect_wait, uptime, has_stopped, null, null, null);

@@ -5,15 +5,15 @@ use serde_json::json;
 use tailcar::{Identity, JobId, JobRequest, JobType, NewJob, WindowRef};
 
 use crate::explain::revise::Interval;
-use crate::explain::trigger::{Rule, TriggerKey};
+use crate::explain::trigger::TriggerKey;
 use crate::instant;
 use crate::job_types::EXPLAIN;
 
 /// One revision of one trigger: the payload of an explain job.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "Payload", into = "Payload")]
 pub struct Subject {
     pub dataset: String,
+    #[serde(flatten)]
     pub key: TriggerKey,
     pub revision: i32,
 }
@@ -71,52 +71,11 @@ impl Subject {
     }
 }
 
-/// A [`Subject`] as it is stored.
-///
-/// Release ff18eb1 gives up a job with a rule that it does not know, but leaves one with an unknown dataset to a newer
-/// consumer. So that is what it is shown, and `actual` has the truth.
-#[derive(Serialize, Deserialize)]
-struct Payload {
-    dataset: String,
-    #[serde(flatten)]
-    key: TriggerKey,
-    revision: i32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    actual: Option<Actual>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Actual {
-    dataset: String,
-    rule: Rule,
-}
-
-impl From<Subject> for Payload {
-    fn from(Subject { dataset, key, revision }: Subject) -> Self {
-        match key.rule {
-            Rule::SessionOpen | Rule::ThirtyMinutes => Self { dataset, key, revision, actual: None },
-            rule @ Rule::PreviousClose => Self {
-                dataset: format!("{dataset} with the rule {}", rule.as_str()),
-                key: TriggerKey { rule: Rule::SessionOpen, ..key },
-                revision,
-                actual: Some(Actual { dataset, rule }),
-            },
-        }
-    }
-}
-
-impl From<Payload> for Subject {
-    fn from(Payload { dataset, key, revision, actual }: Payload) -> Self {
-        let Actual { dataset, rule } = actual.unwrap_or(Actual { dataset, rule: key.rule });
-        Self { dataset, key: TriggerKey { rule, ..key }, revision }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::explain::trigger::Direction;
     use crate::explain::trigger::fixture::at;
+    use crate::explain::trigger::{Direction, Rule};
 
     fn subject() -> Subject {
         Subject {
@@ -146,9 +105,24 @@ mod tests {
             let subject = Subject { key: TriggerKey { rule, ..subject().key }, ..subject() };
             let payload = json!(subject);
             assert_eq!(payload["window_start"], "2018-04-04T14:05:00Z");
-            assert_eq!(payload["dataset"] == "us8", payload["rule"] == rule.as_str());
-            assert_ne!(payload["rule"], "PREVIOUS_CLOSE", "the last release cannot read it");
+            assert_eq!((&payload["dataset"], &payload["rule"]), (&json!("us8"), &json!(rule.as_str())));
             assert_eq!(serde_json::from_value::<Subject>(payload).unwrap(), subject);
         }
+    }
+
+    #[testkit::test(Shared)]
+    async fn job_with_a_false_dataset_is_converted_and_stays_known(db: sqlx::PgPool) {
+        let subject = Subject { key: TriggerKey { rule: Rule::PreviousClose, ..subject().key }, ..subject() };
+        let job = subject.job_after_news(&EXPLAIN);
+        let mut old = job.clone();
+        old.payload["dataset"] = json!("us8 with the rule PREVIOUS_CLOSE");
+        old.payload["rule"] = json!("SESSION_OPEN");
+        old.payload["actual"] = json!({ "dataset": "us8", "rule": "PREVIOUS_CLOSE" });
+        let mut connection = db.acquire().await.unwrap();
+        tailcar::enqueue_one(&mut connection, &old).await.unwrap();
+
+        sqlx::raw_sql(include_str!("../../migrations/0004_explain_payloads.sql")).execute(&db).await.unwrap();
+
+        assert_eq!(tailcar::enqueue_one(&mut connection, &job).await.unwrap(), tailcar::Enqueued::Known);
     }
 }

@@ -188,7 +188,7 @@ impl Finality {
                                 else count(*) filter (
                                          where (open.dataset in ($3, $14) and open.window_start >= $6 and open.window_start < $13)
                                             -- Explain jobs. Compared as text, since a dead job may have any payload.
-                                            or (coalesce(payload -> 'actual', payload) ->> 'dataset' = $3
+                                            or (payload ->> 'dataset' = $3
                                                 and payload ->> 'window_start' collate "C" between $10 and $11)
                                             or (text.dataset = $3 and published_at >= $12 and published_at < $13))
                            end

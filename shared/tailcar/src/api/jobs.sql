@@ -20,7 +20,7 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
        coalesce(to_timestamp(tailcar_outbox.tailcar_claimed_ms(claimed_by) / 1000.0), finished_at - ran_ms * interval '1 ms') as started_at,
        coalesce(lease_until <= now(), false) as "lease_ended!",
        state = 'retrying'
-           and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count) is not distinct from 'snoozed'
+           and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count) is not distinct from 'snoozed'
            as "snoozed!",
        case when $1 = 'retirable' then coalesce(dismissed_at, finished_at) when $1 in ('dead', 'settled') then finished_at end as indexed_at,
        dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"

@@ -8,10 +8,10 @@ select tailcar_outbox.tailcar_cause(name, null, error) as "cause!", name as "des
  -- Equal errors first, since finding a cause takes a regular expression.
  cross join lateral (
     select left(last_error, 500) as error, job_type,
-           tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count) is not distinct from 'snoozed'
+           tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count) is not distinct from 'snoozed'
                as is_snoozed,
            count(*) as jobs, min(due) as due
-      from ((select status, job_type, last_ending, last_error, blocked_count, deferred_count, next_attempt_at as due
+      from ((select status, job_type, last_ending, last_error, blocked_count, next_attempt_at as due
                from (select * from tailcar_outbox.job
                       where finished_at is null and destination = name and enqueued_at <= now()
                       order by enqueued_at
@@ -19,7 +19,7 @@ select tailcar_outbox.tailcar_cause(name, null, error) as "cause!", name as "des
               where group_name is null
               limit (select $2::bigint))
             union all
-            select status, job_type, last_ending, last_error, blocked_count, deferred_count,
+            select status, job_type, last_ending, last_error, blocked_count,
                    case when wanted <> 'waiting' then coalesce(ready_at, next_attempt_at) end
               from unnest(array['admitted', 'retrying', 'pausing', 'waiting']) as wanted
              cross join lateral (select job_id, admitted_at

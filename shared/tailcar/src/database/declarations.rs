@@ -1,7 +1,11 @@
 //! Everything that a pipeline declares about itself: its job types, and the limits of its destinations.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use sqlx::PgPool;
 
+use super::holds::Holds;
 use super::{job_types, limits};
 use crate::Error;
 use crate::job::limit::Limits;
@@ -13,6 +17,25 @@ pub struct Declarations {
 }
 
 impl Declarations {
+    /// Declares `job_types`, and no limits for their destinations.
+    pub fn of_job_types(job_types: Vec<job_types::Declaration>) -> Self {
+        let destinations: BTreeSet<_> = job_types.iter().map(|each| each.destination).collect();
+        let unlimited = |name| limits::Declaration::new(name, Limits::default());
+        Self { limits: destinations.into_iter().map(unlimited).collect(), job_types }
+    }
+
+    /// Declares `limits`, and no job types.
+    pub fn of_limits(limits: impl Into<Vec<limits::Declaration>>) -> Self {
+        Self { limits: limits.into(), job_types: Vec::new() }
+    }
+
+    /// Puts these declarations into force, as a host does that starts and stops again. This is for tests, which have no host.
+    pub async fn apply_once(self, db: &PgPool) -> Result<(), Error> {
+        let holds = Holds::of_whole_pipeline(self, Duration::from_micros(1));
+        holds.renew(db).await?;
+        holds.end(db).await
+    }
+
     /// Adds the queues that a worker sends to, as destinations without job types or limits. Its holds then register them, so that
     /// a stack which lacks those queues does not bury their events.
     #[must_use]

@@ -4,15 +4,13 @@
 //!
 //! No type is ever removed, because another release or another service may still handle it.
 
-use std::time::Duration;
-
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use sqlx::PgExecutor;
 
 use crate::fault::FaultPoint;
 use crate::job::identity::sha256_hex;
-use crate::job::values::{interval, interval_text};
+use crate::job::values::interval_text;
 use crate::{Error, JobType};
 
 /// What a release stores in the database about a job type: its queue, its retry settings, its cron schedules, and the type of job
@@ -26,9 +24,6 @@ pub struct Declaration {
     backoff_base: String,
     backoff_cap: String,
     schedules: Vec<String>,
-    /// This field is not serialised when it is `None`, because `digest` is a hash of the serialised fields. An unchanged job type
-    /// thus has the same digest as in releases that lack this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
     failure_job_type: Option<String>,
     digest: String,
 }
@@ -64,17 +59,25 @@ impl Declaration {
 /// Inserts the job types that the database lacks, and changes no others. This is for a migrator, whose deploy may still fail and
 /// leave the old release running.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
-    write(db, declarations, None).await
-}
-
-/// Writes the job types for a caller without [holds](super::holds), such as a test. This is the rule of releases before 0.1.5: a
-/// declaration that was replaced comes back only once its successor has not been written for `lasting`.
-pub async fn keep(
-    db: impl PgExecutor<'_>,
-    declarations: &[Declaration],
-    lasting: Duration,
-) -> Result<(), Error> {
-    write(db, declarations, Some(lasting)).await
+    sqlx::query!(
+        r#"
+        -- job_types::write
+        insert into tailcar_outbox.tailcar_job_type
+               (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
+                held_until)
+        select *, now()
+          from jsonb_to_recordset($1) as (job_type text, destination text, max_attempts integer, max_age interval,
+                                          backoff_base interval, backoff_cap interval, schedules text[], failure_job_type text,
+                                          digest text)
+         order by job_type
+            on conflict (job_type) do nothing
+        "#,
+        serde_json::json!(declarations),
+    )
+    .execute(db)
+    .fault_point("job_types::write")
+    .await?;
+    Ok(())
 }
 
 /// A job type as it is stored in the database, with the progress of its schedules.
@@ -103,52 +106,11 @@ pub(crate) async fn all(db: impl PgExecutor<'_>) -> Result<Vec<Known>, Error> {
         -- pipeline::job_types
         select job_type, destination, max_attempts, extract(epoch from max_age)::bigint as max_age_seconds,
                extract(epoch from backoff_cap)::bigint as "backoff_cap_seconds!", schedules, held_until > now() as "is_running!",
-               enqueued_until as "enqueued_until?", skipped_tick, skipped_at,
-               case when failure_digest = digest then failure_job_type end as failure_job_type
+               enqueued_until as "enqueued_until?", skipped_tick, skipped_at, failure_job_type
           from tailcar_outbox.tailcar_job_type
           left join tailcar_outbox.tailcar_schedule using (job_type)
          order by job_type
         "#
     );
     Ok(known.fetch_all(db).fault_point("pipeline::job_types").await?)
-}
-
-async fn write(
-    db: impl PgExecutor<'_>,
-    declarations: &[Declaration],
-    lasting: Option<Duration>,
-) -> Result<(), Error> {
-    sqlx::query!(
-        r#"
-        -- job_types::write
-        insert into tailcar_outbox.tailcar_job_type as known
-               (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
-                failure_digest, held_until)
-        select *, digest, now() + coalesce($2::interval, '0')
-          from jsonb_to_recordset($1) as declared (job_type text, destination text, max_attempts integer, max_age interval,
-                                                   backoff_base interval, backoff_cap interval, schedules text[],
-                                                   failure_job_type text, digest text)
-         -- A row that another worker has just renewed is not even locked, or the writes would grow with the fleet.
-         where not exists (select from tailcar_outbox.tailcar_job_type
-                            where job_type = declared.job_type collate "C" and digest = declared.digest
-                              and held_until between now() + $2 * 2 / 3 and now() + $2)
-         order by job_type
-            on conflict (job_type) do update
-           set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
-                failure_digest, held_until)
-                   = (excluded.destination, excluded.max_attempts, excluded.max_age, excluded.backoff_base,
-                      excluded.backoff_cap, excluded.schedules, excluded.failure_job_type, excluded.digest,
-                      excluded.failure_digest, excluded.held_until),
-               replaced = case when known.digest = excluded.digest then known.replaced
-                               else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
-                          end
-         where $2 is not null and (excluded.digest <> all(known.replaced) or known.held_until < now())
-        "#,
-        serde_json::json!(declarations),
-        lasting.map(interval),
-    )
-    .execute(db)
-    .fault_point("job_types::write")
-    .await?;
-    Ok(())
 }

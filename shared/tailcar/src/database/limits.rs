@@ -84,39 +84,14 @@ impl Declaration {
 /// Writes the limits of those destinations that have none yet. This is for a release that is about to start, so that its first
 /// jobs do not run without their limits.
 pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) -> Result<(), Error> {
-    write(db, declarations, DEPLOY_TIME, Code::Starts).await
-}
-
-/// Writes the limits for a caller without [holds](super::holds), such as the market's collector. This is the rule of releases before
-/// 0.1.5: limits that were replaced come back only once their successors have not been written for `lasting`.
-pub async fn keep(
-    db: impl PgExecutor<'_>,
-    declarations: &[Declaration],
-    lasting: Duration,
-) -> Result<(), Error> {
-    write(db, declarations, lasting, Code::Runs).await
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Code {
-    Starts,
-    Runs,
-}
-
-async fn write(
-    db: impl PgExecutor<'_>,
-    declarations: &[Declaration],
-    lasting: Duration,
-    code: Code,
-) -> Result<(), Error> {
     let changed = sqlx::query_scalar!(
         r#"
         -- limits::write
         with written as (
             insert into tailcar_outbox.tailcar_limit as known
                    (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest,
-                    held_until, applied_until)
-            select *, now() + $2::interval,
+                    held_until, is_provisional, applied_until)
+            select *, now() + $2::interval, true,
                    -- Where there was no limit and is none, no job has to be looked at.
                    case when coalesce(concurrency, group_rate, rate) is null then timestamptz 'infinity' else '-infinity' end
               from jsonb_to_recordset($1) as (destination text, concurrency integer, in_order boolean, quiet interval,
@@ -127,13 +102,9 @@ async fn write(
                set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
                        = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
                           excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
-                   replaced = case when known.digest = excluded.digest then known.replaced
-                                   else (known.digest || array_remove(known.replaced, excluded.digest))[:8]
-                              end,
-                   applied_until = case when known.digest = excluded.digest then known.applied_until else '-infinity' end
-             where case when $3 then excluded.digest <> all(known.replaced) or known.held_until < now()
-                        else not known.is_limited and known.digest <> excluded.digest
-                   end
+                   is_provisional = true,
+                   applied_until = '-infinity'
+             where not known.is_limited and known.digest <> excluded.digest
             returning destination, digest, is_limited
         )
         select destination as "destination!"
@@ -142,8 +113,7 @@ async fn write(
          where coalesce(before.digest <> written.digest, written.is_limited)
         "#,
         serde_json::json!(declarations),
-        interval(lasting),
-        code == Code::Runs,
+        interval(DEPLOY_TIME),
     )
     .fetch_all(db)
     .fault_point("limits::write")

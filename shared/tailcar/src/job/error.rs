@@ -139,9 +139,6 @@ impl Error {
             _ => None,
         });
         match missing {
-            Some(message) if message.contains("tailcar_outbox.tailcar_with_groups") => {
-                Self::SchemaTooOld { needed: "0034 groups".to_owned(), there: "only earlier ones".to_owned() }
-            }
             Some(message) if message.contains("tailcar_outbox") => Self::no_schema(),
             _ => Self::Database(error),
         }

@@ -225,9 +225,9 @@ impl JobRequest {
     /// [`Error::Payload`] if the job is invalid.
     pub fn statement(&self) -> Result<Statement, Error> {
         let sql = if self.ignores_conflict {
-            "select job_id, is_new from tailcar_outbox.tailcar_write_request(tailcar_outbox.tailcar_with_groups($1::text::json), true)"
+            "select job_id, is_new from tailcar_outbox.tailcar_write_request($1::text::json, true)"
         } else {
-            "select job_id, is_new from tailcar_outbox.tailcar_write_request(tailcar_outbox.tailcar_with_groups($1::text::json), false)"
+            "select job_id, is_new from tailcar_outbox.tailcar_write_request($1::text::json, false)"
         };
         let rows = [self.row()?];
         #[cfg(feature = "worker")]

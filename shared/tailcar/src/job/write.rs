@@ -154,7 +154,7 @@ async fn write_many(tx: &mut PgConnection, rows: &[&Row<'_>]) -> Result<Vec<Enqu
     let outcomes = sqlx::query_scalar!(
         r#"
         -- enqueue::enqueue
-        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups($1::text::json))
+        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
         "#,
         json(rows)?,
     )

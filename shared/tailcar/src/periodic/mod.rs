@@ -189,7 +189,8 @@ async fn enqueue_type(
     schedules: &[Periodic],
     ahead: TimeDelta,
 ) -> Result<(), Error> {
-    let progress = db.run(async |db| Progress::read(db, job_type).await).await?;
+    let expressions: Vec<_> = schedules.iter().map(|periodic| periodic.schedule.as_str()).collect();
+    let progress = db.run(async |db| Progress::read(db, job_type, &expressions).await).await?;
     let until = progress.start().max(progress.now + ahead);
     let (mut jobs, mut reached, mut skipped, mut outcome) = (Vec::new(), until, None, Ok(()));
     for periodic in schedules {
@@ -207,7 +208,6 @@ async fn enqueue_type(
             }
         }
     }
-    let expressions: Vec<_> = schedules.iter().map(|periodic| periodic.schedule.as_str()).collect();
     let until = reached.max(progress.start());
     if db.run(async |db| progress.advance(db, until, &expressions, &jobs, skipped).await).await? > 0 {
         crate::wake().await;

@@ -15,24 +15,29 @@ const HANDOVER: TimeDelta = TimeDelta::minutes(2);
 pub(super) struct Progress {
     job_type: String,
     enqueued_until: DateTime<Utc>,
-    expressions: Option<Vec<String>>,
+    expressions: Vec<String>,
     pub now: DateTime<Utc>,
 }
 
 impl Progress {
     /// Reads the row of `job_type`. A missing row is created with the current time, so a new type gets no jobs for earlier times
     /// at which its schedules would have been due.
-    pub(super) async fn read(db: &mut PgConnection, job_type: &str) -> Result<Self, Error> {
+    pub(super) async fn read(
+        db: &mut PgConnection,
+        job_type: &str,
+        expressions: &[&str],
+    ) -> Result<Self, Error> {
         let progress = sqlx::query_as!(
             Self,
             r#"
             -- periodic::progress
-            insert into tailcar_outbox.tailcar_schedule as known (job_type, enqueued_until)
-            values ($1, now())
+            insert into tailcar_outbox.tailcar_schedule as known (job_type, enqueued_until, expressions)
+            values ($1, now(), $2)
                 on conflict (job_type) do update set enqueued_until = known.enqueued_until
             returning job_type, enqueued_until, expressions, now() as "now!"
             "#,
             job_type,
+            expressions as &[&str],
         )
         .fetch_one(db)
         .fault_point("periodic::progress")
@@ -56,8 +61,7 @@ impl Progress {
     /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, except that a new or changed
     /// schedule does not catch up on an outage, and starts now after one.
     pub(super) fn start_of(&self, schedule: &Schedule) -> DateTime<Utc> {
-        let is_known =
-            self.expressions.as_ref().is_none_or(|known| known.iter().any(|text| text == schedule.as_str()));
+        let is_known = self.expressions.iter().any(|text| text == schedule.as_str());
         if is_known || self.start() > self.now - HANDOVER { self.start() } else { self.now }
     }
 

@@ -437,7 +437,7 @@ impl Pipeline {
     #[doc(hidden)]
     pub async fn declare_job_types(&self, db: &sqlx::PgPool) -> Result<(), Failed> {
         self.check()?;
-        Ok(job_types::keep(db, &self.declarations().job_types, Duration::ZERO).await?)
+        Ok(Declarations::of_job_types(self.declarations().job_types).apply_once(db).await?)
     }
 
     pub(crate) fn declarations(&self) -> Declarations {

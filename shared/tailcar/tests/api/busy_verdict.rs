@@ -68,8 +68,8 @@ async fn backlog_behind_many_snoozed_jobs_is_reported_although_its_stored_oldest
     execute(&db, GATE).await;
     fall_behind(&db).await;
     let snoozed = "insert into job (job_id, job_type, destination, payload, max_attempts, status, last_error, deferred_count,
-                                    enqueued_at, next_attempt_at)
-                   select lpad(n::text, 64, '0'), 'reminder', 'mail', '{}', 5, 'RETRY', 'not yet', 1,
+                                    last_ending, enqueued_at, next_attempt_at)
+                   select lpad(n::text, 64, '0'), 'reminder', 'mail', '{}', 5, 'RETRY', 'not yet', 1, 'snoozed',
                           now() - interval '3 h', now() + '1 day'
                      from generate_series(1, 2000) as n;
                    insert into tailcar_backlog (destination, measured_at, jobs, survey)

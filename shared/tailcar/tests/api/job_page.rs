@@ -1,10 +1,8 @@
 //! What a job's page says of its failures and failure jobs, and how much it shows of a large payload.
 
-use std::time::Duration;
-
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::database::job_types::{Declaration, keep};
+use tailcar::database::job_types::{Declaration, add_missing};
 use tailcar::{JobId, JobType, NewJob};
 use testkit::jobs::{DESTINATION, new_job, queued, redrive, row};
 
@@ -19,7 +17,7 @@ const RESPONSE_BYTES_MAX: usize = 6 << 20;
 async fn dead_job_and_its_failure_job_link_each_other_and_a_copy_is_about_the_same_death(db: PgPool) {
     let declared = |name| Declaration::new(&JobType::new(name), Vec::new());
     let types = [declared(DESTINATION).on_failure(Some("failed".to_owned())), declared("failed")];
-    keep(&db, &types, Duration::ZERO).await.unwrap();
+    add_missing(&db, &types).await.unwrap();
     let id = dead(&db, "<script>alert(1)</script>").await;
 
     let listed = &read(&db, &format!("/v1/pipeline/jobs/{id}")).await["failure_jobs"];

@@ -1,11 +1,11 @@
 //! Limits that are added, changed and removed while jobs wait, and a rollback.
 
-use std::time::Duration;
-
 use sqlx::PgPool;
 use tailcar::Limit;
 use tailcar::attempt::answer::Answer;
-use tailcar::database::limits::{Declaration, add_missing, keep};
+use tailcar::database::Declarations;
+use tailcar::database::holds::Holds;
+use tailcar::database::limits::{Declaration, add_missing};
 use tailcar::job::limit::Limits;
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, declared, job};
@@ -70,37 +70,28 @@ async fn limits_follow_the_code_that_runs_and_versions_that_overlap_do_not_take_
         outbox.text("select concurrency from tailcar_limit where destination = 'sync'").await
     });
     let [none, three, five] = [&[][..], &[Limit::concurrency(3)], &[Limit::concurrency(5)]].map(declared);
-    keep(db, &none, HOUR).await.unwrap();
+    let host = |limits: &[Declaration]| Holds::of_whole_pipeline(Declarations::of_limits(limits), HOUR);
+    let (old, new) = (host(&none), host(&five));
+    let renew_in_full = async |host: &Holds| {
+        outbox.execute("update tailcar_host set applied_at = null").await;
+        host.renew(db).await.unwrap();
+    };
+    old.renew(db).await.unwrap();
 
     add_missing(db, &three).await.unwrap();
-    keep(db, &none, HOUR).await.unwrap();
+    renew_in_full(&old).await;
     assert_eq!(stored().await, "3", "a deploy's first jobs have their limit");
     add_missing(db, &five).await.unwrap();
     assert_eq!(stored().await, "3", "a deploy that may fail changes none");
-    keep(db, &five, HOUR).await.unwrap();
-    keep(db, &three, HOUR).await.unwrap();
-    keep(db, &[Declaration::new("of another pipeline", Limits::default())], HOUR).await.unwrap();
-    assert_eq!(stored().await, "5");
+    outbox.execute("update tailcar_limit set held_until = now()").await;
+    renew_in_full(&old).await;
+    assert_eq!(stored().await, "", "the deploy has failed");
 
-    keep(db, &five, Duration::ZERO).await.unwrap();
-    keep(db, &none, HOUR).await.unwrap();
+    add_missing(db, &three).await.unwrap();
+    for host in [&new, &old, &host(&[Declaration::new("of another pipeline", Limits::default())])] {
+        renew_in_full(host).await;
+        assert_eq!(stored().await, "5");
+    }
+    new.end(db).await.unwrap();
     assert_eq!(stored().await, "", "the code that had it has stopped");
-}
-
-#[testkit::test(OwnSchema)]
-async fn after_forgetting_groups_no_job_needs_an_admission_ever_again(db: PgPool) {
-    let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2", "b1", "b2", "c1", "c2"]).await;
-    outbox.send().await;
-    outbox.kill("a1").await;
-    outbox.fail("b1", HOUR).await;
-    let running = outbox.start("c1").await;
-
-    assert_eq!(outbox.text("select tailcar_outbox.tailcar_forget_groups()").await, "4");
-
-    assert_eq!(outbox.due_events().await.len(), 3);
-    let _ = tailcar::attempt::give_back::retry(&outbox.db, &running, HOUR, "down").await.unwrap();
-    testkit::jobs::redrive(&outbox.db, &outbox.id("a1").await).await;
-    outbox.elapse(61).await;
-    assert_eq!(outbox.due_events().await.len(), 6);
-    outbox.assert_tidy().await;
 }

@@ -114,13 +114,6 @@ async fn job_that_is_cancelled_or_deleted_before_its_commit_holds_nothing(db: Pg
 }
 
 #[testkit::test(OwnSchema)]
-async fn schema_that_would_ignore_a_group_refuses_the_job(db: PgPool) {
-    sqlx::query("drop function tailcar_outbox.tailcar_with_groups").execute(&db).await.unwrap();
-    let error = job("a1").enqueue(&mut db.acquire().await.unwrap()).await.unwrap_err();
-    assert!(error.to_string().contains("requires migration 0034"), "{error}");
-}
-
-#[testkit::test(OwnSchema)]
 async fn serializable_writers_of_different_groups_all_commit(db: PgPool) {
     let mut open = Vec::new();
     for _ in 0..2 {

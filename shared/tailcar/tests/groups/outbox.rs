@@ -10,7 +10,8 @@ use sqlx::{AssertSqlSafe, PgPool, Postgres, Transaction};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_suspect};
 use tailcar::attempt::{finish, give_back};
-use tailcar::database::limits::{self, Declaration};
+use tailcar::database::Declarations;
+use tailcar::database::limits::Declaration;
 use tailcar::job::limit::Limits;
 use tailcar::relay::admission::{self, Admission};
 use tailcar::relay::outbox::{self, Bounds, Cursor, Event};
@@ -80,7 +81,7 @@ impl Outbox {
     }
 
     pub async fn limit(&self, rules: &[Limit]) {
-        limits::keep(&self.db, &declared(rules), Duration::ZERO).await.unwrap();
+        Declarations::of_limits(declared(rules)).apply_once(&self.db).await.unwrap();
     }
 
     pub async fn add(&self, keys: &[&str]) {
@@ -196,8 +197,9 @@ impl Outbox {
         let steps = [
             "select tailcar_admit('sync')",
             "select tailcar_mark_published(array[event_id], array[send_round]),
-                    tailcar_complete(array[job_id], array[claimed_by], '{1}', '{0}')
-               from tailcar_receive('sync', 1, '1 hour'), tailcar_claim_new('sync', array[body::json ->> 'job_id'], '1 hour')",
+                    tailcar_complete(array[(claimed).job_id], array[(claimed).claimed_by], '{1}', '{0}', null)
+               from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', '{}', '{}', 1, '1 hour', true, null, 0)
+              where (claimed).job_id is not null",
         ];
         let (mut db, mut buffers) = (self.db.acquire().await.unwrap(), 0);
         for step in (0..jobs).flat_map(|_| steps) {

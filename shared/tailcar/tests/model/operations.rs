@@ -32,10 +32,6 @@ pub enum Step {
     Exchange {
         hides: bool,
     },
-    /// As a worker of an earlier release, takes everything due from the outbox and hides it.
-    Receive,
-    /// Hides what it has sent or received for longer.
-    Hide,
     /// Gives the lane back.
     Release,
     /// Is killed: it forgets everything, and the lane stays taken.
@@ -153,7 +149,7 @@ fn some_operations() -> impl Strategy<Value = Vec<Operation>> {
             2 => relay(vec![Take, Read, Send, Release]),
             2 => relay(vec![Take, Read, Refuse, Release]),
             1 => relay(vec![Take, BackOff, Take]),
-            2 => relay(vec![Step::Receive, Step::Hide]),
+            2 => relay(vec![Step::Exchange { hides: true }; 2]),
     2 => relay(vec![Step::Exchange { hides: true }, Step::Exchange { hides: false }]),
             2 => twice,
             3 => (0..4_usize, consumer_end()).prop_map(|(message, end)| vec![Operation::ClaimInSql { message, has_time: true }, end]),
@@ -234,8 +230,8 @@ fn step() -> impl Strategy<Value = Step> {
     use Step::{BackOff, Die, Mark, Postpone, Read, Recover, Refuse, Release, Renew, Send, Take};
     let mut steps = vec![BackOff, BackOff, Die, Postpone, Recover, Refuse, Refuse, Release, Renew];
     steps.extend([
-        Step::Receive,
-        Step::Hide,
+        Step::Exchange { hides: false },
+        Step::Exchange { hides: true },
         Step::Exchange { hides: true },
         Step::Exchange { hides: false },
     ]);

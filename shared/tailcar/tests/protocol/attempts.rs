@@ -196,10 +196,6 @@ async fn crash_is_told_from_a_failure_whatever_the_failure_says(db: PgPool) {
     end_lease(&db, &id).await;
     let _running = claimed(&db, &id).await;
     assert_eq!(crashes().await, 2, "the attempt that is running counts too");
-
-    // Earlier releases stored only the error.
-    sqlx::query("update job_failure set has_ended = null where attempt = 2").execute(&db).await.unwrap();
-    assert_eq!(crashes().await, 2);
 }
 
 #[testkit::test(OwnSchema)]
@@ -207,7 +203,8 @@ async fn job_whose_process_has_died_stays_marked_until_its_handler_has_run_again
     let id = queued(&db, &NewJob { max_attempts: 9, ..new_job("marked") }).await;
     let give_back = "select tailcar_outbox.tailcar_give_back(job_id, claimed_by, attempt_count, redrive_generation, $1, '0', 'why', $2)
                        from job";
-    let read = "select last_ending, tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count)
+    let read =
+        "select last_ending, tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count)
                   from job";
 
     for (ending, reason, stored, shown) in [

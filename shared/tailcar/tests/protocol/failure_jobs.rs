@@ -7,7 +7,8 @@ use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_new_first};
 use tailcar::attempt::give_back;
-use tailcar::database::job_types::{Declaration, keep};
+use tailcar::database::Declarations;
+use tailcar::database::job_types::Declaration;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, Job, JobId, JobType, NewJob};
 use testkit::jobs::{
@@ -22,7 +23,10 @@ const FAILED: JobType =
 
 async fn declare(db: &PgPool) {
     let work = Declaration::new(&WORK, Vec::new()).on_failure(Some(FAILED.name.to_owned()));
-    keep(db, &[work, Declaration::new(&FAILED, Vec::new())], Duration::ZERO).await.unwrap();
+    Declarations::of_job_types(vec![work, Declaration::new(&FAILED, Vec::new())])
+        .apply_once(db)
+        .await
+        .unwrap();
 }
 
 async fn execute(db: &PgPool, statements: &str) {
@@ -227,26 +231,10 @@ async fn statement_that_ends_large_jobs_without_a_claim_leaves_some_to_the_next(
 
 #[testkit::test(OwnSchema)]
 async fn declaration_ends_when_code_without_it_writes_the_job_type(db: PgPool) {
-    let of_a_release = "update tailcar_job_type set digest = 'it knows no other column'";
-    for statement in [Some(of_a_release), Some("select tailcar_forget_job_types()"), None] {
-        declare(&db).await;
-        assert_eq!(failure_jobs(&db, &dead(&db).await).await.len(), 1);
+    declare(&db).await;
+    assert_eq!(failure_jobs(&db, &dead(&db).await).await.len(), 1);
 
-        match statement {
-            Some(statement) => execute(&db, statement).await,
-            None => keep(&db, &[Declaration::new(&WORK, Vec::new())], Duration::ZERO).await.unwrap(),
-        }
+    Declarations::of_job_types(vec![Declaration::new(&WORK, Vec::new())]).apply_once(&db).await.unwrap();
 
-        assert_eq!(failure_jobs(&db, &dead(&db).await).await, [], "{statement:?}");
-    }
-}
-
-#[test]
-fn type_without_a_failure_job_keeps_the_digest_that_releases_compute() {
-    let released = r#"{"job_type":"news","destination":"news","max_attempts":8,"max_age":null,"backoff_base":"BASE","backoff_cap":"CAP","schedules":[],"digest":""}"#;
-    let declared = json!(Declaration::new(&WORK, Vec::new()).on_failure(None));
-    let time = |field: &str| declared[field].as_str().unwrap();
-    let released = released.replace("BASE", time("backoff_base")).replace("CAP", time("backoff_cap"));
-
-    assert_eq!(declared["digest"], tailcar::job::identity::sha256_hex(released.as_bytes()));
+    assert_eq!(failure_jobs(&db, &dead(&db).await).await, []);
 }

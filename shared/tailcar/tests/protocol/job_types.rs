@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::JobType;
-use tailcar::database::job_types::{Declaration, add_missing, keep};
+use tailcar::database::Declarations;
+use tailcar::database::holds::Holds;
+use tailcar::database::job_types::{Declaration, add_missing};
 
 const HOUR: Duration = Duration::from_hours(1);
 const WELCOME: JobType = JobType::new("welcome").destination("mail").max_attempts(40).max_age(HOUR);
@@ -35,8 +37,6 @@ async fn job_gets_what_it_omits_from_its_type_but_never_dies_sooner_for_it(db: P
     assert_eq!(enqueue(&db, "'welcome', max_attempts => 2").await, "mail 2");
     assert_eq!(enqueue(&db, "'frail'").await, "frail 8");
     assert_eq!(enqueue(&db, "'unknown'").await, "unknown 8");
-    sqlx::query("select tailcar_outbox.tailcar_forget_job_types()").execute(&db).await.unwrap();
-    assert_eq!(enqueue(&db, "'welcome'").await, "welcome 8");
 }
 
 #[testkit::test(OwnSchema)]
@@ -79,18 +79,17 @@ async fn types_follow_the_code_that_runs_and_versions_that_overlap_do_not_take_t
     let (old, new) = (declared(WELCOME), declared(WELCOME.destination("post")));
     let known =
         async || text(&db, "select destination from tailcar_job_type where job_type = 'welcome'").await;
-    keep(&db, &old, HOUR).await.unwrap();
+    let host =
+        |types: &[Declaration]| Holds::of_whole_pipeline(Declarations::of_job_types(types.to_vec()), HOUR);
+    let (old_host, new_host, other) = (host(&old), host(&new), host(&declared(JobType::new("other"))));
+    old_host.renew(&db).await.unwrap();
 
     add_missing(&db, &new).await.unwrap();
     assert_eq!(known().await, "mail", "the deploy may still fail");
-    for version in [&new, &old, &new, &old, &declared(JobType::new("other"))] {
-        keep(&db, version, HOUR).await.unwrap();
+    for host in [&new_host, &old_host, &new_host, &old_host, &other] {
+        host.renew(&db).await.unwrap();
         assert_eq!(known().await, "post");
     }
-    // The new version stops, as after a rollback.
-    keep(&db, &new, Duration::ZERO).await.unwrap();
-    for version in [&old, &new] {
-        keep(&db, version, HOUR).await.unwrap();
-        assert_eq!(known().await, "mail");
-    }
+    new_host.end(&db).await.unwrap();
+    assert_eq!(known().await, "mail", "after a rollback");
 }

@@ -80,7 +80,7 @@ async fn panic_costs_only_its_own_schedule_which_catches_up_once_it_is_fixed(db:
         .add(EACH_MINUTE.parse().unwrap(), |tick| tick.with_day(32).map(|_| Reminder).expect("no such day"));
     periodic.add(EACH_MINUTE.parse().unwrap(), |_| Reminder);
     let balance = "select count(*) filter (where job_key like '%#2') - count(*) filter (where job_key like '%Z') from job";
-    sqlx::query("insert into tailcar_schedule values ('reminder', now() - interval '5 min')")
+    sqlx::query("insert into tailcar_schedule values ('reminder', now() - interval '5 min', array['CRON_TZ=UTC * * * * *'])")
         .execute(&db)
         .await
         .unwrap();
@@ -100,7 +100,7 @@ async fn each_tick_gets_one_job_however_many_runs_overlap_and_none_again_once_it
         periodic.add("* * * * *".parse().unwrap(), |_| Reminder);
     }
     sqlx::query(
-        "insert into tailcar_schedule values ('reminder', date_trunc('minute', now()) - interval '10 min')",
+        "insert into tailcar_schedule values ('reminder', date_trunc('minute', now()) - interval '10 min', array['CRON_TZ=UTC * * * * *'])",
     )
     .execute(&db)
     .await

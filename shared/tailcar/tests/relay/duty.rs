@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::database::limits::{self, Declaration};
+use tailcar::database::Declarations;
+use tailcar::database::limits::Declaration;
 use tailcar::job::JobStatus;
 use tailcar::job::limit::Limits;
 use tailcar::relay::OnDemand;
@@ -36,7 +37,7 @@ async fn two_under(db: &PgPool, limit: Limit, group: Option<&str>) -> JobId {
     execute(db, "truncate job, tailcar_admission, tailcar_group_look cascade").await;
     let mut limits = Limits::default();
     limits.add(limit).unwrap();
-    limits::keep(db, &[Declaration::new(NEWS, limits)], Duration::ZERO).await.unwrap();
+    Declarations::of_limits([Declaration::new(NEWS, limits)]).apply_once(db).await.unwrap();
     for name in ["first", "second"] {
         let job = group.into_iter().fold(JobRequest::from(new_job(name)), JobRequest::group);
         job.enqueue(&mut db.acquire().await.unwrap()).await.unwrap();

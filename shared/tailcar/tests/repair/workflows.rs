@@ -118,18 +118,6 @@ async fn refusal_after_a_start_that_may_have_succeeded_keeps_the_workflows_id(db
 }
 
 #[testkit::test(OwnSchema)]
-async fn workflow_that_the_first_release_started_after_a_rollback_is_kept(db: PgPool) {
-    let case = Case::new(&db, "a").await;
-    case.attempt(Some(Failure::permanent("OTHER", "x"))).await;
-    case.redrive_as_first_release().await;
-    case.attempt_as_first_release(JobStatus::Retry).await;
-
-    assert_eq!(case.attempt(None).await, 1);
-    case.redrive().await;
-    assert_eq!(case.attempt(None).await, 1);
-}
-
-#[testkit::test(OwnSchema)]
 async fn upgrade_keeps_the_last_workflow_that_the_first_release_may_have_started(db: PgPool) {
     first_release(&db).await;
     let redriven_twice = async |name| {

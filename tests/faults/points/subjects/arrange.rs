@@ -204,7 +204,7 @@ impl Subjects<'_> {
 
     async fn miss_ticks(&self) -> Result<()> {
         self.run("truncate job, subject_effect, tailcar_schedule cascade").await?;
-        self.run("insert into tailcar_schedule values ('subject', now() - interval '3 min')").await
+        self.run("insert into tailcar_schedule values ('subject', now() - interval '3 min', array['CRON_TZ=UTC * * * * *'])").await
     }
 
     async fn run(&self, statement: &'static str) -> Result<()> {

@@ -97,7 +97,7 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
             ));
             row
         };
-        let write = "select outcome from tailcar_outbox.tailcar_write_jobs(tailcar_outbox.tailcar_with_groups($1::text::json))";
+        let write = "select outcome from tailcar_outbox.tailcar_write_jobs($1::text::json)";
         let rows = Value::from_iter(jobs.into_iter().map(row));
         sqlx::query(write).bind(rows.to_string()).execute(&self.service).await.unwrap();
     }

@@ -73,7 +73,7 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                                           finished_at - ran_ms * interval '1 ms'),
                    'lease_ended', coalesce(lease_until <= now(), false),
                    'snoozed', status = 'RETRY'
-                              and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count, deferred_count)
+                              and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count)
                                   is not distinct from 'snoozed',
                    'turn', tailcar_outbox.tailcar_turn_of(job_id),
                    'window', (select to_json(w)

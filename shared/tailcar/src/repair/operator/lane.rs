@@ -2,7 +2,7 @@
 //! writes the audit log.
 //!
 //! An operator's pause is stored in the destination's row of the table `lane`, just like the pause that a handler can ask for. So
-//! consumers of every release obey it, and it always has an end.
+//! it always has an end.
 
 use std::time::Duration;
 
@@ -63,9 +63,9 @@ pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duratio
 /// Ends the destination's pause, whoever began it. The outcome is `resumed`, `not_paused`, or `missing` for an unknown
 /// destination.
 ///
-/// During a pause, jobs normally wait in the outbox, where they are free as soon as it ends. But a consumer of an older release
-/// keeps their messages invisible in SQS until the time at which the pause was to end. So that such a job need not wait that
-/// long, a job whose message has already been sent gets a new one.
+/// During a pause, jobs normally wait in the outbox, where they are free as soon as it ends. But if a consumer finds a job's event
+/// locked, it keeps the message invisible until the time at which the pause was to end. So that such a job need not wait that long,
+/// a job whose message has already been sent gets a new one.
 pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"

@@ -132,7 +132,7 @@ impl Day {
         self.enqueue(jobs, count, "null").await;
         self.claim(jobs).await;
         self.run(&format!(
-            "select tailcar_complete(array[job_id], array[claimed_by], array[attempt_count], '{{0}}')
+            "select tailcar_complete(array[job_id], array[claimed_by], array[attempt_count], '{{0}}', null)
                from job where job_type = '{}' and status = 'CLAIMED'",
             jobs.job_type
         ))

@@ -24,7 +24,7 @@ const RUN_ADMITTED: &str = "
           from outbox_event
          where destination = 'sync' and status = 'NEW' and next_attempt_at between $1 and now()
     )
-    select cardinality(tailcar_complete(array_agg(job_id), array_agg(claimed_by), array_agg(1), array_agg(0)))
+    select cardinality(tailcar_complete(array_agg(job_id), array_agg(claimed_by), array_agg(1), array_agg(0), null))
       from due, tailcar_claim_new('sync', job_ids, '1 hour')";
 
 /// Takes `jobs` jobs to their end, `batch` at a time. Returns the buffers that their admissions and polls have read.

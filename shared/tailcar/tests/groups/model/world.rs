@@ -16,7 +16,6 @@ use tailcar::repair::operator::lane::{self, LaneOrder};
 use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run_now};
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, DeadReason, JobId, Payload};
-use testkit::direct;
 
 use super::judge::{Judge, Rules, Turns};
 use crate::groups::outbox::{HOUR, Index, Outbox, SYNC, Sync, order};
@@ -92,13 +91,13 @@ impl World {
         match drawn {
             0..12 => self.enqueue().await,
             12..16 => self.commit().await,
-            16..30 => self.relay().await,
+            16..30 => self.relay(usize::MAX).await,
             30..34 if self.slow_relay.is_none() => {
                 let mut tx = self.outbox.db.begin().await.unwrap();
                 admission::admit(&mut *tx, SYNC).await.unwrap();
                 self.slow_relay = Some((tx, self.judge.step));
             }
-            30..36 => self.receive().await,
+            30..36 => self.relay(2).await,
             36..62 => self.deliver().await,
             62..80 => self.end_claim().await,
             80..84 => self.mark().await,
@@ -122,7 +121,7 @@ impl World {
         self.reconcile().await;
         self.observe().await;
         self.judge.step += 1;
-        self.relay().await;
+        self.relay(usize::MAX).await;
         self.mark().await;
         while !self.queue.is_empty() {
             self.deliver().await;
@@ -182,15 +181,10 @@ impl World {
         (admission.may_send, admission.has_rate)
     }
 
-    async fn relay(&mut self) {
+    async fn relay(&mut self, most: usize) {
         let (true, has_rate) = self.admit().await else { return };
         let events = self.outbox.due_events().await.into_iter().map(|event| (event.key, event.body.unwrap()));
-        self.send(events.collect(), has_rate).await;
-    }
-
-    async fn receive(&mut self) {
-        let (true, has_rate) = self.admit().await else { return };
-        self.send(direct::receive(&self.outbox.db, SYNC, 2, WAIT).await.unwrap(), has_rate).await;
+        self.send(events.take(most).collect(), has_rate).await;
     }
 
     async fn send(&mut self, mut events: Vec<(EventKey, String)>, has_rate: bool) {

@@ -12,8 +12,6 @@ mod sql_consumer;
 mod steer;
 mod worker;
 
-use std::time::Duration;
-
 use sqlx::PgPool;
 use sqlx::types::Uuid;
 use tailcar::JobType;
@@ -89,7 +87,7 @@ impl Real {
         sqlx::query("create table effect (job_id text not null)").execute(db).await.unwrap();
         let declared = |name| Declaration::new(&JobType::new(name), Vec::new());
         let types = [declared(DESTINATION).on_failure(Some(FAILURES.to_owned())), declared(FAILURES)];
-        job_types::keep(db, &types, Duration::ZERO).await.unwrap();
+        job_types::add_missing(db, &types).await.unwrap();
     }
 
     /// Starts a case on empty tables.

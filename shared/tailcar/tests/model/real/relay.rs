@@ -4,9 +4,8 @@ use tailcar::job::EventId;
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::lease::{self, LaneWrite, Taken};
 use tailcar::relay::outbox::{self, Bounds, Cursor, EventKey, Postponed};
-use testkit::direct;
 
-use super::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, Real, Relay, STRAY_GRACE};
+use super::{BACK_OFF, LANE_LEASE, POSTPONED, Real, Relay, STRAY_GRACE};
 use crate::model::operations::Step;
 use crate::model::outcome::{Outcome, Took};
 use crate::model::reference;
@@ -28,20 +27,6 @@ impl Real {
             Step::Mark => {
                 let sent = std::mem::take(&mut self.relays[relay].sent);
                 Outcome::Rows(outbox::mark_published(&self.db, &sent).await.unwrap())
-            }
-            Step::Receive => {
-                let received =
-                    direct::receive(&self.db, DESTINATION, 1_000, hours(CLAIM_LEASE)).await.unwrap();
-                let mut slots: Vec<_> = received.iter().map(|(key, _)| slotted(key)).collect();
-                slots.sort();
-                self.relays[relay].sent = received.into_iter().map(|(key, _)| key).collect();
-                Outcome::Read(slots)
-            }
-            Step::Hide => {
-                let waits: Vec<_> =
-                    self.relays[relay].sent.iter().map(|key| (key.clone(), hours(POSTPONED + 1))).collect();
-                direct::hide(&self.db, &waits).await.unwrap();
-                Outcome::Nothing
             }
             Step::Exchange { hides } => self.exchange(relay, hides).await,
             Step::Refuse => self.refuse(relay).await,

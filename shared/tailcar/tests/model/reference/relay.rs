@@ -16,16 +16,6 @@ impl Reference {
             Step::Read => self.read(relay),
             Step::Send => self.send(relay),
             Step::Mark => self.mark(relay),
-            Step::Receive => self.receive(relay),
-            Step::Hide => {
-                let due = self.now.plus(POSTPONED + 1);
-                for key in self.relays[relay].sent.clone() {
-                    if let Some(event) = self.new_event(key) {
-                        event.due = due;
-                    }
-                }
-                Outcome::Nothing
-            }
             Step::Exchange { hides } => self.exchange(relay, hides),
             Step::Refuse => self.refuse(relay),
             Step::Postpone => self.postpone(relay),
@@ -88,7 +78,16 @@ impl Reference {
         Outcome::Read(self.due())
     }
 
-    fn receive(&mut self, relay: usize) -> Outcome {
+    pub(super) fn hide(&mut self, relay: usize) {
+        let due = self.now.plus(POSTPONED + 1);
+        for key in self.relays[relay].sent.clone() {
+            if let Some(event) = self.new_event(key) {
+                event.due = due;
+            }
+        }
+    }
+
+    pub(super) fn receive(&mut self, relay: usize) {
         let (mut received, due) = (self.due(), self.now.plus(CLAIM_LEASE));
         for key in &mut received {
             let event = self.new_event(*key).unwrap();
@@ -96,8 +95,7 @@ impl Reference {
             (event.send_round, event.due) = (key.send_round, due);
             self.queue.push(Message { slot: key.slot, generation: key.generation });
         }
-        self.relays[relay].sent.clone_from(&received);
-        Outcome::Read(received)
+        self.relays[relay].sent = received;
     }
 
     fn due(&self) -> Vec<EventKey> {

@@ -12,8 +12,12 @@ impl Reference {
     pub(super) fn exchange(&mut self, worker: usize, hides: bool) -> Outcome {
         let newest = self.claims.last().copied().filter(|held| !held.is_in_sql);
         let completion = newest.map(|held| self.complete_with_event(worker, held));
-        self.step(worker, if hides { Step::Hide } else { Step::Mark });
-        self.step(worker, Step::Receive);
+        if hides {
+            self.hide(worker);
+        } else {
+            self.step(worker, Step::Mark);
+        }
+        self.receive(worker);
         let received = self.relays[worker].sent.clone().into_iter().map(|key| {
             let message = Message { slot: key.slot, generation: key.generation };
             let is_claimed = self.answer(&[message], 0, false) == Answer::Won

@@ -53,7 +53,7 @@ async fn new_limit_and_another_retention_are_each_logged(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn two_workers_give_each_tick_one_job_also_those_that_they_have_missed(db: PgPool) {
-    execute(&db, "insert into tailcar_schedule values ('call', now() - interval '5 min')").await;
+    execute(&db, "insert into tailcar_schedule values ('call', now() - interval '5 min', array['CRON_TZ=UTC * * * * *'])").await;
     let service = Service::quick();
     let workers = [service.pipeline(), service.pipeline()]
         .map(|calls| Running::spawn(Worker::new(pool(&db, 3), || calls().every("* * * * *", Call {}))));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use chrono::TimeDelta;
 use sqlx::PgPool;
 use tailcar::database::holds::Holds;
-use tailcar::database::limits;
+use tailcar::database::{Declarations, limits};
 use tailcar::process::time_left::TimeLeft;
 use tailcar::repair::janitor::{self, Retention};
 use testkit::number::whole;
@@ -46,30 +46,6 @@ async fn stored_limit(db: &PgPool, destination: &str) -> u32 {
 }
 
 #[testkit::test(OwnSchema)]
-async fn host_without_holds_keeps_its_limits_until_it_is_gone_or_a_hold_begins(db: PgPool) {
-    let released = async || limits::keep(&db, &TWO.declarations().limits, WORKER_HOLDS).await.unwrap();
-    let first = worker(&db, ONE, &["mail"]).await;
-    released().await;
-    first.renew(&db).await.unwrap();
-    assert_eq!(stored_limit(&db, "mail").await, 2);
-
-    for _ in 0..6 {
-        pass(&db, "5 s").await;
-        first.renew(&db).await.unwrap();
-    }
-    assert_eq!(stored_limit(&db, "mail").await, 1);
-
-    first.end(&db).await.unwrap();
-    pass(&db, "15 s").await;
-    released().await;
-    assert_eq!(stored_limit(&db, "mail").await, 2);
-
-    worker(&db, ONE, &["mail"]).await;
-    released().await;
-    assert_eq!(stored_limit(&db, "mail").await, 1);
-}
-
-#[testkit::test(OwnSchema)]
 async fn fleet_counts_the_workers_that_run_the_destination_now(db: PgPool) {
     let first = worker(&db, ONE, &["mail"]).await;
     let second = worker(&db, TWO, &["mail"]).await;
@@ -87,8 +63,7 @@ async fn host_that_does_not_run_a_destination_leaves_its_limit_and_failure_job(d
 
     worker(&db, ONE, &[]).await;
 
-    let failure_job =
-        "select failure_job_type from tailcar_job_type where job_type = 'mail' and failure_digest = digest";
+    let failure_job = "select failure_job_type from tailcar_job_type where job_type = 'mail'";
     assert_eq!(texts(&db, failure_job).await, ["mail-failed"]);
     assert_eq!(stored_limit(&db, "mail").await, 2);
 }
@@ -165,19 +140,16 @@ async fn renewal_of_a_fleet_writes_nothing_but_the_rows_of_its_hosts(db: PgPool)
 }
 
 #[testkit::test(OwnSchema)]
-async fn audit_log_has_the_limit_of_a_host_without_holds_and_the_retention_of_a_stack(db: PgPool) {
-    limits::keep(&db, &ONE.declarations().limits, WORKER_HOLDS).await.unwrap();
-    limits::keep(&db, &TWO.declarations().limits, WORKER_HOLDS).await.unwrap();
+async fn audit_log_has_the_limit_of_a_migrator_and_the_retention_of_a_stack(db: PgPool) {
+    Declarations::of_job_types(ONE.declarations().job_types).add_missing(&db).await.unwrap();
+    limits::add_missing(&db, &TWO.declarations().limits).await.unwrap();
     for days in [35, 35, 20, 20] {
         let retention = Retention { age: Duration::from_hours(days * 24), ..Retention::default() };
         janitor::run(&db, &retention, TimeLeft::lasting(STACK_HOLDS)).await.unwrap();
     }
 
     let log = texts(&db, "select who || ': ' || why from operator_action order by action_id").await;
-    assert!(
-        log[0].starts_with("the database user") && log[0].ends_with(r#""concurrency 1" to "concurrency 2""#),
-        "{log:?}"
-    );
+    assert!(log[0].starts_with("the database user") && log[0].ends_with(r#"to "concurrency 2""#), "{log:?}");
     assert!(log.len() == 2 && log[1].ends_with("from 35 to 20 days"), "{log:?}");
 }
 

@@ -22,7 +22,7 @@ static YEARLY: LazyLock<String> =
 async fn stopped_worker_is_missed_only_once_a_tick_is_due(db: PgPool) {
     let calls = Service::quick().pipeline();
     let worker = Running::spawn(Worker::new(pool(&db, 3), || calls().every(&YEARLY, Call {})).lease(LEASE));
-    until_true(&db, "select expressions is not null from tailcar_schedule, tailcar_worker").await;
+    until_true(&db, "select enqueued_until > now() from tailcar_schedule, tailcar_worker").await;
     worker.stop().await;
     until_true(&db, "select has_stopped from tailcar_worker").await;
     assert_healthy(&db).await;
@@ -36,7 +36,7 @@ async fn stopped_worker_is_missed_only_once_a_tick_is_due(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
-    execute(&db, "insert into tailcar_schedule values ('report', now() - interval '367 days')").await;
+    execute(&db, &format!("insert into tailcar_schedule values ('report', now() - interval '367 days', array['CRON_TZ=UTC {}'])", *YEARLY)).await;
     let jobs = || Pipeline::new().external(async |_: Job<Report>| anyhow::Ok(())).every(&YEARLY, Report {});
     let worker = Running::spawn(Worker::new(pool(&db, 3), jobs));
 

@@ -41,7 +41,9 @@ async fn periodic_job_knows_its_tick_after_an_outage_and_after_a_redrive(db: PgP
     for schedule in ["* * * * *", "CRON_TZ=Asia/Kolkata * * * * *"] {
         periodic.add(schedule.parse::<Schedule>().unwrap(), |tick| Report { of: tick.to_utc() });
     }
-    execute(&db, "insert into tailcar_schedule values ('report', now() - interval '3 min')").await;
+    let outage = "insert into tailcar_schedule
+                  values ('report', now() - interval '3 min', array['CRON_TZ=UTC * * * * *', 'CRON_TZ=Asia/Kolkata * * * * *'])";
+    execute(&db, outage).await;
     periodic.enqueue(&db, TimeDelta::zero()).await.unwrap();
     let ids: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
     assert!(ids.len() >= 6, "{ids:?}");
