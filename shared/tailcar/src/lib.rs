@@ -131,8 +131,6 @@ pub use {
 };
 
 // These items are public only for Tailcar's own functions, tools and tests. They may change in any release.
-#[doc(hidden)]
-pub use {fault::FaultPoint, job::identity::sha256_hex};
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod attempt;

@@ -5,8 +5,8 @@ use std::collections::{HashMap, HashSet};
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use sqlx::{PgConnection, PgExecutor};
-use tailcar::FaultPoint;
 use tailcar::Part;
+use tailcar::fault::FaultPoint;
 
 use crate::input::feeds::document::ItemDocument;
 

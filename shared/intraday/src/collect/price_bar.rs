@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use rust_decimal::Decimal;
 use sqlx::{PgConnection, PgExecutor};
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::input::bars::{Bar, Minute};
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::plan::slot;
 use crate::config::InputSource;

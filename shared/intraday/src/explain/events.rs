@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 use sqlx::PgConnection;
-use tailcar::{Error, FaultPoint, NewEvent};
+use tailcar::fault::FaultPoint;
+use tailcar::{Error, NewEvent};
 
 use super::compose::Explanation;
 use super::trigger::{TriggerKey, Values};

@@ -6,7 +6,7 @@ use std::slice;
 use chrono::{DateTime, Utc};
 use rust_decimal::Decimal;
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::causes::{Found, Move, most_telling};
 use super::evidence::{Market, News, Price, Prices, TAGGED, TriggerEvidence};

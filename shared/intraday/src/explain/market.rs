@@ -34,7 +34,7 @@ impl<'a> Sample<'a> {
     }
 
     pub fn contains(self, symbol: &str) -> bool {
-        let digest = tailcar::sha256_hex(symbol.as_bytes());
+        let digest = tailcar::job::identity::sha256_hex(symbol.as_bytes());
         usize::from_str_radix(&digest[..4], 16).is_ok_and(|hash| hash % self.one_in == 0)
             || self.benchmark == Some(symbol)
     }

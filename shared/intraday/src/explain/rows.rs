@@ -3,7 +3,7 @@
 
 use sqlx::PgConnection;
 use sqlx::types::Json;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::Subject;
 use super::compose::Explanation;

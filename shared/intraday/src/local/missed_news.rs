@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
 use tailcar::artifact::objects::ObjectWriter;
+use tailcar::fault::FaultPoint;
 use tailcar::lambda::time_left::TimeLeft;
 
 use super::schedule::RETRY_MAX;

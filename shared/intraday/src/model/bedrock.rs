@@ -19,7 +19,7 @@ use aws_sdk_bedrockruntime::types::{
     OutputFormat, OutputFormatStructure, OutputFormatType, StopReason, SystemContentBlock, TokenUsage,
 };
 use serde_json::Value;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 use tracing::info;
 
 use super::client::{ANSWER_CHARS_MAX, Answer, AskError, BLAMES_THE_SCHEMA, BLAMES_THE_TEXT};

@@ -3,7 +3,8 @@
 use aws_config::SdkConfig;
 use serde_json::{Value, json};
 use sqlx::PgPool;
-use tailcar::{Failed, FaultPoint};
+use tailcar::Failed;
+use tailcar::fault::FaultPoint;
 use tracing::warn;
 
 use super::client::{AskError, Client};

@@ -12,10 +12,11 @@ use aws_config::SdkConfig;
 use serde::de::DeserializeOwned;
 use serde_json::{Deserializer, Value, json};
 use sqlx::PgPool;
+use tailcar::Failure;
+use tailcar::job::identity::sha256_hex;
 use tailcar::lambda::metrics::Line;
 use tailcar::lambda::telemetry::Chain;
 use tailcar::serve::Start;
-use tailcar::{Failure, sha256_hex};
 use tokio::sync::Semaphore;
 use tracing::{error, info, warn};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 /// The result of trying to reserve a question.
 #[derive(Clone, Debug, PartialEq, Eq)]

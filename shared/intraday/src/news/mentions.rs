@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, DurationRound, TimeDelta, Utc};
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::rows::{Collected, Head, RevisionRef};
 use crate::explain::revise::Mention;

@@ -8,7 +8,8 @@ use std::future::ready;
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt;
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Failure, FaultPoint, Identity, NewJob};
+use tailcar::fault::FaultPoint;
+use tailcar::{Failure, Identity, NewJob};
 
 use super::extraction::Finding;
 use super::extraction::rules::RulesExtractor;

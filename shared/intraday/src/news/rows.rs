@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use rust_decimal::Decimal;
 use serde::Deserialize;
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::news::extraction::Finding;
 

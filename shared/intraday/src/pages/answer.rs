@@ -11,7 +11,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 use sqlx::PgPool;
 use tailcar::api::Problem;
-use tailcar::{FaultPoint, sha256_hex};
+use tailcar::fault::FaultPoint;
+use tailcar::job::identity::sha256_hex;
 use utoipa::ToSchema;
 
 use super::asked::{Asked, Position};

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sqlx::PgPool;
 use tailcar::api::Problem;
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 use utoipa::IntoParams;
 
 use crate::config::Config;

@@ -6,8 +6,8 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use sqlx::PgPool;
 use sqlx::types::Json;
-use tailcar::FaultPoint;
 use tailcar::api::Problem;
+use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, Entry, Needs};

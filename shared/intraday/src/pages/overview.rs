@@ -9,8 +9,8 @@ use axum::extract::{Path, State};
 use chrono::NaiveDate;
 use maud::{Markup, html};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
 use tailcar::api::{Problem, live};
+use tailcar::fault::FaultPoint;
 use tailcar::window::{database_now, newest_windows};
 
 use super::answer::dataset;

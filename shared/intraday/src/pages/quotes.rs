@@ -8,8 +8,8 @@ use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use rust_decimal::Decimal;
 use sqlx::PgPool;
-use tailcar::FaultPoint;
 use tailcar::api::table;
+use tailcar::fault::FaultPoint;
 
 use super::session::Session;
 use super::text::{coloured_percent, price};

@@ -4,7 +4,7 @@
 use chrono_tz::Tz;
 use maud::{Markup, html};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::config::Config;
 use crate::explain::notify::WEBHOOK;

@@ -6,8 +6,8 @@ use std::ops::Range;
 use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use maud::{Markup, html};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
 use tailcar::api::{Problem, live, page};
+use tailcar::fault::FaultPoint;
 use url::form_urlencoded::byte_serialize;
 
 use super::answer::{Finality, Needs};

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::config::calendar::WINDOW;
 use crate::config::{Dataset, InputSource};

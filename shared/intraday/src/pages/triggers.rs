@@ -7,8 +7,8 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sqlx::PgPool;
-use tailcar::FaultPoint;
 use tailcar::api::Problem;
+use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, BYTES_MAX, Entry, Needs};

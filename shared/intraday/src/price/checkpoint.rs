@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, NaiveDate, Utc};
 use sqlx::PgConnection;
-use tailcar::{Failure, FaultPoint, sha256_hex};
+use tailcar::Failure;
+use tailcar::fault::FaultPoint;
+use tailcar::job::identity::sha256_hex;
 
 use super::session::Window;
 use super::triggers::scan::{Changes, State};

@@ -12,7 +12,8 @@ use std::iter::successors;
 use chrono::{DateTime, NaiveDate, Utc};
 use rust_decimal::Decimal;
 use sqlx::PgConnection;
-use tailcar::{FaultPoint, WindowRef};
+use tailcar::WindowRef;
+use tailcar::fault::FaultPoint;
 
 use super::session;
 use super::triggers::rules::{checksum, split_adjusted};

@@ -5,7 +5,7 @@
 
 use chrono::{DateTime, NaiveDate, Utc};
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::triggers::scan::{LEAD_IN, lead_in_age};
 use crate::config::Dataset;

@@ -193,7 +193,7 @@ async fn digest_of_a_question_is_the_one_that_earlier_releases_stored(db: PgPool
         "headlines": [{"number": 1, "time": "Wed 2018-04-04 09:50", "title": OWN}],
     });
     let stored = pipeline.rows("select choice #> '{answer, question}' from price_trigger").await;
-    assert_eq!(stored, [tailcar::sha256_hex(released.to_string().as_bytes())]);
+    assert_eq!(stored, [tailcar::job::identity::sha256_hex(released.to_string().as_bytes())]);
 }
 
 mod long {

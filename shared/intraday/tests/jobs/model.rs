@@ -286,7 +286,7 @@ async fn response_that_the_last_release_stored_is_not_paid_again(db: PgPool) {
     let pipeline = pipeline(&db, &model, &settings("prompt = 1"), Duration::from_mins(1));
     let request = json!([ID, EXTRACTION[0], json!([HEADLINE]).to_string()]).to_string();
     sqlx::query(r#"insert into model_answer (digest, answer) values ($1, '{"findings": []}')"#)
-        .bind(tailcar::sha256_hex(request.as_bytes()))
+        .bind(tailcar::job::identity::sha256_hex(request.as_bytes()))
         .execute(&db)
         .await
         .unwrap();

@@ -43,5 +43,3 @@ pub use delivery::EventError;
 pub use engine::{Engine, Error, Limits};
 pub use queue::{Queue, VisibilityChange};
 pub use settings::ConsumerSettings;
-
-pub use crate::attempt::{claim, finish, give_back};

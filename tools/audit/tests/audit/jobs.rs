@@ -6,10 +6,10 @@ use audit::{Balance, absent, balance, digests, published, windows};
 use chrono::TimeDelta;
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::consumer::claim::{Claim, JobRef, claim_batch};
-use tailcar::consumer::finish::complete;
-use tailcar::consumer::give_back::ClaimEnd;
-use tailcar::consumer::give_back::bury;
+use tailcar::attempt::claim::{Claim, JobRef, claim_batch};
+use tailcar::attempt::finish::complete;
+use tailcar::attempt::give_back::ClaimEnd;
+use tailcar::attempt::give_back::bury;
 use tailcar::{DeadReason, Identity, JobId, JobType, NewJob, enqueue};
 use testkit::windows::{first_minute, opened};
 

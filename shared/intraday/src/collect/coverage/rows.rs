@@ -8,7 +8,7 @@ use std::ops::{Bound, Range};
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::{Coverage, Minutes, Progress};
 use crate::config::{Dataset, InputSource};

@@ -6,9 +6,9 @@
 use chrono::TimeDelta;
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
-use tailcar::FaultPoint;
 use tailcar::artifact::objects::ObjectWriter;
 use tailcar::artifact::rows;
+use tailcar::fault::FaultPoint;
 use tailcar::lambda::telemetry::Chain;
 use tailcar::{JobRequest, NewJob, Part, enqueue_all};
 

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, Utc};
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 
 use crate::collect::news_revision::Known;
 use crate::config::Dataset;

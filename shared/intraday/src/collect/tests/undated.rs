@@ -81,5 +81,5 @@ async fn title_that_comes_back_on_another_day_is_another_item(db: PgPool) {
     }
     let first =
         sqlx::query_scalar::<_, String>("select item_id from news_revision order by sequence limit 1");
-    assert_eq!(first.fetch_one(&db).await.unwrap(), tailcar::sha256_hex(b"title:Wrap"));
+    assert_eq!(first.fetch_one(&db).await.unwrap(), tailcar::job::identity::sha256_hex(b"title:Wrap"));
 }

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use sqlx::{PgConnection, PgPool};
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::job_types::{EXPLAIN, PRICE};
 

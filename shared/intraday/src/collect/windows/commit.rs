@@ -4,9 +4,9 @@ use chrono::{DateTime, NaiveDate, Utc};
 use serde::Serialize;
 use serde_json::json;
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
 use tailcar::artifact::objects::ObjectWriter;
 use tailcar::artifact::rows;
+use tailcar::fault::FaultPoint;
 use tailcar::window::{self, Correction, NewWindow, Opened, Seen};
 use tailcar::{NewJob, WindowRef, enqueue};
 

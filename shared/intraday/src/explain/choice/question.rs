@@ -11,7 +11,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 
 use super::listing;
 use super::rows::{self, Item};

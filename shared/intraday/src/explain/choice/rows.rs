@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use futures::{StreamExt, TryStreamExt};
 use sqlx::PgConnection;
 use sqlx::types::Json;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::Round;
 use super::rounds::Rounds;

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use rust_decimal::Decimal;
 use sqlx::PgConnection;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use crate::config::Dataset;
 use crate::explain::trigger::TriggerKey;

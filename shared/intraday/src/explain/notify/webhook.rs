@@ -7,8 +7,9 @@ use std::time::Duration;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url};
+use tailcar::fault::FaultPoint;
 use tailcar::lambda::telemetry::Chain;
-use tailcar::{Failure, FaultPoint, JobId};
+use tailcar::{Failure, JobId};
 
 use super::format;
 use super::message::Message;

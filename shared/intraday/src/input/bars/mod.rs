@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 
 pub use file::parse;
 pub(super) use file::{check_names, count};

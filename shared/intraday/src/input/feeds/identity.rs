@@ -4,7 +4,7 @@
 //! a guid, the title. Nothing else of the feed goes into it, so an item has the same identity in every feed.
 
 use chrono::{DateTime, NaiveDate, Utc};
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 use url::Url;
 
 /// Parameters that name a campaign or a click, not a page. Compared without case.

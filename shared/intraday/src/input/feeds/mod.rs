@@ -20,7 +20,7 @@ use chrono::{DateTime, NaiveTime, Utc};
 use chrono_tz::Tz;
 use entry::{FeedEntries, FeedEntry, ITEMS_MAX};
 pub(super) use rows::check_names;
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 use url::Url;
 
 use crate::config::{InputSource, Location, Shape};

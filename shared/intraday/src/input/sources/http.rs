@@ -16,7 +16,7 @@ use reqwest::header::{
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, StatusCode, Url};
 use serde_json::Value;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 use tokio::time::{Instant, timeout_at};
 
 use super::ask::Ask;

@@ -5,9 +5,10 @@ use std::collections::HashMap;
 use std::env::VarError;
 
 use serde_json::{Map, Value};
+use tailcar::Failed;
+use tailcar::fault::FaultPoint;
 use tailcar::lambda::aws;
 use tailcar::lambda::telemetry::Chain;
-use tailcar::{Failed, FaultPoint};
 
 use super::intake::FetchError;
 use crate::config::request::Key;

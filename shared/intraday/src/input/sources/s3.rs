@@ -4,7 +4,7 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::types::Object;
 use chrono::{DateTime, Utc};
 use futures::{StreamExt, stream};
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::intake::{Document, FetchError, Fetched, Intake, LISTED_MAX, ListedFile, WantedFiles};
 use super::kept::{Kept, Versions};

@@ -12,7 +12,7 @@ use std::time::Duration;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 use tokio::sync::{Mutex, OnceCell};
 use url::Host;
 

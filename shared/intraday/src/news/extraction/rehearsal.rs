@@ -3,7 +3,7 @@
 //! A hash of job and attempt decides which attempts fail, so that a rehearsal can be repeated. A job that
 //! failed once has the same chance as any other at its next attempt.
 
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 use tailcar::{Failure, JobId};
 
 use crate::config::Extraction;

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use chrono::{DateTime, NaiveDate, Utc};
 use sqlx::PgConnection;
 use sqlx::types::Json;
-use tailcar::FaultPoint;
+use tailcar::fault::FaultPoint;
 
 use super::{Context, TriggerKey, Values};
 use crate::config::ExtendedHours;

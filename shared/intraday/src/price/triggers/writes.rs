@@ -9,7 +9,8 @@ use rust_decimal::Decimal;
 use serde::Serialize;
 use sqlx::PgConnection;
 use sqlx::types::Json;
-use tailcar::{FaultPoint, WindowRef};
+use tailcar::WindowRef;
+use tailcar::fault::FaultPoint;
 
 use super::rows::Standing;
 use super::scan::Triggers;

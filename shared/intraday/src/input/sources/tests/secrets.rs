@@ -1,6 +1,6 @@
 //! A provider repeats its requests in errors and links.
 
-use tailcar::sha256_hex;
+use tailcar::job::identity::sha256_hex;
 
 use super::provider::{KEY, answer, declared, key, provider};
 use super::*;
