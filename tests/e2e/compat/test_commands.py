@@ -3,13 +3,10 @@
 import re
 import subprocess
 
-from e2e.support.release import BREAKS, LAST
+from e2e.support.release import BREAKS, CHANGELOG, LAST
 from tools.stack.paths import PROJECT
 
 from .workspace import TODAY
-
-CHANGES = (PROJECT / "CHANGELOG.md").read_text().split("\n## ")[1]
-"""The section of the coming release."""
 
 
 def help_texts(*command):
@@ -29,14 +26,14 @@ def test_documented_commands_take_their_documented_flags():
     commands, flags = set(re.findall(r"(?m)^\| `tailcar ([a-z-]+)", page)), set(re.findall(r"`(--[a-z-]+)", page))
 
     assert len(commands) > 10 and len(flags) > 10
-    assert {name for name in commands - helps.keys() if f"tailcar {name}" not in CHANGES} == set()
-    assert flags - set(re.findall(r"--[a-z-]+", "".join([*helps.values(), CHANGES]))) == set()
+    assert {name for name in commands - helps.keys() if f"tailcar {name}" not in CHANGELOG} == set()
+    assert flags - set(re.findall(r"--[a-z-]+", "".join([*helps.values(), CHANGELOG]))) == set()
 
 
 def test_documented_variables_parameters_routes_fields_and_metrics_are_still_documented():
     """The tests in `manual` and `template` compare today's reference with the code."""
     first_cells = re.findall(r"(?m)^\| (.*?) \|", reference(LAST.source()))
-    names, known = set(re.findall("`(.*?)`", " ".join(first_cells))), reference(PROJECT) + CHANGES
+    names, known = set(re.findall("`(.*?)`", " ".join(first_cells))), reference(PROJECT) + CHANGELOG
 
     assert len(names) > 200
     assert {name for name in names if name not in known} == set()
@@ -45,7 +42,7 @@ def test_documented_variables_parameters_routes_fields_and_metrics_are_still_doc
 def test_each_patch_of_a_released_program_quotes_its_step_in_the_changelog():
     for patch in BREAKS:
         step = patch.read_text().partition("diff --git")[0].split()
-        assert step and " ".join(step) in " ".join(CHANGES.split()), patch.name
+        assert step and " ".join(step) in " ".join(CHANGELOG.split()), patch.name
 
 
 def test_command_tells_its_version_from_the_release_s():

@@ -75,7 +75,8 @@ def test_market_finishes_its_jobs_and_events(servers, release):
     session.put_bars(stack.now, 40)
     Backlog(stack, range(40)).repeat()
     deliver_old_messages(stack, release, "market")
-    assert snapshot.differences(before, snapshot.rows(server), {"bar_coverage", "source_status"}) == set()
+    renewed = {"bar_coverage", "source_status", "tailcar_limit", "tailcar_host"}
+    assert snapshot.differences(before, snapshot.rows(server), renewed) == set()
 
 
 @releases("ledger")

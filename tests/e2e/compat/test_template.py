@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from e2e.support.release import LAST, RELEASES
+from e2e.support.release import CHANGELOG, LAST, RELEASES
 from e2e.template.translated import WAYS
 from tools.stack import filled, template
 from tools.stack.paths import PROJECT
@@ -68,7 +68,7 @@ class TestMarket:
             with subtests.test(name):
                 new = self.after["Parameters"][name]
                 assert new["Type"] == old["Type"]
-                if "Default" in old:
+                if "Default" in old and f"default of `{name}`" not in CHANGELOG:
                     assert new.get("Default") == old["Default"]
                 if "AllowedValues" in new:
                     assert set(old["AllowedValues"]) <= set(new["AllowedValues"])

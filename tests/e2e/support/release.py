@@ -12,6 +12,8 @@ from tools.stack.say import Failed
 
 BREAKS = sorted((PROJECT / "tests/e2e/compat/breaks").glob("*.patch"))
 """What users have to change in the last release's programs."""
+CHANGELOG = (PROJECT / "CHANGELOG.md").read_text().split("\n## ")[1]
+"""The section of the coming release, which names each deliberate break."""
 
 
 @dataclass(frozen=True)
