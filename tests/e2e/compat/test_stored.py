@@ -17,7 +17,11 @@ from . import snapshot, stored
 from .workspace import TODAY
 
 DUMPS = {f"{release.commit}-{program}": (release, program) for program, all in stored.WRITERS.items() for release in all}
-CHANGES = set()
+CHANGES = {
+    *("job.keeps_workflow", "job.workflow_generation", "job.last_ending", "job_failure.has_ended", "tailcar_schedule.expressions"),
+    *("tailcar_job_type.replaced", "tailcar_job_type.failure_digest", "tailcar_job_type.held_digest"),
+    *("tailcar_limit.replaced", "tailcar_limit.held_digest"),
+}
 """The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
 MEMBERSHIPS = f"""
 select member.rolname::text, role.rolname::text from pg_roles as member, pg_roles as role

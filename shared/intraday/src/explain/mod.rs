@@ -22,7 +22,6 @@ pub mod revise;
 pub mod rows;
 mod since_close;
 mod split;
-#[allow(dead_code, reason = "no job waits for the news any more")]
 mod subject;
 pub mod tone;
 pub mod trigger;

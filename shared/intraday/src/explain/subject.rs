@@ -35,15 +35,6 @@ impl Subject {
         JobRequest::from(self.new_job(identity, job_type, None)).run_at(interval.end)
     }
 
-    /// A job that explains it again once the news that were collected before it are read.
-    pub(super) fn job_after_news(&self, job_type: &JobType) -> NewJob {
-        self.new_job(self.identity_after_news(), job_type, None)
-    }
-
-    pub(super) fn identity_after_news(&self) -> Identity {
-        self.fields().text("after", "news")
-    }
-
     pub fn identity(&self, cause: &WindowRef) -> Identity {
         self.fields()
             .text("cause_window_start", &instant::text(cause.start))
@@ -113,7 +104,7 @@ mod tests {
     #[testkit::test(Shared)]
     async fn job_with_a_false_dataset_is_converted_and_stays_known(db: sqlx::PgPool) {
         let subject = Subject { key: TriggerKey { rule: Rule::PreviousClose, ..subject().key }, ..subject() };
-        let job = subject.job_after_news(&EXPLAIN);
+        let job = subject.job(&WindowRef { dataset: "us8".to_owned(), start: at(5), generation: 1 }, &EXPLAIN, None);
         let mut old = job.clone();
         old.payload["dataset"] = json!("us8 with the rule PREVIOUS_CLOSE");
         old.payload["rule"] = json!("SESSION_OPEN");

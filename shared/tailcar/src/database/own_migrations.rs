@@ -10,8 +10,9 @@ use crate::Error;
 
 /// Applies those of a pipeline's `own` migrations that the database lacks, and returns their names.
 ///
-/// Call this after [`install`](super::migrate::install), so that the migrations may refer to Tailcar's tables. They may have any numbers, because they are
-/// recorded apart from Tailcar's. But a database holds only one pipeline, and so only one such set of migrations.
+/// Call this after [`install`](super::migrate::install), so that the migrations may refer to Tailcar's tables. They may
+/// have any numbers, because they are recorded apart from Tailcar's. But a database holds only one pipeline, and so only one such
+/// set of migrations.
 pub async fn migrate_own(db: &PgPool, own: &Migrator) -> Result<Vec<String>, Error> {
     let mut session = Session::open(db.acquire().await?.detach()).await?;
     let applied = Box::pin(apply_own(&mut session, db, own)).await;

@@ -17,7 +17,7 @@ const CATALOGS: &str = "
     create function pg_catalog.citus_add_local_table_to_metadata(regclass) returns void
         language sql as 'insert into pg_dist_partition values ($1)'";
 
-/// An outbox in its own schema, on a database that has become a coordinator since.
+/// An outbox on a database that has become a coordinator since.
 async fn installed_before_citus(db: &PgPool) {
     migrate(db).await.unwrap();
     execute(db, CATALOGS).await;
