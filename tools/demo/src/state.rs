@@ -192,7 +192,7 @@ mod tests {
         assert_eq!(s3_object("/tmp/tailcar.toml"), None);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn tables_are_dropped_although_a_function_causes_a_deadlock(db: PgPool) {
         // `second` is dropped only as a child of `first`, so it is locked after it.
         sqlx::raw_sql(

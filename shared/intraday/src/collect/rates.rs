@@ -32,7 +32,7 @@ mod tests {
     use super::*;
     use crate::input::location::BUNDLED;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn database_has_the_rates_of_the_last_configuration(db: PgPool) {
         let rates = "select destination || ' ' || rate || ' ' || period from tailcar_outbox.tailcar_limit where is_limited";
         let without = Config::load(BUNDLED).unwrap();

@@ -101,10 +101,14 @@ mod tests {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn job_with_a_false_dataset_is_converted_and_stays_known(db: sqlx::PgPool) {
         let subject = Subject { key: TriggerKey { rule: Rule::PreviousClose, ..subject().key }, ..subject() };
-        let job = subject.job(&WindowRef { dataset: "us8".to_owned(), start: at(5), generation: 1 }, &EXPLAIN, None);
+        let job = subject.job(
+            &WindowRef { dataset: "us8".to_owned(), start: at(5), generation: 1 },
+            &EXPLAIN,
+            None,
+        );
         let mut old = job.clone();
         old.payload["dataset"] = json!("us8 with the rule PREVIOUS_CLOSE");
         old.payload["rule"] = json!("SESSION_OPEN");

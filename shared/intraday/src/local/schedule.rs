@@ -212,7 +212,7 @@ mod tests {
         (market.unwrap(), bars, news)
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn catch_up_in_which_a_source_failed_is_repeated_ever_later_until_it_works(db: sqlx::PgPool) {
         let (market, bars, _news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
@@ -233,7 +233,7 @@ mod tests {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn minutes_that_it_slept_through_are_collected_with_their_jobs(db: sqlx::PgPool) {
         let (market, _bars, _news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(sqlx::query_scalar::<_, i64>(jobs).fetch_one(&db).await.unwrap(), 100);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn catch_up_stores_the_news_before_the_prices_that_they_explain(db: sqlx::PgPool) {
         let (market, _bars, news) = market(&db).await;
         news.write("a.xml", &feed(at(20)));
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(sqlx::query_scalar::<_, String>(first).fetch_one(&db).await.unwrap(), "news");
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn catch_up_records_when_a_feed_fails_and_makes_it_due_when_it_recovers(db: sqlx::PgPool) {
         let (mut market, _bars, news) = market(&db).await;
         market.collector.config.datasets[0].news[0].pace.interval = TimeDelta::hours(1);

@@ -88,7 +88,7 @@ async fn start(pipeline: &Pipeline) -> Result<(), String> {
     market.map(drop).map_err(|error| error.to_string())
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn server_reads_and_chooses_and_is_sent_no_option_that_it_has_refused(db: PgPool) {
     let chat = ChatServer::start(|_, request| {
         let refusals = [
@@ -118,7 +118,7 @@ async fn server_reads_and_chooses_and_is_sent_no_option_that_it_has_refused(db: 
     assert!(only.starts_with(CHOICE) && only.contains(HEADLINE), "{only}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn wrong_url_or_key_stops_the_start(db: PgPool) {
     let chat = ChatServer::start(|_, _| None).await;
     for (path, entries, expected) in [
@@ -131,7 +131,7 @@ async fn wrong_url_or_key_stops_the_start(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_job_waits_for_a_misconfigured_model_until_that_is_corrected_or_removed(db: PgPool) {
     let chat = ChatServer::start(|_, _| None).await;
     let without_it = ChatServer::start(|_, _| Some((404, "model 'small' not found"))).await;
@@ -159,7 +159,7 @@ async fn news_job_waits_for_a_misconfigured_model_until_that_is_corrected_or_rem
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn server_that_finds_max_tokens_invalid_reads_the_next_texts_once_it_is_lowered(db: PgPool) {
     let chat = ChatServer::start(|_, request| {
         (request["max_tokens"] == 10_000).then_some((400, "max_tokens must be at most 4096"))
@@ -186,7 +186,7 @@ async fn server_that_finds_max_tokens_invalid_reads_the_next_texts_once_it_is_lo
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn other_trouble_shows_on_the_page_until_a_call_works(db: PgPool) {
     let chat =
         ChatServer::start(|number, _| [(503, "Loading <b>"), (500, "No memory")].get(number).copied()).await;
@@ -204,7 +204,7 @@ async fn other_trouble_shows_on_the_page_until_a_call_works(db: PgPool) {
     assert!(!get(&pipeline, "/").await.1.contains("Causes may be missing"));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
     let cases: [(Script, &str); 6] = [
         (|_, _| Some((200, r#"{"content": "{\"word\": \"Lorne\"}"}"#)), "did not repeat the first word"),
@@ -230,7 +230,7 @@ async fn model_that_is_of_no_use_is_a_warning_from_the_start(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn throttled_call_is_repeated_when_the_server_allows_it_and_does_not_count(db: PgPool) {
     const OWN: &str = "Apple raises its guidance";
     let chat = ChatServer::start(|number, _| (number == 0).then_some((429, "Slow down"))).await;
@@ -256,7 +256,7 @@ async fn throttled_call_is_repeated_when_the_server_allows_it_and_does_not_count
     assert_eq!(causes(&pipeline).await, [HEADLINE, "small"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn answer_to_a_prompt_that_was_cut_off_leaves_the_rules_cause(db: PgPool) {
     const OWN: &str = "Apple raises its guidance";
     const NONE: &str =
@@ -272,7 +272,7 @@ async fn answer_to_a_prompt_that_was_cut_off_leaves_the_rules_cause(db: PgPool) 
     assert!(get(&pipeline, "/").await.1.contains("read only part of the prompt"));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn result_that_the_server_takes_for_reasoning_is_used(db: PgPool) {
     const MESSAGE: &str =
         r#"{"content": "", "reasoning_content": "{\"first_words\": \"Apple sues Intel\", \"cause\": 1}"}"#;
@@ -286,7 +286,7 @@ async fn result_that_the_server_takes_for_reasoning_is_used(db: PgPool) {
     assert_eq!(causes(&pipeline).await, [HEADLINE, "small"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn rules_read_a_text_that_moderation_refuses(db: PgPool) {
     let chat =
         ChatServer::start(|_, _| Some((403, "small requires moderation. Your input was flagged"))).await;

@@ -71,7 +71,7 @@ async fn moved(db: &PgPool, model: &ScriptedModel, entries: &str) -> Pipeline {
     pipeline
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn one_call_chooses_among_the_headlines_of_company_sector_and_market(db: PgPool) {
     let model = ScriptedModel::new(|_| picks(2, SECTOR));
     let pipeline = moved(&db, &model, "").await;
@@ -88,7 +88,7 @@ async fn one_call_chooses_among_the_headlines_of_company_sector_and_market(db: P
     assert!(matches!(&sent(&pipeline).await[..], [_, cause] if cause.to_string().contains(SECTOR)));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn none_overrules_only_the_causes_that_the_model_has_seen(db: PgPool) {
     let model = ScriptedModel::new(|_| picks(0, ""));
     let pipeline = moved(&db, &model, "calls_per_move = 1").await;
@@ -103,7 +103,7 @@ async fn none_overrules_only_the_causes_that_the_model_has_seen(db: PgPool) {
     assert_eq!(model.asked().len(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn trigger_that_was_withdrawn_during_its_round_is_asked_about_when_it_is_back(db: PgPool) {
     let model = ScriptedModel::new(|_| picks(1, OWN));
     let pipeline = moved(&db, &model, "calls_per_move = 1").await;
@@ -118,7 +118,7 @@ async fn trigger_that_was_withdrawn_during_its_round_is_asked_about_when_it_is_b
     assert_eq!(causes(&pipeline).await, [OWN, "large"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn rules_cause_of_a_live_move_is_told_after_the_first_call_that_fails(db: PgPool) {
     let model = ScriptedModel::new(|_| Reaction::Fails(500));
     let mut pipeline = moved(&db, &model, "").await;
@@ -134,7 +134,7 @@ async fn rules_cause_of_a_live_move_is_told_after_the_first_call_that_fails(db: 
     assert_eq!(model.asked().len(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn number_that_does_not_fit_its_words_leaves_the_rules_cause(db: PgPool) {
     for (number, words) in [(2, OWN), (2, ""), (0, OWN)] {
         let model = ScriptedModel::new(move |_| picks(number, words));
@@ -148,7 +148,7 @@ async fn number_that_does_not_fit_its_words_leaves_the_rules_cause(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn words_must_tell_apart_the_headlines_that_differ_in_their_first_six(db: PgPool) {
     const TALK: &str = "Apple raises its voice at a fair in May";
     for (words, expected) in [("Apple raises its", &[OWN][..]), ("Apple raises its voice", &[TALK, "large"])]
@@ -165,7 +165,7 @@ async fn words_must_tell_apart_the_headlines_that_differ_in_their_first_six(db: 
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn question_and_notice_of_a_rebound_have_the_change_since_the_close(db: PgPool) {
     let model = ScriptedModel::new(|_| picks(0, ""));
     Pipeline::new(db.clone()).collect(389 - 24 * 60, &[("AAPL", "136")]).await;
@@ -181,7 +181,7 @@ async fn question_and_notice_of_a_rebound_have_the_change_since_the_close(db: Pg
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn digest_of_a_question_is_the_one_that_earlier_releases_stored(db: PgPool) {
     let pipeline = moved(&db, &ScriptedModel::new(|_| picks(1, OWN)), "").await;
 
@@ -212,7 +212,7 @@ mod long {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn cause_in_the_afternoon_is_told_within_minutes_after_a_day_of_chatter(db: PgPool) {
         const CAUSE: &str = "A tailwind for Apple from Delhi";
         let model =
@@ -236,7 +236,7 @@ mod long {
         assert_eq!(model.wait().asked().len(), 5, "the sixth call is for after the close");
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn last_call_before_the_close_waits_for_the_last_quarter(db: PgPool) {
         let pipeline = choosing(Pipeline::new(db), judge(|_| 0).wait(), "");
         let now = (Utc::now() - at(0)).num_minutes();
@@ -257,7 +257,7 @@ mod long {
         assert_eq!(due.fetch_one(&pipeline.db).await.ok(), Some(at(now) + span * 3 / 4));
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn catch_up_that_pauses_each_minute_does_not_use_up_the_calls(db: PgPool) {
         let model = judge(|_| 1);
         let mut pipeline = choosing(Pipeline::new(db), model.wait(), "calls_per_move = 3");
@@ -271,7 +271,7 @@ mod long {
         assert_eq!(shown(model.wait()).iter().map(Vec::len).collect::<Vec<_>>(), [1, 6]);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn unusable_answer_outage_or_used_up_budget_leaves_the_rules_result(db: PgPool) {
         let prose: fn(usize) -> Reaction = |_| Reaction::Says("Apple was bought.".to_owned());
         for (script, entries, requests) in [
@@ -293,7 +293,7 @@ mod long {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn news_of_the_sector_is_asked_about_ever_later_and_then_after_the_close(db: PgPool) {
         let model = judge(<[String]>::len);
         let pipeline = choosing(Pipeline::new(db), model.wait(), "calls_per_move = 7");
@@ -324,7 +324,7 @@ mod long {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn chatter_about_the_company_crowds_out_neither_the_sector_nor_the_rules_cause(db: PgPool) {
         let model = ScriptedModel::new(|_| picks(0, ""));
         let mut pipeline = choosing(Pipeline::new(db), &model, "");
@@ -341,7 +341,7 @@ mod long {
         assert_eq!((shown.len(), &*shown[0], &*shown[1]), (120, OWN, SECTOR));
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn reading_leaves_half_of_the_days_budget_to_the_last_calls(db: PgPool) {
         let model = ScriptedModel::new(|_| picks(1, OWN));
         let mut pipeline = moved(&db, &model, "texts_per_day = 2").await;

@@ -20,7 +20,7 @@ async fn events(pipeline: &Pipeline) -> Vec<Value> {
         .await
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn each_explanation_revision_and_withdrawal_is_published_once(db: PgPool) {
     let pipeline = publishing(Pipeline::new(db), "moves");
     pipeline.collect(30, &[("AAPL", "102")]).await;
@@ -57,7 +57,7 @@ async fn each_explanation_revision_and_withdrawal_is_published_once(db: PgPool) 
     assert_eq!(events[1], documented);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn trigger_that_is_withdrawn_before_its_explanation_is_never_published(db: PgPool) {
     let pipeline = publishing(Pipeline::new(db), "moves");
     for (minute, close) in [(0, "100"), (30, "102"), (30, "100")] {
@@ -70,7 +70,7 @@ async fn trigger_that_is_withdrawn_before_its_explanation_is_never_published(db:
     assert_eq!(events(&pipeline).await.len(), 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_of_a_backfill_publish_nothing_even_through_later_jobs(db: PgPool) {
     let mut pipeline = publishing(Pipeline::new(db), "moves");
     pipeline.config.datasets[0].triggers.previous_close = "0.05".parse().ok();
@@ -191,7 +191,7 @@ async fn outcome(pipeline: &Pipeline) -> (Vec<Value>, Vec<Value>) {
 mod long {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn any_order_of_bars_news_and_kills_ends_in_the_same_verdicts_and_evidence(db: PgPool) {
         let db = testkit::pools::crowd(&db, 6).await;
         // Each further headline changes its answer.

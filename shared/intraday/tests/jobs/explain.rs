@@ -20,7 +20,7 @@ async fn trigger(pipeline: &Pipeline, others: [(&'static str, &str); 3]) {
     pipeline.deliver_all("price").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_about_the_symbol_is_cited(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("old", "Apple unveils a phone", at(-18 * 60)).await;
@@ -47,7 +47,7 @@ async fn news_about_the_symbol_is_cited(db: PgPool) {
     assert_eq!(cited[1]["title"], "Apple raises its guidance");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edited_item_is_cited_by_its_newest_text(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("cause", "Apple raises its guidance", at(25)).await;
@@ -60,7 +60,7 @@ async fn edited_item_is_cited_by_its_newest_text(db: PgPool) {
     assert_eq!(pipeline.rows(EXPLANATION).await[0]["verdict"], "NO_CAUSE_FOUND");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_of_most_others_is_the_market(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger(&pipeline, [("AMD", "101.6"), ("INTC", "101.5"), ("TSLA", "99.5")]).await;
@@ -81,7 +81,7 @@ async fn roles(pipeline: &Pipeline) -> Vec<Value> {
         .await
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(330, &[("AAPL", "100")]).await;
@@ -106,7 +106,7 @@ async fn late_news_revises_the_explanation_by_its_strength_sign_and_age(db: PgPo
     assert_eq!(roles(&pipeline).await, ["CONTRARY", "MENTION"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn report_hours_later_revises_the_explanation_of_a_symbol_and_of_the_market(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.config.datasets[0].triggers.group_market_moves = true;
@@ -131,7 +131,7 @@ async fn report_hours_later_revises_the_explanation_of_a_symbol_and_of_the_marke
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_of_the_evening_before_is_not_crowded_out_by_chatter(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("cause", "Apple earnings beat estimates", at(-1_040)).await;
@@ -145,7 +145,7 @@ async fn news_of_the_evening_before_is_not_crowded_out_by_chatter(db: PgPool) {
     assert_eq!(roles(&pipeline).await, [&["CAUSE"][..], &["MENTION"; 7]].concat());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_that_commits_while_its_trigger_is_found_and_explained_is_not_missed(db: PgPool) {
     let (pipeline, pause) = (Pipeline::new(db), Arc::new(Pause::default()));
     pipeline.publish("cause", "Apple raises its guidance", at(25)).await;
@@ -165,7 +165,7 @@ async fn news_that_commits_while_its_trigger_is_found_and_explained_is_not_misse
     assert_eq!(roles(&pipeline).await, ["CAUSE"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn running_explain_job_locks_no_window(db: PgPool) {
     let (pipeline, pause) = (Pipeline::new(db), Arc::new(Pause::default()));
     trigger(&pipeline, FLAT).await;
@@ -181,7 +181,7 @@ async fn running_explain_job_locks_no_window(db: PgPool) {
     });
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn trigger_of_an_earlier_release_gets_the_same_explanation(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let mut found = Vec::new();
@@ -196,7 +196,7 @@ async fn trigger_of_an_earlier_release_gets_the_same_explanation(db: PgPool) {
     assert_eq!(found[0], found[1]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn finding_that_a_model_quoted_has_the_tone_of_its_companys_clause(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple cuts its forecast, again, while Intel raises its outlook", at(25)).await;
@@ -211,7 +211,7 @@ async fn finding_that_a_model_quoted_has_the_tone_of_its_companys_clause(db: PgP
     assert_eq!(roles(&pipeline).await, ["CONTRARY"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_that_is_tagged_only_with_other_companies_is_no_cause(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger(&pipeline, FLAT).await;
@@ -226,7 +226,7 @@ async fn item_that_is_tagged_only_with_other_companies_is_no_cause(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn benchmark_stands_for_the_market_whatever_the_list_does(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.config.datasets[0].triggers.group_market_moves = true;
@@ -248,7 +248,7 @@ async fn benchmark_stands_for_the_market_whatever_the_list_does(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn card_without_a_cause_has_three_other_headlines(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for item in ["1", "2", "3", "4"] {
@@ -263,7 +263,7 @@ async fn card_without_a_cause_has_three_other_headlines(db: PgPool) {
     assert_eq!(["a buy, part", " · wire.example · wire"].map(|text| folded.matches(text).count()), [3, 3]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn filing_in_a_companys_own_feed_is_a_cause(db: PgPool) {
     let title = "8-K - Current report: Bankruptcy or Receivership";
     let pipeline = Pipeline::new(db);
@@ -276,7 +276,7 @@ async fn filing_in_a_companys_own_feed_is_a_cause(db: PgPool) {
     assert_eq!(crate::choice::causes(&pipeline).await, [title]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_of_unknown_time_is_no_cause_and_is_shown_without_a_time(db: PgPool) {
     let pipeline = Pipeline::new(db.clone());
     pipeline.publish("1", "Apple falls after it cuts its guidance", at(20)).await;

@@ -40,7 +40,7 @@ async fn triggers(pipeline: &Pipeline) -> Vec<Value> {
     pipeline.rows(standing).await
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn two_bars_in_a_row_make_one_trigger_in_each_direction_until_the_open(db: PgPool) {
     let pipeline = pipeline(&db, "");
     let evening = [(CLOSE, "100"), (392, "80"), (393, "100"), (395, "104"), (420, "105"), (421, "120")];
@@ -58,7 +58,7 @@ async fn two_bars_in_a_row_make_one_trigger_in_each_direction_until_the_open(db:
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_is_told_again_whenever_two_bars_have_doubled_it_and_then_not_at_the_open(db: PgPool) {
     let pipeline = pipeline(&db, "");
     trade(&pipeline, &[(CLOSE, "100")]).await;
@@ -71,7 +71,7 @@ async fn move_is_told_again_whenever_two_bars_have_doubled_it_and_then_not_at_th
     assert_eq!(sent(&pipeline).await, [fall(5, 95, "16:11"), fall(10, 90, "16:14"), fall(25, 75, "16:16")]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn doubling_that_is_found_in_an_old_night_is_stored_but_not_told(db: PgPool) {
     let mut pipeline = pipeline(&db, "");
     trade(&pipeline, &[(CLOSE, "100"), (400, "95"), (401, "95")]).await;
@@ -82,7 +82,7 @@ async fn doubling_that_is_found_in_an_old_night_is_stored_but_not_told(db: PgPoo
     assert_eq!((triggers(&pipeline).await.len(), sent(&pipeline).await.len()), (2, 1));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_without_a_cause_has_the_newest_headline_with_an_event_in_its_notice_and_card(db: PgPool) {
     let (pipeline, results) = (pipeline(&db, ""), "Apple Announces Fourth Quarter Results");
     pipeline.publish("older", "Apple names a new CFO", at(395)).await;
@@ -103,7 +103,7 @@ async fn move_without_a_cause_has_the_newest_headline_with_an_event_in_its_notic
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn late_close_and_late_bar_revise_the_night(db: PgPool) {
     let pipeline = pipeline(&db, "");
     trade(&pipeline, &[(400, "105"), (402, "105")]).await;
@@ -118,7 +118,7 @@ async fn late_close_and_late_bar_revise_the_night(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gap_at_the_open_keeps_its_trigger_and_is_told_only_if_it_has_doubled_or_reversed(db: PgPool) {
     for (open, notices) in [("109", 1), ("110", 2), ("95", 2)] {
         let pipeline = pipeline(&db, "");
@@ -135,7 +135,7 @@ async fn gap_at_the_open_keeps_its_trigger_and_is_told_only_if_it_has_doubled_or
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn cause_is_sought_since_the_close_and_told_once_even_if_it_comes_in_the_next_session(db: PgPool) {
     for minute in [395, OPEN + 60] {
         let pipeline = pipeline(&db, "");
@@ -152,7 +152,7 @@ async fn cause_is_sought_since_the_close_and_told_once_even_if_it_comes_in_the_n
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn declared_split_applies_from_the_morning_on(db: PgPool) {
     let pipeline = pipeline(&db, "splits = [{ symbol = 'AAPL', date = 2018-04-05, ratio = '4:1' }]");
     let morning = [(OPEN - 9, "25"), (OPEN - 8, "25"), (OPEN - 7, "27"), (OPEN - 6, "27")];
@@ -162,7 +162,7 @@ async fn declared_split_applies_from_the_morning_on(db: PgPool) {
     assert_eq!(triggers(&pipeline).await, ["Thu 09:24 BEFORE_OPEN 25 27"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn stored_night_changes_no_session_once_the_setting_is_off(db: PgPool) {
     trade(&pipeline(&db, ""), &[(CLOSE, "100"), (400, "105"), (401, "105")]).await;
     let without = Pipeline::shipped(db);
@@ -172,7 +172,7 @@ async fn stored_night_changes_no_session_once_the_setting_is_off(db: PgPool) {
     assert_eq!(triggers(&without).await, ["Wed 16:11 AFTER_CLOSE 100 105", "Thu 09:30 100 106"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gap_that_was_told_without_the_setting_is_kept_and_not_told_again_once_its_night_is_collected(
     db: PgPool,
 ) {
@@ -190,7 +190,7 @@ async fn gap_that_was_told_without_the_setting_is_kept_and_not_told_again_once_i
     assert_eq!(sent(&with).await.iter().filter(|notice| **notice == told[0]).count(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn newest_day_has_the_evening_first_until_the_next_open(db: PgPool) {
     let pipeline = pipeline(&db, "");
     trade(&pipeline, &[(CLOSE, "100"), (400, "105"), (401, "105"), (402, "108")]).await;

@@ -54,7 +54,7 @@ async fn symbols(pipeline: &Pipeline) -> Vec<Value> {
         .await
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn story_in_five_feeds_is_paid_once_however_often_it_comes(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -90,7 +90,7 @@ async fn story_in_five_feeds_is_paid_once_however_often_it_comes(db: PgPool) {
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn answer_that_is_none_is_paid_once_and_the_rules_read_the_text(db: PgPool) {
     let answers = ["", "{\"findings\": [{\"pass", "Je ne peux pas.", "{\"events\": []}", "\0"];
     let model = ScriptedModel::new(move |number| Reaction::Says(answers[number].to_owned()));
@@ -106,7 +106,7 @@ async fn answer_that_is_none_is_paid_once_and_the_rules_read_the_text(db: PgPool
     assert_eq!(model.asked().len(), 5);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn text_that_the_model_refuses_is_read_by_the_rules(db: PgPool) {
     let model = ScriptedModel::new(|_| Reaction::Refuses("Input is too long for requested model."));
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -117,7 +117,7 @@ async fn text_that_the_model_refuses_is_read_by_the_rules(db: PgPool) {
     assert_eq!(symbols(&pipeline).await, BY_RULES);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn model_that_is_throttled_or_not_yet_enabled_pauses_the_jobs_and_uses_up_no_attempt(db: PgPool) {
     let model = ScriptedModel::new(|number| match number {
         ..12 => Reaction::Fails([429, 403, 404][number % 3]),
@@ -141,7 +141,7 @@ async fn model_that_is_throttled_or_not_yet_enabled_pauses_the_jobs_and_uses_up_
     assert_eq!(symbols(&pipeline).await, BY_BOTH);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn text_at_which_the_model_always_fails_is_read_by_the_rules_in_the_last_attempt(db: PgPool) {
     let model =
         ScriptedModel::new(|number| if number % 2 == 0 { Reaction::Hangs } else { Reaction::Fails(500) });
@@ -157,7 +157,7 @@ async fn text_at_which_the_model_always_fails_is_read_by_the_rules_in_the_last_a
     assert_eq!(symbols(&pipeline).await, BY_RULES);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn text_over_the_budget_is_read_by_the_rules_or_waits_as_configured(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let with = |over_budget: &str| ModelSettings { texts_per_day: 1, ..settings(over_budget) };
@@ -175,7 +175,7 @@ async fn text_over_the_budget_is_read_by_the_rules_or_waits_as_configured(db: Pg
     assert_eq!(model.asked().len(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn question_of_a_consumer_that_died_is_asked_again_even_by_a_worker_without_a_timeout(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_hours(365 * 24));
@@ -203,7 +203,7 @@ pub fn requests(model: &ScriptedModel) -> Vec<Value> {
         .collect()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn model_is_told_the_companies_and_not_asked_about_a_text_without_any(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings(""), Duration::from_mins(1));
@@ -226,7 +226,7 @@ async fn model_is_told_the_companies_and_not_asked_about_a_text_without_any(db: 
     assert_eq!(symbols(&pipeline).await, BY_BOTH);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn model_that_takes_no_schema_is_sent_one_once(db: PgPool) {
     let model = ScriptedModel::new(|number| match number {
         0 => Reaction::Refuses("This model doesn't support the outputConfig field."),
@@ -260,7 +260,7 @@ async fn invalid_request_is_a_configuration_error_unless_it_blames_the_text() {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn response_that_was_cut_off_is_never_used_and_asked_for_again_only_with_other_max_tokens(db: PgPool) {
     let model = ScriptedModel::new(|number| match sues(number) {
         Reaction::Says(text) if number == 0 => Reaction::IsCutOff(text),
@@ -280,7 +280,7 @@ async fn response_that_was_cut_off_is_never_used_and_asked_for_again_only_with_o
     assert_eq!(symbols(&long).await[0], "AAPL model");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn response_that_the_last_release_stored_is_not_paid_again(db: PgPool) {
     let model = ScriptedModel::new(sues);
     let pipeline = pipeline(&db, &model, &settings("prompt = 1"), Duration::from_mins(1));
@@ -314,7 +314,7 @@ async fn explained(db: PgPool, answer: Value) -> (Value, usize) {
     (pipeline.rows("select to_jsonb(body) from explanation").await.remove(0), model.asked().len())
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn explanation_has_the_model_s_words_with_their_evidence(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple raises its guidance"}]});
     let (body, asked) = explained(db, said).await;
@@ -325,14 +325,14 @@ async fn explanation_has_the_model_s_words_with_their_evidence(db: PgPool) {
     assert_eq!(asked, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn sentence_that_its_evidence_does_not_support_is_not_stored(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple was bought"}]});
     let (body, _) = explained(db, said).await;
     assert!(body.as_str().unwrap().contains("News about AAPL may explain it:"));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn model_s_sentence_replaces_the_standard_text_and_not_the_other_way_round(db: PgPool) {
     let said = json!({"sentences": [{"text": "Apple raises its guidance"}]});
     let model = ScriptedModel::new(move |_| Reaction::Says(said.to_string()));

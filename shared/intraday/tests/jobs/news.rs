@@ -18,7 +18,7 @@ const HEADS: &str = "select to_jsonb(title) from news_item order by title";
 const FINDINGS: &str = "select jsonb_build_array(symbol, event_kind, confidence::text, matched)
                           from news_finding order by symbol, event_kind, revision";
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_is_read_into_segments_findings_and_buckets(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple and Intel agree to a merger", at(0)).await;
@@ -37,7 +37,7 @@ async fn item_is_read_into_segments_findings_and_buckets(db: PgPool) {
     assert_eq!(pipeline.rows(MENTIONS).await, [json!(["AAPL", "13", 2]), json!(["INTC", "13", 1])]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edit_counts_instead_of_the_text_before_and_redelivery_changes_nothing(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
@@ -52,7 +52,7 @@ async fn edit_counts_instead_of_the_text_before_and_redelivery_changes_nothing(d
     assert_eq!(pipeline.rows(HEADS).await, [json!("Apple sues Microsoft")]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn older_text_that_is_read_late_does_not_count(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
@@ -67,7 +67,7 @@ async fn older_text_that_is_read_late_does_not_count(db: PgPool) {
     assert_eq!(pipeline.rows(FINDINGS).await.len(), 4);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn revision_whose_job_came_again_after_its_row_was_purged_counts_once(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
@@ -83,7 +83,7 @@ async fn revision_whose_job_came_again_after_its_row_was_purged_counts_once(db: 
     assert_eq!(pipeline.rows(MENTIONS).await, [json!(["AAPL", "13", 1]), json!(["INTC", "13", 1])]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn many_readers_of_many_items_lose_no_count(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for item in 0..12 {
@@ -105,7 +105,7 @@ async fn many_readers_of_many_items_lose_no_count(db: PgPool) {
     assert_eq!(pipeline.rows(MENTIONS).await, [json!(["AAPL", "13", 12]), json!(["INTC", "13", 12])]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn missing_document_ends_the_job_until_it_is_restored_and_one_out_of_reach_is_waited_for(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
@@ -131,7 +131,7 @@ async fn missing_document_ends_the_job_until_it_is_restored_and_one_out_of_reach
     assert_eq!(pipeline.rows(MENTIONS).await, [json!(["AAPL", "13", 1]), json!(["INTC", "13", 1])]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn job_without_its_revision_or_window_is_dead_until_it_is_dismissed(db: PgPool) {
     let pipeline = Pipeline::new(db.clone());
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
@@ -149,7 +149,7 @@ async fn job_without_its_revision_or_window_is_dead_until_it_is_dismissed(db: Pg
 mod long {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn five_consumers_read_400_headlines_about_five_companies_without_a_deadlock(db: PgPool) {
         let pipeline = Pipeline::new(db.clone());
         let companies = ["Apple", "Intel", "Microsoft", "Tesla", "AMD"];

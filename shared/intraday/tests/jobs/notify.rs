@@ -42,7 +42,7 @@ async fn eventful_day(pipeline: &Pipeline) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_its_first_cause_and_its_withdrawal_are_told_once_as_in_the_manual(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 16).await;
@@ -56,7 +56,7 @@ async fn move_its_first_cause_and_its_withdrawal_are_told_once_as_in_the_manual(
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn nothing_is_told_of_a_move_that_was_found_late(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 17).await;
@@ -66,7 +66,7 @@ async fn nothing_is_told_of_a_move_that_was_found_late(db: PgPool) {
     assert_eq!(sent(&pipeline).await.len(), 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_that_a_correction_shifts_or_brings_back_is_told_again(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 1).await;
@@ -80,7 +80,7 @@ async fn move_that_a_correction_shifts_or_brings_back_is_told_again(db: PgPool) 
     assert_eq!(pipeline.rows(told).await, [json!([3, "MOVE"]), json!([2, "WITHDRAWAL"])]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.config.notifications.webhook = Key::named("env:NO_SUCH_WEBHOOK");
@@ -102,7 +102,7 @@ async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
     assert!(page.contains("Notices may be missing") && page.contains("the webhook has no URL"), "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_that_shows_only_while_a_correction_is_stored_is_not_told(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     found_after(&mut pipeline, 1).await;
@@ -117,7 +117,7 @@ async fn move_that_shows_only_while_a_correction_is_stored_is_not_told(db: PgPoo
     assert_eq!(sent(&pipeline).await.len(), 2, "the move at 10:00, and its withdrawal");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn refused_notices_arrive_once_after_a_redrive_in_their_order_but_behind_later_ones(db: PgPool) {
     assert!(
         std::env::var_os("AWS_ENDPOINT_URL").is_some(),

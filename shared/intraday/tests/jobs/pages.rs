@@ -48,7 +48,7 @@ async fn work(pipeline: &Pipeline) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn answer_is_complete_when_each_minute_is_collected_and_each_job_done(db: PgPool) {
     let pipeline = morning(db).await;
     let triggers = format!("/v1/triggers?{SPAN}");
@@ -66,7 +66,7 @@ async fn answer_is_complete_when_each_minute_is_collected_and_each_job_done(db: 
     assert_eq!((&longer["complete"], &longer["missing_minutes"]), (&Value::Bool(false), &Value::from(5)));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -88,7 +88,7 @@ async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     assert!(status == StatusCode::OK && second != first);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -110,7 +110,7 @@ async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn each_list_finds_a_symbol_in_small_letters(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -123,7 +123,7 @@ async fn each_list_finds_a_symbol_in_small_letters(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bucket_sums_up_its_minutes(db: PgPool) {
     let pipeline = morning(db).await;
     let answer = json(&pipeline, &format!("/v1/bars?{SPAN}&symbol=AAPL&bucket=1d")).await;
@@ -134,7 +134,7 @@ async fn bucket_sums_up_its_minutes(db: PgPool) {
     assert_eq!((found, &day["bars"]), (expected, &Value::from(45)));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn wrong_request_is_told_what_is_wrong(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for (address, status, word) in [
@@ -163,7 +163,7 @@ async fn wrong_request_is_told_what_is_wrong(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -179,7 +179,7 @@ async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     assert!(page.contains("News about AAPL"), "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_is_text_whatever_it_contains(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "$AAPL </title><script>alert(1)</script>", at(31)).await;
@@ -191,7 +191,7 @@ async fn headline_is_text_whatever_it_contains(db: PgPool) {
     assert!(!page.contains("<script>") && !page.contains("href=\"javascript:"), "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn document_describes_each_list(db: PgPool) {
     let document = json(&Pipeline::new(db), "/v1/openapi.json").await;
     for path in ["bars", "triggers", "news", "mentions"] {
@@ -200,7 +200,7 @@ async fn document_describes_each_list(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -208,7 +208,7 @@ async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) 
     assert!(page.contains("Incomplete: 346 minutes with gaps"), "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each_symbol(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(0, "100"), (1, "96"), (2, "96")] {
@@ -224,7 +224,7 @@ async fn move_of_the_market_is_open_until_explained_and_then_on_the_page_of_each
     assert!(page.contains("The market fell 4 % within a minute"), "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn own_move_of_a_symbol_comes_before_that_of_the_market_in_the_same_minute(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     let gap =
@@ -248,7 +248,7 @@ async fn own_move_of_a_symbol_comes_before_that_of_the_market_in_the_same_minute
 mod long {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn no_response_passes_the_limit_of_lambda_and_the_cursor_leads_to_the_rest(db: PgPool) {
         let pipeline = morning(db).await;
         work(&pipeline).await;
@@ -278,7 +278,7 @@ mod long {
         assert!(fits(&page) && page.contains("too long for one page"));
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn overview_of_8000_moving_symbols_is_small_and_the_search_finds_the_others(db: PgPool) {
         let mut pipeline = morning(db).await;
         work(&pipeline).await;
@@ -311,7 +311,7 @@ mod long {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bad_tick_leaves_the_scale_of_the_chart_to_the_other_prices(db: PgPool) {
     let pipeline = Pipeline::new(db);
     for (minute, close) in (0..).zip(["100", "10", "101", "102"]) {
@@ -321,7 +321,7 @@ async fn bad_tick_leaves_the_scale_of_the_chart_to_the_other_prices(db: PgPool) 
     assert!(page.contains(">100.5</text>") && page.matches("off scale").count() == 1, "{page}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in
@@ -346,7 +346,7 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
     assert!(list.find("+0.00 %").unwrap() < list.find("-27.90 %").unwrap(), "{list}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(-1_051, "100"), (0, "99")] {
@@ -361,7 +361,7 @@ async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
     assert!(list.contains("-1.00 %"), "{list}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -371,7 +371,7 @@ async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) 
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "Apple sues a supplier in the evening", at(600)).await;
@@ -385,7 +385,7 @@ async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page
     assert!(mentions("/day/us8/2018-04-05/AAPL").await > 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn day_with_open_jobs_is_not_called_quiet(db: PgPool) {
     let pipeline = morning(db).await;
     for address in ["/", "/day/us8/2018-04-04/AMD"] {
@@ -395,7 +395,7 @@ async fn day_with_open_jobs_is_not_called_quiet(db: PgPool) {
     assert!(get(&pipeline, "/day/us8/2018-04-04/AMD").await.1.contains("No sharp move was found."));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn pages_say_which_symbols_lack_prices_or_a_name(db: PgPool) {
     let mut pipeline = morning(db).await;
     let instruments = &mut pipeline.config.datasets[0].instruments;

@@ -89,7 +89,7 @@ async fn in_disorder(db: PgPool, seed: u64) -> Pipeline {
     pipeline
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn correction_withdraws_a_trigger_with_its_explanation_and_brings_it_back(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let row = |revision, withdrawn| {
@@ -113,7 +113,7 @@ async fn correction_withdraws_a_trigger_with_its_explanation_and_brings_it_back(
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(2)]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn minute_that_loses_its_bars_loses_its_trigger(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -124,7 +124,7 @@ async fn minute_that_loses_its_bars_loses_its_trigger(db: PgPool) {
     assert_eq!(pipeline.rows(TRIGGERS).await[0]["withdrawn"], true);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn correction_that_keeps_a_trigger_leaves_its_explain_job_alone(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -138,7 +138,7 @@ async fn correction_that_keeps_a_trigger_leaves_its_explain_job_alone(db: PgPool
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(1)]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn explain_job_of_a_replaced_trigger_is_stale_and_the_newer_one_explains(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -152,7 +152,7 @@ async fn explain_job_of_a_replaced_trigger_is_stale_and_the_newer_one_explains(d
     assert_eq!(pipeline.rows(EXPLAINED).await, [json!(2)]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn backfilled_window_takes_no_part(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.backfill(0, &[("AAPL", "100")]).await;
@@ -164,7 +164,7 @@ async fn backfilled_window_takes_no_part(db: PgPool) {
     assert_eq!(pipeline.messages("explain").await, Vec::<String>::new());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn consumer_with_an_older_configuration_leaves_the_jobs_of_a_new_dataset_to_a_newer_one(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     let newer = pipeline.config.clone();
@@ -189,7 +189,7 @@ async fn consumer_with_an_older_configuration_leaves_the_jobs_of_a_new_dataset_t
 mod long {
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn disorder_ends_in_the_full_computation_with_one_explanation_each(db: PgPool) {
         let pipeline = in_disorder(db, 1).await;
 
@@ -212,7 +212,7 @@ mod long {
         assert_eq!(pipeline.rows(unmatched).await, [json!(0)]);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn every_order_ends_in_the_same_rows(db: PgPool) {
         let first = in_disorder(db, 2).await;
         let rows = standing(&first).await;
@@ -222,7 +222,7 @@ mod long {
         assert_eq!(standing(&second).await, rows);
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn job_that_waits_too_long_for_its_session_comes_back_without_an_attempt(db: PgPool) {
         let pipeline = Pipeline::new(testkit::pools::crowd(&db, 4).await);
         pipeline.collect(0, &[("AAPL", "100")]).await;
@@ -244,7 +244,7 @@ mod long {
 
 /// A real day: `TAILCAR_SAMPLE_BARS` names the file `us8_2018-04-04_long_naive_et.csv`. Collects its
 /// minutes and runs its jobs in shuffled orders.
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 #[ignore = "needs real market data: make test-samples"]
 async fn real_day_in_disorder_has_the_known_triggers(db: PgPool) {
     let path = std::env::var_os("TAILCAR_SAMPLE_BARS").expect("run it with `make test-samples`");
@@ -283,7 +283,7 @@ fn read_minutes(csv: &str) -> BTreeMap<i64, Vec<(String, String)>> {
     minutes
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn likely_split_is_marked_and_withdrawn_once_it_is_declared(db: PgPool) {
     let mut pipeline = Pipeline::shipped(db);
     for (minute, close) in [(0, "25.1"), (1, "25"), (-1_050, "100")] {
@@ -300,7 +300,7 @@ async fn likely_split_is_marked_and_withdrawn_once_it_is_declared(db: PgPool) {
     assert_eq!(standing(&pipeline).await, BTreeSet::new());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn old_checkpoint_is_removed_and_its_session_can_still_be_corrected(db: PgPool) {
     let pipeline = Pipeline::new(db);
     trigger_at_30(&pipeline).await;
@@ -317,7 +317,7 @@ async fn old_checkpoint_is_removed_and_its_session_can_still_be_corrected(db: Pg
     assert_eq!(standing(&pipeline).await, BTreeSet::new());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attempt(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(0, &[("AAPL", "100")]).await;
@@ -338,7 +338,7 @@ async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attem
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gap_after_a_halt_is_measured_from_the_last_price_even_if_that_comes_late(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for minute in -1_165..-1_050 {

@@ -7,7 +7,7 @@ use sqlx::PgPool;
 use crate::pages::{SPAN, get, json, request};
 use crate::pipeline::{Pipeline, at};
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn move_of_a_symbol_that_has_left_the_list_is_marked(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.collect(0, &[("AAPL", "100")]).await;
@@ -25,7 +25,7 @@ async fn move_of_a_symbol_that_has_left_the_list_is_marked(db: PgPool) {
     assert_eq!(request(&pipeline, search).await.1[header::LOCATION], "/day/us8/2018-04-04/AAPL");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn symbol_that_has_left_the_list_keeps_its_cause_when_it_is_explained_again(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple soars on a harbour contract", at(29)).await;
@@ -42,7 +42,7 @@ async fn symbol_that_has_left_the_list_keeps_its_cause_when_it_is_explained_agai
     assert_eq!(trigger["verdict"], "NEWS");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn chart_draws_the_listed_symbols_before_those_that_have_left(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     let left = ["AAPL", "AMZN", "INTC", "MSFT", "NVDA"];

@@ -18,7 +18,7 @@ async fn contents(db: &PgPool) -> Vec<String> {
 
 #[tokio::test]
 async fn database_in_which_only_rows_were_written_is_used_again_as_it_was_at_first() {
-    for layout in [Layout::OwnSchema, Layout::Shared] {
+    for layout in [Layout::OwnSchema, Layout::Market] {
         let (database, db) = Database::create(layout).await;
         let (oid, at_first) = (whole(&db, OID).await, contents(&db).await);
         queued_job(&db).await;

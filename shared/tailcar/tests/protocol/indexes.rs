@@ -30,7 +30,7 @@ async fn unindexed(db: &PgPool) -> Vec<String> {
     sqlx::query_scalar(UNINDEXED).fetch_all(db).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn every_foreign_key_has_an_index(db: PgPool) {
     assert_eq!(unindexed(&db).await, [""; 0]);
 

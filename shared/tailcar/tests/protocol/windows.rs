@@ -63,7 +63,7 @@ async fn only_a_higher_generation_is_a_window_that_moved(db: PgPool) {
 }
 
 /// The lock blocks only the correction, not other jobs of the window or rows that refer to it.
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn lock_holds_off_a_correction_and_nothing_else(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let mut holder = db.begin().await.unwrap();

@@ -18,18 +18,18 @@ pub enum Layout {
     /// The outbox is in `tailcar_outbox`, as users have it. That schema is on the search path, for the test's own SQL.
     OwnSchema,
     /// The database also has the market's tables, in `public`.
-    Shared,
+    Market,
 }
 
 impl Layout {
     /// The name of a database with this layout. The first test that asks creates it.
     pub(super) async fn template(self) -> &'static str {
         static OWN_SCHEMA: OnceCell<String> = OnceCell::const_new();
-        static SHARED: OnceCell<String> = OnceCell::const_new();
+        static WITH_MARKET: OnceCell<String> = OnceCell::const_new();
         match self {
             Self::Empty => "template0",
             Self::OwnSchema => OWN_SCHEMA.get_or_init(|| self.ensure_template()).await,
-            Self::Shared => SHARED.get_or_init(|| self.ensure_template()).await,
+            Self::Market => WITH_MARKET.get_or_init(|| self.ensure_template()).await,
         }
     }
 
@@ -62,7 +62,7 @@ impl Layout {
         execute(&mut admin, format!("create database {name} template template0")).await;
         let db = PgPool::connect_lazy_with(server().database(name));
         install(&db).await.unwrap();
-        if self == Self::Shared {
+        if self == Self::Market {
             migrate_own(&db, &MARKET).await.unwrap();
         }
         db.close().await;

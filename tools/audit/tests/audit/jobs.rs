@@ -41,7 +41,7 @@ async fn publish(db: &PgPool) {
         .unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn balance_counts_every_job_once_where_it_stands(db: PgPool) {
     commit(&db, 0..3).await;
     publish(&db).await;
@@ -67,7 +67,7 @@ async fn balance_counts_every_job_once_where_it_stands(db: PgPool) {
     assert!(counted.holds() && !counted.is_settled());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn job_that_no_event_can_wake_breaks_the_balance(db: PgPool) {
     commit(&db, 0..2).await;
     let job_id = identity(0).job_id();
@@ -90,7 +90,7 @@ async fn job_that_no_event_can_wake_breaks_the_balance(db: PgPool) {
     assert!(!counted.holds());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn event_of_an_older_generation_wakes_nobody(db: PgPool) {
     commit(&db, 0..1).await;
     publish(&db).await;
@@ -99,7 +99,7 @@ async fn event_of_an_older_generation_wakes_nobody(db: PgPool) {
     assert_eq!(balance(&db).await.unwrap().unwakeable, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn absent_names_exactly_the_jobs_without_a_row(db: PgPool) {
     commit(&db, 0..2).await;
     let expected: Vec<JobId> = (0..4).map(|number| identity(number).job_id()).collect();
@@ -112,7 +112,7 @@ async fn absent_names_exactly_the_jobs_without_a_row(db: PgPool) {
     assert_eq!(missing, never_made);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn published_offers_only_what_was_sent(db: PgPool) {
     commit(&db, 0..1).await;
     publish(&db).await;
@@ -124,7 +124,7 @@ async fn published_offers_only_what_was_sent(db: PgPool) {
     assert!(offered[0].body.contains(identity(0).job_id().as_str()));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn windows_are_counted_by_dataset(db: PgPool) {
     for minute in 0..3 {
         opened(&db, first_minute() + TimeDelta::minutes(minute)).await;
@@ -133,7 +133,7 @@ async fn windows_are_counted_by_dataset(db: PgPool) {
     assert_eq!((counted.len(), counted[0].windows, counted[0].bars), (1, 3, 0));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn digest_changes_with_a_row_and_only_then(db: PgPool) {
     commit(&db, 0..3).await;
     let before = digests(&db).await.unwrap();

@@ -40,13 +40,13 @@ async fn applied_once(db: &PgPool) {
     sqlx::raw_sql(ONE_APPLICATION).execute(db).await.unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn one_application_leaves_nothing_to_complain_about(db: PgPool) {
     applied_once(&db).await;
     assert_eq!(miscounted(&db).await.unwrap(), Miscounted::default());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn mention_counted_twice_or_not_at_all_is_found(db: PgPool) {
     applied_once(&db).await;
     sqlx::query!("update mention_bucket set mentions = 2 where symbol = 'ABC'").execute(&db).await.unwrap();
@@ -55,7 +55,7 @@ async fn mention_counted_twice_or_not_at_all_is_found(db: PgPool) {
     assert_eq!(miscounted(&db).await.unwrap(), Miscounted { mention_buckets: 2, ..Miscounted::default() });
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn explanation_must_follow_its_trigger(db: PgPool) {
     applied_once(&db).await;
     sqlx::query!("update price_trigger set revision = 2 where symbol = 'ABC'").execute(&db).await.unwrap();
@@ -64,7 +64,7 @@ async fn explanation_must_follow_its_trigger(db: PgPool) {
     assert_eq!(miscounted(&db).await.unwrap(), expected);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn explanation_of_a_withdrawn_trigger_is_outdated(db: PgPool) {
     applied_once(&db).await;
     sqlx::query!("update price_trigger set withdrawn_at = now()").execute(&db).await.unwrap();
@@ -73,7 +73,7 @@ async fn explanation_of_a_withdrawn_trigger_is_outdated(db: PgPool) {
     assert_eq!(miscounted(&db).await.unwrap(), expected);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edited_item_that_was_not_read_again_is_outdated(db: PgPool) {
     applied_once(&db).await;
     sqlx::raw_sql(
@@ -88,7 +88,7 @@ async fn edited_item_that_was_not_read_again_is_outdated(db: PgPool) {
     assert_eq!(miscounted(&db).await.unwrap(), Miscounted { outdated_items: 1, ..Miscounted::default() });
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn withdrawn_triggers_are_none(db: PgPool) {
     applied_once(&db).await;
     let keys = triggers(&db, "us8").await.unwrap();
@@ -96,7 +96,7 @@ async fn withdrawn_triggers_are_none(db: PgPool) {
     assert_eq!(keys, [("ABC", Rule::ThirtyMinutes, Direction::Up)]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn committed_rows_imply_their_jobs(db: PgPool) {
     applied_once(&db).await;
     sqlx::raw_sql(

@@ -52,7 +52,7 @@ pub(super) fn assert_no_alarm(report: &DatasetReport) {
     assert!(!report.bars_incomplete && !report.news_incomplete, "{report:?}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn minutes_that_outages_left_out_are_listed_and_collected_also_at_the_end_of_a_session(db: PgPool) {
     let market = Market::new(&db, 1, 70, "");
     let missing = async || -> Vec<(DateTime<Utc>, DateTime<Utc>)> {
@@ -77,7 +77,7 @@ async fn minutes_that_outages_left_out_are_listed_and_collected_also_at_the_end_
     assert!(missing().await.iter().all(|(last_before, _)| *last_before == start(69)), "only the night");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn misspelt_symbol_fires_no_alarm_once_removed_and_has_all_bars_once_corrected(db: PgPool) {
     let mut market = Market::new(&db, 2, 65, "");
     market.bench.collector.config.datasets[0].instruments[1].symbol = "TYPO".to_owned();
@@ -97,7 +97,7 @@ async fn misspelt_symbol_fires_no_alarm_once_removed_and_has_all_bars_once_corre
     assert!(market.is_complete(None, 0, 65).await && market.is_complete(Some("S0001"), 0, 65).await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn delayed_plan_is_not_stale_once_its_delay_is_set(db: PgPool) {
     let mut market = Market::new(&db, 1, 30, "");
     market.provider().lags.insert(symbol(0), 25);
@@ -111,7 +111,7 @@ async fn delayed_plan_is_not_stale_once_its_delay_is_set(db: PgPool) {
     market.assert_all_stored("25 minutes later").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn silence_on_a_day_that_is_declared_a_holiday_fires_no_alarm_then_or_the_next_day(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     assert_alarm(&bench.at("14:00:00").await, "is stale", "`holidays`");
@@ -124,7 +124,7 @@ async fn silence_on_a_day_that_is_declared_a_holiday_fires_no_alarm_then_or_the_
     assert_no_alarm(&bench.ask(json!({ "dataset": "us8", "at": "2018-04-05T13:31:00Z" })).await.unwrap());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_range(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
@@ -148,7 +148,7 @@ async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_
     assert_eq!((first_close().await, bench.counts().await.bars), (100, 62));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn provider_that_limits_its_requests_brings_all_bars_within_a_budget(db: PgPool) {
     let mut market = Market::new(&db, 9, 12, "");
     market.provider().limit = Some(3);
@@ -162,7 +162,7 @@ async fn provider_that_limits_its_requests_brings_all_bars_within_a_budget(db: P
     market.assert_all_stored("in turns").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gaps_of_a_budget_that_is_too_small_are_filled_once_it_is_raised(db: PgPool) {
     let mut market = Market::new(&db, 3, 20, "requests_per_minute = 1");
     assert_alarm(&market.run(20).await, "has gaps before", "raise `requests_per_minute`");
@@ -175,7 +175,7 @@ async fn gaps_of_a_budget_that_is_too_small_are_filled_once_it_is_raised(db: PgP
     market.assert_all_stored("the next run").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gap_of_an_unreadable_row_is_filled_once_the_row_that_the_report_names_is_fixed(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
@@ -191,7 +191,7 @@ async fn gap_of_an_unreadable_row_is_filled_once_the_row_that_the_report_names_i
     assert_eq!((bench.counts().await.bars, symbols_with_gaps(&db).await), (3, vec![]));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn response_that_was_too_large_is_read_once_max_bytes_is_raised(db: PgPool) {
     let mut market = Market::new(&db, 2, 5, "max_bytes = 10");
     assert_alarm(&market.run(5).await, "is larger than", "raise `max_bytes`");
@@ -202,7 +202,7 @@ async fn response_that_was_too_large_is_read_once_max_bytes_is_raised(db: PgPool
     market.assert_all_stored("the next run").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn file_that_was_left_out_is_read_once_max_bytes_is_raised(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -215,7 +215,7 @@ async fn file_that_was_left_out_is_read_once_max_bytes_is_raised(db: PgPool) {
     assert_eq!(bench.counts().await.bars, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn gaps_that_a_rate_limit_left_in_a_range_are_filled_by_repeating_it_after_the_pause(db: PgPool) {
     let market = Market::new(&db, 4, 5, "concurrency = 1");
     market.provider().limit = Some(2);
@@ -230,7 +230,7 @@ async fn gaps_that_a_rate_limit_left_in_a_range_are_filled_by_repeating_it_after
     market.assert_all_stored("a minute later").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_whose_one_symbol_exceeds_the_budget_is_complete_only_in_shorter_ranges(db: PgPool) {
     let market = Market::new(&db, 1, 6, "requests_per_minute = 1\nminutes_per_request = 3");
     market.tick(100);
@@ -243,7 +243,7 @@ async fn range_whose_one_symbol_exceeds_the_budget_is_complete_only_in_shorter_r
     market.assert_all_stored("the second half").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headlines_of_an_outage_of_hours_arrive_with_a_range(db: PgPool) {
     let wire = Wire::new(&db, 8, "limit=5", "delay_minutes = 0").await;
     wire.refuse_after(0, axum::http::StatusCode::BAD_GATEWAY);
@@ -263,7 +263,7 @@ mod long {
     use super::*;
     use crate::collect::tests::coverage::clear;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn slow_provider_brings_all_bars_after_each_remedy(db: PgPool) {
         for (remedy, entries) in [
             ("`concurrency`", "concurrency = 12\ntimeout_seconds = 2"),

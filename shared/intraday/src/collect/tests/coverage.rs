@@ -37,7 +37,7 @@ fn disturb(provider: &mut Provider, random: &mut Rng, symbols: usize, now: i32) 
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn under_a_rate_limit_every_symbol_is_stored_up_to_the_last_minute(db: PgPool) {
     let market = Market::new(&db, 80, 12, "");
     market.provider().limit = Some(30);
@@ -47,7 +47,7 @@ async fn under_a_rate_limit_every_symbol_is_stored_up_to_the_last_minute(db: PgP
     market.assert_all_stored("three runs ask for all").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn added_bars_use_up_no_correction_and_a_restless_bar_only_its_own(db: PgPool) {
     let market = Market::new(&db, 12, 1, "requests_per_minute = 1");
     for now in 1..=12 {
@@ -68,7 +68,7 @@ async fn added_bars_use_up_no_correction_and_a_restless_bar_only_its_own(db: PgP
     assert_eq!(market.stored().await[&(symbol(0), 0)], 111, "a replay has no limit");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn refused_symbol_is_named_and_costs_its_batch_no_bar_and_no_correction(db: PgPool) {
     let market = Market::new(&db, 9, 30, "symbols_per_request = 100");
     market.provider().refused.insert(symbol(3));
@@ -87,7 +87,7 @@ async fn refused_symbol_is_named_and_costs_its_batch_no_bar_and_no_correction(db
     assert!(!market.is_complete(Some("S0003"), 0, 2).await && !market.is_complete(None, 0, 2).await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn outage_does_not_break_batches_up(db: PgPool) {
     let market = Market::new(&db, 200, 5, "symbols_per_request = 100");
     market.provider().refused = (0..200).map(symbol).collect();
@@ -98,7 +98,7 @@ async fn outage_does_not_break_batches_up(db: PgPool) {
     assert_eq!(market.provider().requests, 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn stale_source_is_named_and_a_backfill_from_another_fills_its_empty_windows(db: PgPool) {
     let mut market = Market::new(&db, 1, 30, "");
     market.provider().stale_from = Some(2);
@@ -117,7 +117,7 @@ async fn stale_source_is_named_and_a_backfill_from_another_fills_its_empty_windo
     assert!(market.is_complete(None, 0, 4).await && !market.is_complete(None, 0, 5).await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn budget_that_is_too_small_fires_the_alarm_and_repeating_a_range_completes_it(db: PgPool) {
     let market = Market::new(&db, 3, 20, "requests_per_minute = 1");
     let report = market.run(20).await;
@@ -130,7 +130,7 @@ async fn budget_that_is_too_small_fires_the_alarm_and_repeating_a_range_complete
     market.assert_all_stored("three requests").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn schedule_returns_to_its_own_postponed_windows_but_not_to_those_of_a_backfill(db: PgPool) {
     let market = Market::new(&db, 1, 10, "");
     market.provider().limit = Some(0);
@@ -142,7 +142,7 @@ async fn schedule_returns_to_its_own_postponed_windows_but_not_to_those_of_a_bac
     assert_eq!(market.provider().requests, 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn minutes_that_a_file_has_dropped_before_they_were_read_stay_gaps(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
@@ -152,7 +152,7 @@ async fn minutes_that_a_file_has_dropped_before_they_were_read_stay_gaps(db: PgP
     assert_eq!((start(0), start(20)), gaps.await.unwrap());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn changing_the_configuration_hides_no_gap_and_spoils_no_history(db: PgPool) {
     let mut market = Market::new(&db, 2, 5, "");
     market.configure(1, "");
@@ -167,7 +167,7 @@ async fn changing_the_configuration_hides_no_gap_and_spoils_no_history(db: PgPoo
     assert!(market.is_complete(Some("S0001"), 0, 3).await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bar_of_a_later_source_stands_while_that_source_is_not_asked(db: PgPool) {
     let better = Folder::with(&[("a.csv", &csv(&["S0000"], &["13:30"], "50"))]);
     let source = format!(
@@ -184,7 +184,7 @@ async fn bar_of_a_later_source_stands_while_that_source_is_not_asked(db: PgPool)
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn locked_window_delays_no_other_and_is_corrected_by_the_next_run(db: PgPool) {
     let market = Market::new(&db, 300, 3, "symbols_per_request = 300");
     market.run(1).await;
@@ -207,7 +207,7 @@ async fn locked_window_delays_no_other_and_is_corrected_by_the_next_run(db: PgPo
     assert_eq!(sqlx::query_scalar::<_, i64>(rewritten).fetch_one(&db).await.unwrap(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn replay_removes_a_bar_only_between_returned_bars_of_its_symbol_and_day(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let all = csv(&["AAPL", "TSLA"], &["13:30", "13:31", "13:32", "13:33"], "10");
@@ -224,7 +224,7 @@ async fn replay_removes_a_bar_only_between_returned_bars_of_its_symbol_and_day(d
     assert_eq!((bench.counts().await.bars, bench.generation("13:31:00").await), (7, 2));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_by_symbol_take_turns_and_a_failure_is_named_until_the_next_fetch(db: PgPool) {
     let wire = "[[datasets.us8.sources.news]]\nname = 'wire'\nurl = 'NEWS'\n\
                 requests_per_minute = 2\ninterval_minutes = 5\nstale_after_minutes = 30";
@@ -250,7 +250,7 @@ async fn news_by_symbol_take_turns_and_a_failure_is_named_until_the_next_fetch(d
     assert!(!market.run(36).await.news_incomplete, "the feed is only quiet");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn login_page_instead_of_a_feed_is_a_failure_of_its_source(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("f.xml", "<!doctype html><html><body>Please sign in</body></html>");
@@ -271,7 +271,7 @@ async fn rows_touched(db: &PgPool, collector: &PgPool) -> i64 {
     sqlx::query_scalar(rows).fetch_one(db).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn first_bar_of_a_response_takes_no_volume_away(db: PgPool) {
     let market = Market::new(&db, 2, 9, "first_bar_lacks_volume = true");
     market.provider().cuts_first_volume = true;
@@ -293,7 +293,7 @@ mod long {
     use super::*;
 
     /// `COVERAGE_SEEDS` tries more cases.
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn every_bar_arrives_with_its_last_values_and_no_gap_is_ever_called_complete(db: PgPool) {
         for seed in 0..std::env::var("COVERAGE_SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
             let mut random = Rng::with_seed(seed);
@@ -359,7 +359,7 @@ mod long {
         }
     }
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn ten_times_the_symbols_cost_at_most_twelve_times_the_rows_and_bytes(db: PgPool) {
         let own = PgPoolOptions::new().max_connections(1).connect_lazy_with((*db.connect_options()).clone());
         let mut costs = Vec::new();
@@ -384,7 +384,7 @@ mod long {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn only_a_range_uses_the_address_for_history(db: PgPool) {
     let mut market = Market::new(&db, 1, SESSION, "");
     let source = &mut market.bench.collector.config.datasets[0].bars[0];

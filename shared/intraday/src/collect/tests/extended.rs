@@ -24,7 +24,7 @@ async fn run(market: &Market, request: Value) -> Vec<DatasetReport> {
     market.bench.collector.run(&request, time, None).await.unwrap().datasets
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn silence_outside_the_session_is_no_gap_and_the_session_costs_no_further_request(db: PgPool) {
     let market = market(&db, "");
 
@@ -40,7 +40,7 @@ async fn silence_outside_the_session_is_no_gap_and_the_session_costs_no_further_
     assert_eq!(gaps.fetch_one(&db).await.unwrap(), 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn session_and_extended_hours_share_the_requests_of_a_minute(db: PgPool) {
     let market = market(&db, "requests_per_minute = 3");
 
@@ -52,7 +52,7 @@ async fn session_and_extended_hours_share_the_requests_of_a_minute(db: PgPool) {
     market.assert_all_stored("limited").await;
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_includes_its_extended_hours(db: PgPool) {
     let market = market(&db, "");
     market.tick(100);

@@ -9,7 +9,7 @@ use crate::collect::CollectError;
 use crate::collect::run::CorrectedWindow;
 use crate::fixture::Folder;
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn artifact_that_can_not_be_written_leaves_nothing_and_the_next_run_catches_up(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -26,7 +26,7 @@ async fn artifact_that_can_not_be_written_leaves_nothing_and_the_next_run_catche
 const BROKEN_SOURCE: &str =
     "[[datasets.us8.sources.bars]]\nname = \"broken\"\nfolder = \"/no/such/folder\"\n";
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn failing_source_stops_no_other_and_is_reported(db: PgPool) {
     let bars = Folder::with(&[("a.csv", &csv(&["AAPL"], &["13:31"], "10"))]);
     let bench = CollectorBench::over(&db, bars, Folder::with(&[]), BROKEN_SOURCE);
@@ -42,7 +42,7 @@ async fn failing_source_stops_no_other_and_is_reported(db: PgPool) {
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_closed_without_a_source_is_completed_when_the_source_works_again(db: PgPool) {
     let bars = Folder::with(&[("a.csv", &csv(&["AAPL"], &["13:30"], "10"))]);
     let away = Folder::with(&[]);
@@ -64,7 +64,7 @@ async fn window_closed_without_a_source_is_completed_when_the_source_works_again
     assert_eq!(bench.counts().await, before, "the same content again is no correction");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_that_the_database_refuses_affects_no_other_and_leaves_no_object_each_minute(db: PgPool) {
     let bench = CollectorBench::new(&db);
     sqlx::raw_sql("alter table price_bar add constraint no_tsla check (symbol <> 'TSLA')")
@@ -89,7 +89,7 @@ async fn window_that_the_database_refuses_affects_no_other_and_leaves_no_object_
     assert_eq!((bench.counts().await.bars, bench.counts().await.price_jobs), (2, 2));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn runs_that_keep_failing_leave_one_object_for_each_window(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31"], "10"));
@@ -102,7 +102,7 @@ async fn runs_that_keep_failing_leave_one_object_for_each_window(db: PgPool) {
     assert_eq!(bench.collector.artifacts.objects.lock().unwrap().len(), 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn failing_source_takes_no_bars_away(db: PgPool) {
     let healthy = CollectorBench::new(&db);
     healthy.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -123,7 +123,7 @@ const NO_BARS: [&str; 4] = [
     "when,symbol,open,high,low,close,volume\n2018-04-04T13:30:00Z,AAPL,10,10,10,10,1\n",
 ];
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn document_that_is_no_bars_file_takes_no_bars_away_and_closes_no_window_as_empty(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));

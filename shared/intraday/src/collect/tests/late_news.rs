@@ -19,31 +19,31 @@ async fn poll(wire: &Wire, minutes: impl Iterator<Item = i64>) -> i64 {
     wire.bench.counts().await.revisions
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_that_is_listed_75_minutes_late_is_found_by_the_second_fetch(db: PgPool) {
     assert_eq!(poll(&Wire::new(&db, 1, "limit=5", "").await, 75..77).await, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_that_is_listed_15_hours_late_costs_no_further_request(db: PgPool) {
     let wire = Wire::new(&db, 1, "limit=5", "interval_minutes = 15").await;
     wire.refuse_after(16, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(poll(&wire, (900..).step_by(15).take(16)).await, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn symbols_that_take_turns_within_a_budget_all_get_their_late_headlines(db: PgPool) {
     let wire = Wire::new(&db, 1, "limit=5&s={symbol}", "requests_per_minute = 4").await;
     wire.refuse_after(8 * 4, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(poll(&wire, 180..188).await, 8);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn source_without_a_delay_is_asked_only_for_the_last_hour(db: PgPool) {
     assert_eq!(poll(&Wire::new(&db, 1, "limit=5", "delay_minutes = 0").await, 61..65).await, 0);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn page_warns_if_the_budget_ends_before_the_late_headlines(db: PgPool) {
     let mut wire = Wire::new(&db, 16, "limit=5", "requests_per_minute = 1").await;
     assert_eq!(poll(&wire, 130..132).await, 5);
@@ -54,7 +54,7 @@ async fn page_warns_if_the_budget_ends_before_the_late_headlines(db: PgPool) {
     assert!(!wire.bench.page("/").await.contains("more pages than requests_per_minute"));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn page_warns_of_a_feed_that_marks_seouls_time_as_gmt_until_its_zone_is_set(db: PgPool) {
     const FORMAT: &str = "%a, %d %b %Y %H:%M:%S GMT";
     let date = (Utc::now() + TimeDelta::hours(8)).format(FORMAT);

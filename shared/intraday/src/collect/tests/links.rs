@@ -37,7 +37,7 @@ async fn histories(db: &PgPool, link: &str) -> Vec<String> {
     sqlx::query_scalar(titles).bind(link).fetch_all(db).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn items_of_one_link_are_stored_once_each_however_they_arrive(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (link, first) in [("a", &[CUT][..]), ("b", &[TALK]), ("c", &[TALK, CUT]), ("d", &[CUT, TALK, TALK])] {
@@ -48,7 +48,7 @@ async fn items_of_one_link_are_stored_once_each_however_they_arrive(db: PgPool) 
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edit_with_a_new_title_and_time_revises_its_own_item(db: PgPool) {
     let bench = CollectorBench::new(&db);
     collect(&bench, "a", &[CUT, TALK]).await;
@@ -58,7 +58,7 @@ async fn edit_with_a_new_title_and_time_revises_its_own_item(db: PgPool) {
     assert_eq!(histories(&db, "a").await, ["Guidance cut > Guidance halved", "Talk in May > Talk in June"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn changed_or_missing_guid_makes_no_second_item(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for item in [("1", "A", 1), ("2", "A", 2), ("3", "B", 1), ("", "C", 3), ("http://e.org/a", "D", 4)] {
@@ -67,7 +67,7 @@ async fn changed_or_missing_guid_makes_no_second_item(db: PgPool) {
     assert_eq!(histories(&db, "a").await, ["A > B > C > D"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_of_an_earlier_release_keeps_its_id_and_the_one_that_it_replaced_comes_back(db: PgPool) {
     let bench = CollectorBench::new(&db);
     // Without guids, the rows are those that earlier releases wrote.
@@ -81,7 +81,7 @@ async fn item_of_an_earlier_release_keeps_its_id_and_the_one_that_it_replaced_co
     assert_eq!(histories(&db, "a").await, ["Guidance cut", "Guidance cut > Talk in May"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_without_its_own_guid_and_with_the_link_and_time_of_another_is_named_and_does_not_alternate_with_it(
     db: PgPool,
 ) {
@@ -97,7 +97,7 @@ async fn item_without_its_own_guid_and_with_the_link_and_time_of_another_is_name
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn only_its_sender_adds_items_to_a_link_until_a_feed_takes_it_over(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (sender, item) in [("ada", CUT), ("bob", ("3", "Mine", 3)), ("ada", TALK)] {
@@ -110,7 +110,7 @@ async fn only_its_sender_adds_items_to_a_link_until_a_feed_takes_it_over(db: PgP
     assert_eq!(histories(&db, "a").await, ["Guidance cut > Article", "Talk in May"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn items_of_one_response_stay_apart_although_they_share_a_time_or_a_title(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (link, first) in
@@ -123,7 +123,7 @@ async fn items_of_one_response_stay_apart_although_they_share_a_time_or_a_title(
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn replaced_item_comes_back_once_a_response_has_both(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for items in [&[CUT][..], &[DIVIDEND], &[CUT, DIVIDEND]] {
@@ -132,7 +132,7 @@ async fn replaced_item_comes_back_once_a_response_has_both(db: PgPool) {
     assert_eq!(histories(&db, "a").await, ["Guidance cut", "Guidance cut > Dividend"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_that_a_response_repeats_under_another_guid_is_stored_once(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for guids in [["https://e.org/a#0", "https://e.org/a#3"], ["https://e.org/a#1", "https://e.org/a#5"]] {
@@ -141,7 +141,7 @@ async fn item_that_a_response_repeats_under_another_guid_is_stored_once(db: PgPo
     assert_eq!(histories(&db, "a").await, ["A"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn stable_guids_keep_items_apart_across_responses_but_not_from_another_sources_copy(db: PgPool) {
     let wire = Folder::with(&[]);
     let source = format!(

@@ -25,7 +25,7 @@ async fn read(wire: &Wire, missed: &mut MissedNews<'_>, minute: i64) -> i64 {
     wire.bench.counts().await.revisions
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn newest_come_first_and_all_follow_within_each_minutes_budget(db: PgPool) {
     let wire = Wire::new(&db, 80, "limit=5", "requests_per_minute = 3").await;
     let mut missed = whole_morning(&wire);
@@ -39,7 +39,7 @@ async fn newest_come_first_and_all_follow_within_each_minutes_budget(db: PgPool)
     assert_eq!(wire.bench.counts().await.news_jobs, 80);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn symbols_beyond_the_budget_follow_in_the_next_minutes(db: PgPool) {
     let wire = Wire::new(&db, 1, "limit=5&s={symbol}", "requests_per_minute = 3").await;
     let mut missed = whole_morning(&wire);
@@ -48,7 +48,7 @@ async fn symbols_beyond_the_budget_follow_in_the_next_minutes(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn source_that_fails_is_asked_ever_later_until_it_works(db: PgPool) {
     let wire = Wire::new(&db, 8, "limit=5", "").await;
     let mut missed = whole_morning(&wire);
@@ -59,7 +59,7 @@ async fn source_that_fails_is_asked_ever_later_until_it_works(db: PgPool) {
     assert_eq!([read(&wire, &mut missed, 2).await, read(&wire, &mut missed, 3).await], [2, 8]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn slice_that_was_not_stored_is_fetched_again(db: PgPool) {
     let wire = Wire::new(&db, 8, "limit=5", "").await;
     let (mut missed, collector) = (whole_morning(&wire), &wire.bench.collector);
@@ -71,7 +71,7 @@ async fn slice_that_was_not_stored_is_fetched_again(db: PgPool) {
     assert_eq!(read(&wire, &mut missed, 1).await, 8);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn outage_beyond_the_look_back_is_read_when_it_ends(db: PgPool) {
     let wire = Wire::new(&db, 8, "limit=5", "delay_minutes = 0").await;
     let mut missed = MissedNews::new(&wire.bench.collector.config.datasets[0]);
@@ -84,7 +84,7 @@ async fn outage_beyond_the_look_back_is_read_when_it_ends(db: PgPool) {
     assert_eq!(read(&wire, &mut missed, 0).await, 8);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn catch_up_waits_while_the_news_jobs_have_a_backlog(db: PgPool) {
     let wire = Wire::new(&db, 2_400, "limit=500", "").await;
     let mut missed = whole_morning(&wire);

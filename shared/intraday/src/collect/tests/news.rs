@@ -23,7 +23,7 @@ fn atom(title: &str) -> String {
     )
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_is_committed_with_its_artifact_job_and_event_outside_the_session_too(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("f.xml", &rss("Apple beats", "02:00"));
@@ -41,7 +41,7 @@ async fn item_is_committed_with_its_artifact_job_and_event_outside_the_session_t
     assert!(artifact.starts_with("artifacts/news/"), "{artifact}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn same_item_in_two_feeds_is_one_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -53,7 +53,7 @@ async fn same_item_in_two_feeds_is_one_job(db: PgPool) {
     assert_eq!((counts.news_jobs, counts.revisions, counts.objects), (1, 1, 1));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn stored_item_keeps_its_id_when_its_link_becomes_readable(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Market wrap", "13:29").replace("<link>https://e.org/apple</link>", ""));
@@ -69,7 +69,7 @@ async fn stored_item_keeps_its_id_when_its_link_becomes_readable(db: PgPool) {
     assert_eq!(namesake.items, ItemReport { new: 1, ..ItemReport::default() });
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn seen_again_it_leaves_no_row_and_no_object(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -83,7 +83,7 @@ async fn seen_again_it_leaves_no_row_and_no_object(db: PgPool) {
     assert_eq!(bench.counts().await, before);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn headline_edited_later_is_a_new_revision_and_a_new_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -98,7 +98,7 @@ async fn headline_edited_later_is_a_new_revision_and_a_new_job(db: PgPool) {
     assert_eq!(items.fetch_one(&db).await.unwrap(), 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_is_not_visible_before_it_was_published(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:31"));
@@ -110,7 +110,7 @@ async fn item_is_not_visible_before_it_was_published(db: PgPool) {
     assert_eq!(replayed.items.new, 1, "published at 13:31:30, inside the window that ends at 13:32");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_without_a_date_counts_as_published_when_first_seen(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:31").replace("pubDate", "unknown"));
@@ -122,7 +122,7 @@ async fn item_without_a_date_counts_as_published_when_first_seen(db: PgPool) {
     assert_eq!(published, instant("13:31:00"));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn of_two_collectors_of_one_feed_one_makes_the_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &rss("Apple beats", "13:29"));
@@ -138,7 +138,7 @@ async fn of_two_collectors_of_one_feed_one_makes_the_job(db: PgPool) {
     assert_eq!((counts.news_jobs, counts.events, counts.artifacts), (1, 1, 1));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn feed_that_is_no_feed_affects_no_other(db: PgPool) {
     let news = Folder::with(&[("a.xml", "<html>gone</html>"), ("b.xml", &rss("Apple beats", "13:29"))]);
     let bench = CollectorBench::over(&db, Folder::with(&[]), news, "");
@@ -164,7 +164,7 @@ async fn titles(db: &PgPool) -> Vec<String> {
     sqlx::query_scalar!("select title from news_revision order by sequence").fetch_all(db).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn odd_texts_stop_neither_windows_nor_other_news(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -181,7 +181,7 @@ async fn odd_texts_stop_neither_windows_nor_other_news(db: PgPool) {
     assert!(first.starts_with("artifacts/window/"), "windows come first: {first}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_that_the_database_refuses_affects_no_other_and_leaves_no_object_each_minute(db: PgPool) {
     let bench = CollectorBench::new(&db);
     sqlx::raw_sql("alter table news_revision add constraint no_bad check (title <> 'bad')")
@@ -202,7 +202,7 @@ async fn item_that_the_database_refuses_affects_no_other_and_leaves_no_object_ea
     assert_eq!(bench.counts().await.objects, before);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edit_that_is_taken_back_is_the_newest_revision(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for title in ["A", "B", "B", "A", "A", "B"] {
@@ -213,7 +213,7 @@ async fn edit_that_is_taken_back_is_the_newest_revision(db: PgPool) {
     assert_eq!(bench.counts().await.news_jobs, 4);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn only_the_source_that_brought_an_item_first_may_change_it(db: PgPool) {
     let other = Folder::with(&[]);
     let source = format!(
@@ -232,7 +232,7 @@ async fn only_the_source_that_brought_an_item_first_may_change_it(db: PgPool) {
     assert_eq!(titles(&db).await, ["Apple beats", "Another day"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn text_that_changes_with_each_fetch_makes_a_bounded_number_of_revisions(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let mut last = DatasetReport::default();
@@ -246,7 +246,7 @@ async fn text_that_changes_with_each_fetch_makes_a_bounded_number_of_revisions(d
     assert_eq!(messages(&last), [expected]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.news.write("a.xml", &feed(&[("1", "Apple beats"), ("2", "Another day")]));
@@ -263,7 +263,7 @@ async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     assert_eq!((places[0].0, places[1].0), (0, places[0].1 + 1), "a line each");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..1_080).map(|number| number.to_string()).collect();
@@ -276,7 +276,7 @@ async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     assert_eq!((second.items.new, second.items.known), (0, 1_080));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn edit_is_collected_from_the_source_that_had_the_item_first_whatever_other_sources_say(db: PgPool) {
     let other = Folder::with(&[]);
     // Listed before `news`, so its texts are read first.
@@ -297,7 +297,7 @@ async fn edit_is_collected_from_the_source_that_had_the_item_first_whatever_othe
     assert_eq!(titles(&db).await, ["Apple beats", "Apple misses"]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn address_that_changes_with_each_fetch_makes_a_bounded_number_of_jobs(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for token in 0..12 {
@@ -307,7 +307,7 @@ async fn address_that_changes_with_each_fetch_makes_a_bounded_number_of_jobs(db:
     assert_eq!(bench.counts().await.news_jobs, 10);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn text_at_many_addresses_of_one_feed_makes_a_bounded_number_of_jobs(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..12).map(|token| format!("1?token={token}")).collect();
@@ -322,7 +322,7 @@ async fn text_at_many_addresses_of_one_feed_makes_a_bounded_number_of_jobs(db: P
     assert_eq!(messages(&report), [expected, expected]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn document_that_was_sent_is_stored_with_its_jobs_and_once(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let send = async |title: &str| {
@@ -345,7 +345,7 @@ async fn send(bench: &CollectorBench, sender: &str, document: &str) -> bool {
     bench.collector.receive(dataset, sender, document.as_bytes()).await.unwrap().items.new == 1
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn only_its_sender_revises_an_item_unless_none_was_recorded(db: PgPool) {
     let bench = CollectorBench::new(&db);
     assert!(send(&bench, "ada", &atom("First")).await);
@@ -357,7 +357,7 @@ async fn only_its_sender_revises_an_item_unless_none_was_recorded(db: PgPool) {
     assert!(!send(&bench, "ada", &atom("Fourth")).await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn feed_takes_its_article_over_from_a_sender_who_has_used_up_the_revisions(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for edit in 0..10 {
@@ -372,7 +372,7 @@ async fn feed_takes_its_article_over_from_a_sender_who_has_used_up_the_revisions
     assert_eq!(items.await.ok(), Some(1_i64));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn copies_of_a_sender_do_not_keep_an_article_out(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for copy in 0..10 {
@@ -382,7 +382,7 @@ async fn copies_of_a_sender_do_not_keep_an_article_out(db: PgPool) {
     assert_eq!(bench.at("13:30:00").await.items.new, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn item_is_stored_with_the_tickers_of_all_its_copies(db: PgPool) {
     let bench = CollectorBench::new(&db);
     for (file, tickers) in [("a.xml", "AAPL"), ("b.xml", "AMD,AAPL")] {

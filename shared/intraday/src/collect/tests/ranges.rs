@@ -12,7 +12,7 @@ use super::provider::Market;
 use crate::collect::plan::{Plan, Purpose};
 use crate::collect::{CollectRequest, LOOK_BACK};
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn backfill_stores_windows_and_bars_without_jobs_or_news(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31"], "10"));
@@ -25,7 +25,7 @@ async fn backfill_stores_windows_and_bars_without_jobs_or_news(db: PgPool) {
     assert_eq!(bench.counts().await, expected);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn backfill_reports_a_window_that_differs_and_leaves_it(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31"], "10"));
@@ -42,7 +42,7 @@ async fn backfill_reports_a_window_that_differs_and_leaves_it(db: PgPool) {
     assert_eq!(bench.counts().await, before);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn backfill_leaves_the_look_back_to_the_schedule(db: PgPool) {
     let clock = tailcar::window::database_now(&db).await.unwrap();
     let bench = CollectorBench::new(&db);
@@ -55,7 +55,7 @@ async fn backfill_leaves_the_look_back_to_the_schedule(db: PgPool) {
     assert!(plan.windows.iter().all(|start| clock - *start > LOOK_BACK));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_that_takes_too_long_says_where_to_continue(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let range = json!({ "dataset": "us8", "from": instant("13:30:00"), "to": instant("13:40:00") });
@@ -67,7 +67,7 @@ async fn range_that_takes_too_long_says_where_to_continue(db: PgPool) {
     assert_eq!(bench.counts().await, RowCounts::default());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_of_centuries_is_collected_a_month_at_a_time(db: PgPool) {
     let (from, to) = (instant("13:30:00"), "2262-01-01T00:00:00Z".parse().unwrap());
 
@@ -78,13 +78,13 @@ async fn range_of_centuries_is_collected_a_month_at_a_time(db: PgPool) {
     assert_eq!(plan.next, Some("2018-05-09T17:15:00Z".parse().unwrap()));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn dataset_that_is_not_configured_is_named(db: PgPool) {
     let error = CollectorBench::new(&db).ask(json!({ "dataset": "us9" })).await.unwrap_err();
     assert_eq!(error.to_string(), "unknown dataset \"us9\"");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn replay_without_any_file_takes_no_bars_away(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -98,7 +98,7 @@ async fn replay_without_any_file_takes_no_bars_away(db: PgPool) {
     assert_eq!(bench.counts().await.bars, 1);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn replay_leaves_a_window_alone_if_one_of_its_rows_was_rejected(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31"], "10"));
@@ -113,7 +113,7 @@ async fn replay_leaves_a_window_alone_if_one_of_its_rows_was_rejected(db: PgPool
     assert_eq!(bench.counts().await.bars, 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn backfill_fills_windows_without_making_or_ending_a_job_and_a_replay_adopts_its_bars(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let ignored = async || -> i64 {
@@ -136,7 +136,7 @@ async fn backfill_fills_windows_without_making_or_ending_a_job_and_a_replay_adop
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_that_is_cut_at_a_close_has_the_news_until_it_continues(db: PgPool) {
     let us8 = Market::new(&db, 1, 10, "max_bytes = 1").bench.collector.config.datasets[0].clone();
     let (from, next_open) = (instant("13:30:00"), instant("13:30:00") + TimeDelta::weeks(1));

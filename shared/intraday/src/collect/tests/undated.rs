@@ -28,7 +28,7 @@ async fn live(db: &PgPool) -> (CollectorBench, Arc<Mutex<String>>, Server) {
     (CollectorBench::over(db, Folder::with(&[]), Folder::with(&[]), &source), items, server)
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn undated_item_has_a_time_only_if_the_fetch_just_before_lacked_it(db: PgPool) {
     let (bench, items, _server) = live(&db).await;
     let item = |title: &str| format!("<item><title>{title}</title><guid>{}</guid></item>", &title[..1]);
@@ -55,7 +55,7 @@ async fn undated_item_has_a_time_only_if_the_fetch_just_before_lacked_it(db: PgP
     assert_eq!(stored(&db).await, expected);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn feed_with_an_unreadable_date_stores_no_such_item_and_is_named_on_the_page(db: PgPool) {
     let (bench, items, _server) = live(&db).await;
     let unreadable = "<item><title>Oldham cuts its guidance</title><pubDate>1/2/2025 8:05</pubDate></item>";
@@ -67,7 +67,7 @@ async fn feed_with_an_unreadable_date_stores_no_such_item_and_is_named_on_the_pa
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn title_that_comes_back_on_another_day_is_another_item(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let rows = |days: &[u32]| {

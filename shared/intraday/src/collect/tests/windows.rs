@@ -11,7 +11,7 @@ use crate::collect::CollectRequest;
 use crate::collect::run::CorrectedWindow;
 use crate::config::Dataset;
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_is_committed_with_its_bars_artifact_job_and_event(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL", "TSLA"], &["13:30"], "164.90"));
@@ -41,7 +41,7 @@ async fn window_is_committed_with_its_bars_artifact_job_and_event(db: PgPool) {
     assert_eq!(payload, json!({ "dataset": "us8", "window_start": "2018-04-04T13:30:00Z" }));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn collecting_again_leaves_no_row_and_no_object(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31"], "10"));
@@ -56,7 +56,7 @@ async fn collecting_again_leaves_no_row_and_no_object(db: PgPool) {
     assert_eq!(scheduled.windows.unchanged, 2, "the look-back is compared too");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn other_content_raises_the_generation_and_makes_a_new_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL", "TSLA"], &["13:30"], "10"));
@@ -70,7 +70,7 @@ async fn other_content_raises_the_generation_and_makes_a_new_job(db: PgPool) {
     assert_eq!((counts.windows, counts.bars, counts.price_jobs, counts.events), (1, 2, 2, 2));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_that_loses_all_its_bars_still_gets_a_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:31", "13:32"], "10"));
@@ -83,7 +83,7 @@ async fn window_that_loses_all_its_bars_still_gets_a_job(db: PgPool) {
     assert_eq!((counts.bars, counts.price_jobs), (2, 4), "the removed bars may have had triggers");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn minute_without_data_is_a_window_without_artifact_and_job(db: PgPool) {
     let bench = CollectorBench::new(&db);
 
@@ -92,7 +92,7 @@ async fn minute_without_data_is_a_window_without_artifact_and_job(db: PgPool) {
     assert_eq!(bench.counts().await, RowCounts { windows: 1, ..RowCounts::default() });
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_that_come_late_correct_the_empty_window(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.at("13:31:00").await;
@@ -106,7 +106,7 @@ async fn bars_that_come_late_correct_the_empty_window(db: PgPool) {
     assert_eq!(bench.counts().await.price_jobs, 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn ten_minutes_without_a_run_leave_no_gap(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30", "13:35", "13:41"], "10"));
@@ -119,14 +119,14 @@ async fn ten_minutes_without_a_run_leave_no_gap(db: PgPool) {
     assert_eq!(bench.counts().await.bars, 3);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn last_window_is_caught_up_after_the_session(db: PgPool) {
     let bench = CollectorBench::new(&db);
     assert_eq!(bench.at("20:30:00").await.windows.opened.len(), 31, "19:30 to 20:00");
     assert_eq!(bench.at("21:01:00").await.windows.opened.len(), 0, "outside the look-back");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn of_two_collectors_at_once_one_commits_and_the_other_finds_the_same(db: PgPool) {
     let (first, second) = (CollectorBench::new(&db), CollectorBench::new(&db));
     let barrier = std::sync::Arc::new(tokio::sync::Barrier::new(2));
@@ -147,7 +147,7 @@ async fn of_two_collectors_at_once_one_commits_and_the_other_finds_the_same(db: 
     assert_eq!((counts.windows, counts.bars, counts.price_jobs, counts.artifacts), (1, 1, 1, 1));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_that_changed_while_it_was_collected_is_fetched_again(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -172,7 +172,7 @@ async fn window_that_changed_while_it_was_collected_is_fetched_again(db: PgPool)
     assert_eq!(close.fetch_one(&db).await.unwrap(), "12");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn artifact_that_the_sweeper_deleted_is_written_again(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -189,7 +189,7 @@ async fn artifact_that_the_sweeper_deleted_is_written_again(db: PgPool) {
     assert_eq!((counts.artifacts, counts.objects), (1, 2));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_that_come_minutes_late_complete_a_window_that_has_others(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -201,7 +201,7 @@ async fn bars_that_come_minutes_late_complete_a_window_that_has_others(db: PgPoo
     assert_eq!(bench.counts().await.bars, 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_that_a_source_forgets_within_the_hour_stay(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -214,7 +214,7 @@ async fn bars_that_a_source_forgets_within_the_hour_stay(db: PgPool) {
     assert_eq!(bench.counts().await.bars, 2);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn window_that_has_not_ended_is_never_closed(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.ask(json!({ "dataset": "us8", "at": "2261-04-04T14:31:00Z" })).await.unwrap();
@@ -226,7 +226,7 @@ async fn window_that_has_not_ended_is_never_closed(db: PgPool) {
     assert_eq!(report.next, Some("2261-04-04T14:31:00Z".parse().unwrap()), "says where to continue");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn windows_of_all_datasets_come_before_any_news(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
@@ -243,7 +243,7 @@ async fn windows_of_all_datasets_come_before_any_news(db: PgPool) {
     assert_eq!(windows, 6, "{objects:?}");
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn symbol_cut_off_at_the_end_of_a_growing_file_is_not_stored(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let row = "timestamp,open,high,low,close,volume,symbol\n2018-04-04T13:30:00Z,10,10,10,10,1,TSLA\n";
@@ -261,7 +261,7 @@ async fn symbol_cut_off_at_the_end_of_a_growing_file_is_not_stored(db: PgPool) {
     );
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn tiny_price_without_volume_reaches_readers_with_its_digits_and_its_flag(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let with_volume = csv(&["AAPL"], &["13:30"], "2.715e-8");

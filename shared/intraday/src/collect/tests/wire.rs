@@ -85,27 +85,27 @@ impl Wire {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_has_more_headlines_than_one_batch(db: PgPool) {
     assert_eq!(Wire::new(&db, 1_200, "limit=50", "").await.whole_range().await, (1_200, 30));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_has_more_pages_than_one_fetch(db: PgPool) {
     assert_eq!(Wire::new(&db, 150, "limit=1", "").await.whole_range().await, (150, 30));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_has_more_bytes_than_one_fetch(db: PgPool) {
     assert_eq!(Wire::new(&db, 80, "limit=5", "max_bytes = 2000").await.whole_range().await, (80, 30));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_has_more_requests_than_one_run(db: PgPool) {
     assert_eq!(Wire::new(&db, 80, "limit=5", "requests_per_minute = 6").await.whole_range().await, (80, 30));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn throttled_range_continues_where_it_was_paused(db: PgPool) {
     let wire = Wire::new(&db, 80, "limit=5", "").await;
     wire.refuse_after(7, StatusCode::TOO_MANY_REQUESTS);
@@ -117,7 +117,7 @@ async fn throttled_range_continues_where_it_was_paused(db: PgPool) {
     assert_eq!((wire.range_from(next).await.next, wire.bench.counts().await.news_jobs), (None, 80));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn source_that_cannot_get_further_is_named_and_holds_up_no_bars(db: PgPool) {
     for (entries, status, expected) in [
         ("requests_per_minute = 1", None, "raise requests_per_minute"),
@@ -146,7 +146,7 @@ async fn source_that_cannot_get_further_is_named_and_holds_up_no_bars(db: PgPool
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn unknown_symbol_costs_the_others_no_headline(db: PgPool) {
     let wire = Wire::new(&db, 4, "limit=5&s={symbol}&unknown=AMD", "minutes_per_request = 100").await;
 
@@ -155,13 +155,13 @@ async fn unknown_symbol_costs_the_others_no_headline(db: PgPool) {
     assert_eq!((report.next, report.news_incomplete, report.items.new), (None, true, 7 * 4));
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn range_outside_the_session_has_its_news(db: PgPool) {
     let wire = Wire::new(&db, 4, "limit=5", "").await;
     assert_eq!(wire.bench.range("10:00:00", "12:30:00", false).await.items.new, 3);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn jobs_of_a_range_are_a_tenant_apart_from_the_schedules(db: PgPool) {
     let wire = Wire::new(&db, 8, "limit=50", "").await;
     wire.bench.at("14:00:00").await;
@@ -173,7 +173,7 @@ async fn jobs_of_a_range_are_a_tenant_apart_from_the_schedules(db: PgPool) {
     assert_eq!(tenants, [(Some("catch-up".to_owned()), 6), (None, 2)]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn only_the_jobs_of_a_large_batch_are_bulk(db: PgPool) {
     let bulk = "select count(*) from tailcar_outbox.job where payload @> '{\"is_bulk\": true}'";
     for (count, expected) in [(7, 0..1), (500, 400..501)] {

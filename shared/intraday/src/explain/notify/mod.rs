@@ -243,7 +243,7 @@ mod tests {
 
     use super::*;
 
-    #[testkit::test(Shared)]
+    #[testkit::test(Market)]
     async fn failure_of_the_webhook_is_stored_until_a_request_works(db: PgPool) {
         let server = Server::start(Router::new().route("/right", post(StatusCode::NO_CONTENT))).await;
         let webhook = Webhook::new(Key::Environment(String::new())).unwrap();

@@ -76,7 +76,7 @@ async fn costs(pipeline: &Pipeline, size: i64) -> [i64; 4] {
     [quiet, correction, fall + news, bytes]
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn ten_times_the_symbols_cost_the_jobs_at_most_twelve_times_as_much(db: PgPool) {
     for (pipeline, explanations) in [(Pipeline::new(db.clone()), 401), (Pipeline::shipped(db), 2)] {
         let (few, many) = (costs(&pipeline, 40).await, costs(&pipeline, 400).await);
@@ -86,7 +86,7 @@ async fn ten_times_the_symbols_cost_the_jobs_at_most_twelve_times_as_much(db: Pg
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhile(db: PgPool) {
     let market = Market::new(Pipeline::new(db.clone()), 1);
     market.collect(0..30, "100", "100").await;
@@ -105,7 +105,7 @@ async fn long_backlog_is_left_to_a_follow_up_job_which_withdraws_nothing_meanwhi
 }
 
 /// Next to 40,000 windows, only those of one day are read.
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn price_job_costs_the_same_whatever_the_history(db: PgPool) {
     let history = "
         insert into tailcar_outbox.collection_window (dataset, window_start, session_date, content_digest, bar_count)
@@ -159,7 +159,7 @@ async fn cost_of_catch_up(mut pipeline: Pipeline, headlines: i32) -> i64 {
     reads.rows.load(Relaxed)
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn cost_of_a_catch_up_grows_with_its_headlines_and_not_with_their_square(db: PgPool) {
     // Tables of this size are scanned or not, by whether they have been analysed yet.
     let options = db.connect_options().as_ref().clone().options([("enable_seqscan", "off"), ("jit", "off")]);

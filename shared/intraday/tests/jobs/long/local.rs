@@ -82,7 +82,7 @@ async fn market_in(db: &PgPool, config: Config, folder: PathBuf) -> Market {
     Box::pin(Market::prepare(config, db.clone(), folder, &aws)).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn name_is_kept_for_a_start_at_which_the_provider_fails(db: PgPool) {
     let (open, provider) = (open(), provider(open()).await);
     let (_, folder) = market(&db, config(&provider, open)).await;
@@ -93,7 +93,7 @@ async fn name_is_kept_for_a_start_at_which_the_provider_fails(db: PgPool) {
     std::fs::remove_dir_all(folder).unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn source_of_bars_that_fails_while_the_market_is_closed_is_recorded_until_it_works(db: PgPool) {
     let (open, provider) = (open(), provider(open()).await);
     let failure = "select coalesce(failure, 'none') from source_status where source = 'bars'";
@@ -113,7 +113,7 @@ async fn source_of_bars_that_fails_while_the_market_is_closed_is_recorded_until_
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn names_and_symbols_that_are_added_later_are_found_once_in_the_stored_headlines(db: PgPool) {
     let (open, provider) = (open(), provider(open()).await);
     let read =
@@ -152,7 +152,7 @@ async fn names_and_symbols_that_are_added_later_are_found_once_in_the_stored_hea
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool) {
     let open = open();
     let (market, folder) = market(&db, config(&provider(open).await, open)).await;
@@ -189,7 +189,7 @@ async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool
     std::fs::remove_dir_all(folder).unwrap();
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn current_headline_does_not_wait_for_the_jobs_of_a_catch_up(db: PgPool) {
     let open = open();
     let item = |title: String, at: DateTime<Utc>| json!({"uuid": title, "title": title, "providerPublishTime": at.timestamp()});
@@ -222,7 +222,7 @@ async fn current_headline_does_not_wait_for_the_jobs_of_a_catch_up(db: PgPool) {
     let _ = std::fs::remove_dir_all(folder);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn start_stores_all_headlines_of_a_busy_wire(db: PgPool) {
     const COUNT: i64 = 1_200;
     let open = open();

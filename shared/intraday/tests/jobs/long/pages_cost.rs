@@ -36,7 +36,7 @@ async fn buffers(db: &PgPool, pattern: &str) -> i64 {
     testkit::outbox::buffers(db, &tables.iter().map(String::as_str).collect::<Vec<_>>()).await.unwrap()
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn no_page_reads_finished_jobs_or_other_days(db: PgPool) {
     let mut one = db.acquire().await.unwrap();
     for statement in HISTORY.split(';') {

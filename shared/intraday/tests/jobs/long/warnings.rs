@@ -5,7 +5,7 @@ use sqlx::PgPool;
 use crate::pages::get;
 use crate::pipeline::{Pipeline, at};
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newest_day(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let dataset = &pipeline.config.datasets[0];
@@ -28,7 +28,7 @@ async fn source_that_fails_is_named_before_anything_is_collected_and_on_the_newe
     assert!(!warns("/day/us8/2018-04-03").await);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn session_that_has_not_ended_warns_of_the_first_minute_that_a_failing_source_leaves_out(db: PgPool) {
     let pipeline = Pipeline::new(db);
     let open =
@@ -45,7 +45,7 @@ async fn session_that_has_not_ended_warns_of_the_first_minute_that_a_failing_sou
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_has_begun(db: PgPool) {
     let pipeline = Pipeline::new(db);
     pipeline.collect(0, &[("AAPL", "100")]).await;
@@ -65,7 +65,7 @@ async fn day_that_has_all_its_prices_warns_of_their_source_only_once_the_next_ha
     assert_eq!([warns(1_440).await, warns(1_441).await], [false, true]);
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn market_of_a_whole_day_warns_of_a_failing_source_only_if_a_symbol_has_no_prices(db: PgPool) {
     let mut pipeline = Pipeline::new(db);
     for minute in 0..=390 {

@@ -5,7 +5,7 @@ use sqlx::PgPool;
 use crate::collect::tests::coverage::clear;
 use crate::collect::tests::provider::{Market, symbol};
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn silence_of_a_symbol_and_of_the_closing_minute_becomes_nothing_traded(db: PgPool) {
     let market = Market::new(&db, 2, 4, "");
     market.provider().closes.retain(|(name, minute), _| *name == symbol(0) && *minute < 3);
@@ -16,7 +16,7 @@ async fn silence_of_a_symbol_and_of_the_closing_minute_becomes_nothing_traded(db
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn bars_of_a_symbol_that_lags_by_up_to_a_day_are_collected(db: PgPool) {
     for entries in ["", "symbols_per_request = 10"] {
         let market = Market::new(&db, 5, 10, entries);
@@ -30,7 +30,7 @@ async fn bars_of_a_symbol_that_lags_by_up_to_a_day_are_collected(db: PgPool) {
     }
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn silent_symbol_does_not_make_its_batch_reach_back(db: PgPool) {
     let market = Market::new(&db, 2, 200, "symbols_per_request = 10");
     market.provider().closes.retain(|(name, _), _| *name == symbol(0));
@@ -40,7 +40,7 @@ async fn silent_symbol_does_not_make_its_batch_reach_back(db: PgPool) {
     assert!(market.provider().bytes < 65 * "1522848600,S0000,1,999,1,100,1\n".len());
 }
 
-#[testkit::test(Shared)]
+#[testkit::test(Market)]
 async fn late_bar_is_a_gap_for_five_minutes_after_the_delay_and_then_a_correction(db: PgPool) {
     for delay in [0, 7] {
         let market = Market::new(&db, 3, 20, &format!("delay_minutes = {delay}"));
