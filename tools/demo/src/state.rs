@@ -104,7 +104,10 @@ async fn clear(stack: &Stack) -> Result<(), Error> {
 async fn drop_tables(db: &PgPool) -> Result<(), sqlx::Error> {
     let mut deadlocks = 0;
     loop {
-        match sqlx::raw_sql("drop schema public cascade; create schema public").execute(db).await {
+        match sqlx::raw_sql("drop schema public, tailcar_outbox cascade; create schema public")
+            .execute(db)
+            .await
+        {
             Err(sqlx::Error::Database(error))
                 if error.code().as_deref() == Some(DEADLOCK_DETECTED) && deadlocks < DEADLOCKS_MAX =>
             {
@@ -228,8 +231,10 @@ mod tests {
         let (dropped, (), ()) = tokio::join!(drop_tables(&db), lock_both, release);
 
         dropped.unwrap();
-        let is_gone =
-            sqlx::query_scalar::<_, bool>("select to_regclass('other.second') is null").fetch_one(&db);
+        let is_gone = sqlx::query_scalar::<_, bool>(
+            "select coalesce(to_regclass('other.second'), to_regclass('tailcar_outbox.job')) is null",
+        )
+        .fetch_one(&db);
         assert!(is_gone.await.unwrap());
     }
 }
