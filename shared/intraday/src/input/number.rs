@@ -34,6 +34,9 @@ pub struct Numbers {
     /// How many are like `1.234`, and how many like `1,234`.
     ambiguous_points: usize,
     ambiguous_commas: usize,
+    /// Whether a known decimal comma has made a number like `1.234` whole, and whether any number has had such a comma.
+    has_dropped_point: bool,
+    has_seen_comma: bool,
 }
 
 impl Numbers {
@@ -46,7 +49,12 @@ impl Numbers {
         let (as_point, as_comma) = readings(text);
         match (self.mark, as_point, as_comma) {
             (_, None, None) => Err(NumberError::Invalid),
-            (Some(Point), number, _) | (Some(Comma), _, number) => number.ok_or(NumberError::OtherMark),
+            (Some(Point), number, _) => number.ok_or(NumberError::OtherMark),
+            (Some(Comma), _, number) => {
+                self.has_dropped_point |= as_point.is_some() && number.is_some() && text.contains('.');
+                self.has_seen_comma |= text.contains(',');
+                number.ok_or(NumberError::OtherMark)
+            }
             (None, Some(number), None) => {
                 self.points += 1;
                 Ok(number)
@@ -70,6 +78,11 @@ impl Numbers {
     /// Whether any number was [`NumberError::Ambiguous`].
     pub fn has_refused_any(&self) -> bool {
         self.ambiguous_commas > 0 || self.doubts_point && self.ambiguous_points > 0
+    }
+
+    /// Whether only the setting, and none of the document's numbers, says that its points separate thousands.
+    pub fn rests_on_decimal_comma(&self) -> bool {
+        self.has_dropped_point && !self.has_seen_comma
     }
 
     /// A reader for a second pass, if the document as a whole says more about some numbers than they did alone.

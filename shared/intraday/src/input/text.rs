@@ -44,12 +44,18 @@ fn decode_as<'b>(
             used.name()
         ));
     }
-    // Any bytes are valid in an encoding such as Latin-1, so a wrong declaration would garble the text unnoticed.
-    if configured.is_none() && used != UTF_8 && !bytes.is_ascii() && str::from_utf8(bytes).is_ok() {
-        return Err(format!(
-            "is declared as {} but is also valid UTF-8; set `encoding`, as in encoding = \"utf-8\"",
-            used.name()
-        ));
+    // Any bytes are valid in an encoding such as Latin-1, so a wrong declaration or setting would garble the text unnoticed.
+    if used != UTF_8 && !bytes.is_ascii() && str::from_utf8(bytes).is_ok() {
+        let name = used.name();
+        return Err(if configured.is_some() {
+            format!(
+                "is UTF-8, but `encoding` is {name}; save all files of this source as UTF-8, and set encoding = \"utf-8\""
+            )
+        } else {
+            format!(
+                "is declared as {name} but is also valid UTF-8; set `encoding`, as in encoding = \"utf-8\""
+            )
+        });
     }
     Ok(text)
 }
@@ -129,6 +135,12 @@ mod tests {
         assert!(is_read("encoding='windows-1251'", "text/xml; charset=big5", None));
         assert!(is_read("", "text/xml; Charset=\"Windows-1251\"", None));
         assert!(!is_read("", "text/xml", None));
+    }
+
+    #[test]
+    fn encoding_that_was_set_for_another_file_garbles_no_utf8() {
+        assert!(decode("Nestlé".as_bytes(), Some(WINDOWS_1251)).unwrap_err().contains("is UTF-8"));
+        assert_eq!(decode(b"Nestle", Some(WINDOWS_1251)).unwrap(), "Nestle");
     }
 
     #[test]

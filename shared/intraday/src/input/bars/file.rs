@@ -90,6 +90,7 @@ struct BarsFile<'f, W> {
     without_trade: Option<(Position, usize)>,
     without_volume: usize,
     has_live_quote: bool,
+    is_comma_separated: bool,
     /// The first one. The rows without a separator must not be used either, or the file would be read in part.
     ambiguous_number: Option<(Position, Option<&'static str>, String)>,
     /// The rows that may be of another company than an earlier one with the same guessed symbol.
@@ -130,6 +131,7 @@ impl<W: Fn(DateTime<Utc>) -> bool> Rows for BarsFile<'_, W> {
     fn delimiter(&mut self, delimiter: char) {
         // Spreadsheets write semicolons where the comma is the decimal mark.
         self.reader.numbers.point_may_group |= delimiter == ';';
+        self.is_comma_separated = delimiter == ',';
     }
 
     fn late_header(&mut self, at: Position) {
@@ -165,6 +167,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             without_trade: None,
             without_volume: 0,
             has_live_quote: false,
+            is_comma_separated: false,
             ambiguous_number: None,
             clashes: Vec::new(),
             in_session: false,
@@ -194,6 +197,11 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         let message = if let Some((at, field, message)) = self.ambiguous_number.clone() {
             return Some((Some(at), field, message));
+        } else if self.is_comma_separated && self.reader.numbers.rests_on_decimal_comma() {
+            // The setting is probably meant for another file of the source.
+            "is separated by commas, so decimal = \",\" may make its prices 1,000 times too high; save all files of this source \
+             with the same decimal mark, or save this one with semicolons if 1.234 is a whole number"
+                .to_owned()
         } else if self.reader.split_minutes.are_most() && !self.has_live_quote {
             // The first bar of each minute would pass for the whole.
             "its bars are shorter than a minute, so none are used; expected one-minute bars".to_owned()

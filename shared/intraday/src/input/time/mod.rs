@@ -48,7 +48,7 @@ pub enum TimeError {
     )]
     OnlyDate,
     #[error(
-        "could be day-first or month-first; specify the format, as in time = \"%d/%m/%Y %H:%M\" or \"%m/%d/%Y %H:%M\" (with AM and PM, %I:%M %p)"
+        "could be day-first or month-first; specify the format, as in time = \"%d/%m/%Y %H:%M\" or \"%m/%d/%Y %H:%M\" (with seconds, %H:%M:%S; with AM and PM, %I:%M %p)"
     )]
     DayOrMonth,
     #[error(

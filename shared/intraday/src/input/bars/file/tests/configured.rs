@@ -202,6 +202,16 @@ fn point_that_may_separate_thousands_needs_the_decimal_mark() {
 }
 
 #[test]
+fn decimal_comma_that_was_set_for_another_file_multiplies_no_price() {
+    let text = "t,o,h,l,c,v\n1522848600,8.179,8.179,8.179,8.179,5\n";
+    assert!(matches!(&summary("decimal = ','", "AMD.csv", text)[..], [only] if only.contains("1,000 times")));
+
+    assert_eq!(summary("decimal = ','", "AMD.csv", &text.replace(',', ";")), ["13:30 AMD 8179"]);
+    let quoted = text.replacen("8.179", "\"8.179,0\"", 1);
+    assert_eq!(summary("decimal = ','", "AMD.csv", &quoted), ["13:30 AMD 8179"]);
+}
+
+#[test]
 fn number_that_stands_for_no_trade_is_refused_with_the_entry_that_cures_it() {
     for number in ["0.0", "-1"] {
         let text = format!("t,o,h,l,c,v\n1522848600,1,1,1,1,1\n1522848660,{},0\n", [number; 4].join(","));
