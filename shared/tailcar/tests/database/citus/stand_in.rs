@@ -54,8 +54,8 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
             assert_eq!(whole(&db, "select count(*) from passage").await, 1, "{write}");
         }
         let ping_dies = "insert into tailcar_outbox.tailcar_job_type
-                         values ('ping', 'ping', 1, null, '1 s', '1 s', '{}', 'a', now(), '{}', 'pong', 'a'),
-                                ('pong', 'ping', 1, null, '1 s', '1 s', '{}', 'b', now(), '{}', null, null);
+                         values ('ping', 'ping', 1, null, '1 s', '1 s', '{}', 'a', now(), 'pong'),
+                                ('pong', 'ping', 1, null, '1 s', '1 s', '{}', 'b', now(), null);
                          select tailcar_outbox.tailcar_enqueue_job('ping');
                          delete from passage;
                          update tailcar_outbox.job set status = 'DEAD', dead_reason = 'NO', finished_at = now() where finished_at is null";
