@@ -34,9 +34,9 @@ pub struct Numbers {
     /// How many are like `1.234`, and how many like `1,234`.
     ambiguous_points: usize,
     ambiguous_commas: usize,
-    /// Whether a known decimal comma has made a number like `1.234` whole, and whether any number has had such a comma.
+    /// Whether a known decimal comma has made a number like `1.234` whole, and how many numbers have had such a comma.
     has_dropped_point: bool,
-    has_seen_comma: bool,
+    known_commas: usize,
 }
 
 impl Numbers {
@@ -52,7 +52,7 @@ impl Numbers {
             (Some(Point), number, _) => number.ok_or(NumberError::OtherMark),
             (Some(Comma), _, number) => {
                 self.has_dropped_point |= as_point.is_some() && number.is_some() && text.contains('.');
-                self.has_seen_comma |= text.contains(',');
+                self.known_commas += usize::from(text.contains(','));
                 number.ok_or(NumberError::OtherMark)
             }
             (None, Some(number), None) => {
@@ -82,7 +82,7 @@ impl Numbers {
 
     /// Whether only the setting, and none of the document's numbers, says that its points separate thousands.
     pub fn rests_on_decimal_comma(&self) -> bool {
-        self.has_dropped_point && !self.has_seen_comma
+        self.has_dropped_point && self.known_commas == 0
     }
 
     /// A reader for a second pass, if the document as a whole says more about some numbers than they did alone.

@@ -71,6 +71,7 @@ pub fn check_names(names: &[&str]) -> Result<(), String> {
     Header::find(names, || Ok(String::new())).map(drop)
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts about the file")]
 struct BarsFile<'f, W> {
     origin: &'f Origin,
     wanted: W,
